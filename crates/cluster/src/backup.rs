@@ -4,25 +4,25 @@ use tanda_engine::Millis;
 use tanda_node::{BackupRefused, BackupSource, Entries};
 use tanda_wal::Disk;
 
-use crate::membership::Membership;
+use crate::membership::GroupMembership;
 use crate::role::Role;
 
 /// A backup waits this long for the node to catch up.
 const BACKUP_WAIT_MS: u64 = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Backup {
+pub(crate) enum BackupState {
     None,
     /// The backup waits until the member has applied everything that was committed at this time.
     Waiting(Millis),
     Begun,
 }
 
-impl Backup {
+impl BackupState {
     pub(crate) fn take<D: Disk>(
         &mut self,
         now: Millis,
-        membership: Option<&Membership<D>>,
+        membership: Option<&GroupMembership<D>>,
         role: &mut Role<D>,
     ) -> Option<Result<BackupSource<D>, BackupRefused>> {
         let is_stable = role.entries().is_some_and(Entries::is_stable) && !role.is_deposed();

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_engine::{GroupId, NodeId};
 
-use crate::{Lane, Packet};
+use crate::{Packet, TrafficClass};
 
 /// The first byte of a backup packet. A member's packets start with a lower group number.
 const TAG: u8 = u8::MAX;
@@ -52,19 +52,19 @@ impl BackupPacket {
     /// The packet for the node at this address.
     #[must_use]
     pub fn encode(&self, to: Arc<str>) -> Packet {
-        let lane = match self.step {
-            BackupStep::Part(..) => Lane::Snapshot,
+        let class = match self.step {
+            BackupStep::Part(..) => TrafficClass::Snapshot,
             BackupStep::Fetch(..)
             | BackupStep::Keep
             | BackupStep::Close
             | BackupStep::Pending
-            | BackupStep::Failed(_) => Lane::Control,
+            | BackupStep::Failed(_) => TrafficClass::Control,
         };
         // Encoding this type into a vector cannot fail.
         let bytes = postcard::to_extend(self, vec![TAG]).unwrap_or_else(|_| vec![TAG]);
         Packet {
             to,
-            lane,
+            class,
             bytes: bytes.into(),
         }
     }

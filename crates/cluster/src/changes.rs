@@ -9,10 +9,10 @@ use std::collections::VecDeque;
 use tanda_consensus::TICK_MS;
 use tanda_engine::{ClusterChange, ClusterChangeError, Millis, ReplyTo};
 
-pub(crate) use self::steps::{Action, Cluster};
+pub(crate) use self::steps::{Action, LeaderView};
 use crate::MemberConfig;
+use crate::configuration::ClusterConfiguration;
 use crate::packet::{Applicant, Outbox};
-use crate::roster::Roster;
 
 /// A change that has not taken effect after this time is refused.
 const CHANGE_MS: u64 = 4_000;
@@ -71,26 +71,28 @@ impl Changes {
     /// while no membership change is uncommitted.
     pub(crate) fn next(
         &mut self,
-        cluster: Cluster<'_>,
+        cluster: LeaderView<'_>,
         config: &MemberConfig,
         out: &mut Outbox,
     ) -> Option<Action> {
         // Commit new node details first, because the decisions below read versions and zones from
-        // the roster.
-        if let Some(roster) = cluster.with_newest_info(config) {
-            return Some(Action::Commit(roster));
+        // the configuration.
+        if let Some(configuration) = cluster.with_newest_info(config) {
+            return Some(Action::Commit(configuration));
         }
         if let Some(version) = config
             .implied_version
-            .filter(|it| *it > cluster.roster.version)
+            .filter(|it| *it > cluster.configuration.version)
         {
-            return Some(Action::Commit(Roster {
+            return Some(Action::Commit(ClusterConfiguration {
                 version,
-                ..cluster.roster.clone()
+                ..cluster.configuration.clone()
             }));
         }
-        if let Some(roster) = cluster.with_next_plans(config, self.pinned_until <= cluster.now) {
-            return Some(Action::Commit(roster));
+        if let Some(configuration) =
+            cluster.with_next_plans(config, self.pinned_until <= cluster.now)
+        {
+            return Some(Action::Commit(configuration));
         }
         while let Some((reply, change, deadline)) = self.pending.front().copied() {
             let result = match cluster.step_toward(change) {
@@ -112,7 +114,7 @@ impl Changes {
         // Dropping an applicant is safe, because it asks again until it is admitted.
         while let Some(applicant) = self.applicants.pop_front() {
             match cluster.admit(&applicant) {
-                Ok(Some(roster)) => return Some(Action::Commit(roster)),
+                Ok(Some(configuration)) => return Some(Action::Commit(configuration)),
                 Ok(None) => {}
                 Err(problem) => out.note(format!(
                     "cannot admit the node at {}: {problem}",
@@ -125,8 +127,8 @@ impl Changes {
             .toward_plan()
             .or_else(|| cluster.retire())
             .or_else(|| {
-                let roster = cluster.without_damaged(out);
-                roster
+                let configuration = cluster.without_damaged(out);
+                configuration
                     .or_else(|| cluster.with_moved_vote(config))
                     .map(Action::Commit)
             })

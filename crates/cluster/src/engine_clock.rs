@@ -4,8 +4,8 @@
 use tanda_engine::{Millis, NodeRole};
 
 use crate::MemberConfig;
+use crate::configuration::ClusterConfiguration;
 use crate::peers::{Peers, Status};
-use crate::roster::Roster;
 
 /// The newest term whose engine time is known, and that time minus this node's clock.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,10 +44,10 @@ impl EngineClock {
         self,
         config: &MemberConfig,
         peers: &Peers,
-        roster: &Roster,
+        configuration: &ClusterConfiguration,
     ) -> Option<i64> {
         self.offset_ms().or_else(|| match config.group().is_meta() {
-            true => agreed_offset_ms(peers, roster),
+            true => agreed_offset_ms(peers, configuration),
             false => config.meta_offset_ms,
         })
     }
@@ -61,13 +61,13 @@ impl EngineClock {
 
 /// The offset after all nodes have restarted: the lower median of the voters' estimates, so that
 /// one wrong clock cannot advance the time. `None` until a majority has reported.
-fn agreed_offset_ms(peers: &Peers, roster: &Roster) -> Option<i64> {
+fn agreed_offset_ms(peers: &Peers, configuration: &ClusterConfiguration) -> Option<i64> {
     // Ignore learners: one that has just joined knows only its wall clock.
-    let others = roster
+    let others = configuration
         .voters()
         .filter_map(|id| peers.get(id)?.engine_offset_ms);
     let mut offsets: Vec<_> = others.chain([0]).collect();
     offsets.sort_unstable();
     let median = offsets.get((offsets.len() - 1) / 2).copied();
-    median.filter(|_| 2 * offsets.len() > roster.voters().count())
+    median.filter(|_| 2 * offsets.len() > configuration.voters().count())
 }

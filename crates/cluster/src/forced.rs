@@ -7,7 +7,7 @@ use tanda_node::{Follower, NodeConfig};
 use tanda_wal::Disk;
 
 use crate::OpenError;
-use crate::roster::Roster;
+use crate::configuration::ClusterConfiguration;
 
 /// The node that a forced recovery keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct Survivor {
     pub removed: Vec<(u64, String)>,
     /// The data groups. The caller fills in the newest entry of each local replica.
     pub groups: Vec<(GroupId, Option<(u32, u64)>)>,
-    /// The queues that lose all their messages. The caller adds them from [`found_again`].
+    /// The queues that lose all their messages. The caller adds them from [`recreate_groups`].
     pub emptied: Vec<AbsentQueue>,
 }
 
@@ -57,15 +57,16 @@ pub fn force_recover<D: Disk>(
     let entries = entries
         .ok_or_else(|| refused("it has only a part of its cluster's state; use another node"))?;
     let term = entries.last_term();
-    let found = Roster::decode(entries.newest_roster()).and_then(|it| alone(it, instance));
-    let (roster, id, removed) =
+    let found = ClusterConfiguration::decode(entries.newest_configuration())
+        .and_then(|it| alone(it, instance));
+    let (configuration, id, removed) =
         found.ok_or_else(|| refused("it was removed from its cluster; use another node"))?;
-    force_roster(&mut follower, &roster, now)?;
+    force_configuration(&mut follower, &configuration, now)?;
     Ok(Survivor {
         id: id.0,
         newest: (term, last),
         removed,
-        groups: roster.plans().map(|it| (it.0, None)).collect(),
+        groups: configuration.plans().map(|it| (it.0, None)).collect(),
         emptied: Vec::new(),
     })
 }
@@ -75,7 +76,7 @@ pub fn force_recover<D: Disk>(
 ///
 /// # Errors
 /// The directory cannot be opened or written.
-pub fn found_again<D: Disk>(
+pub fn recreate_groups<D: Disk>(
     disk: Arc<D>,
     config: NodeConfig,
     now: Millis,
@@ -86,11 +87,11 @@ pub fn found_again<D: Disk>(
     let state = entries
         .filter(|it| it.applied() == it.last())
         .and_then(|it| {
-            let roster = Roster::decode(it.newest_roster())?;
+            let configuration = ClusterConfiguration::decode(it.newest_configuration())?;
             let queues = follower.replica()?.recreate_queues(lost);
-            Some((roster, queues, it.last_term(), it.last()))
+            Some((configuration, queues, it.last_term(), it.last()))
         });
-    let (mut roster, queues, term, last) =
+    let (mut configuration, queues, term, last) =
         state.ok_or_else(|| refused("its log has entries that are not committed"))?;
     // Log the queues before the plans, or the leader would delete a queue that its recreated group
     // lacks.
@@ -98,22 +99,22 @@ pub fn found_again<D: Disk>(
         let mut log = follower.store_mut().replicated_log();
         log.append((term, index), false, record, last);
     }
-    for (group, plan) in (1..=u8::MAX).map(GroupId).zip(&mut roster.groups) {
+    for (group, plan) in (1..=u8::MAX).map(GroupId).zip(&mut configuration.groups) {
         plan.is_founded &= !lost.contains(&group);
     }
-    force_roster(&mut follower, &roster, now)?;
+    force_configuration(&mut follower, &configuration, now)?;
     Ok(queues.into_iter().map(|it| it.0).collect())
 }
 
-fn force_roster<D: Disk>(
+fn force_configuration<D: Disk>(
     follower: &mut Follower<D>,
-    roster: &Roster,
+    configuration: &ClusterConfiguration,
     now: Millis,
 ) -> Result<(), OpenError> {
     follower
         .store_mut()
         .replicated_log()
-        .force_roster(&roster.encode());
+        .force_configuration(&configuration.encode());
     while let Some(job) = follower.store_mut().take_flush() {
         follower.on_flushed(now, job.run());
     }
@@ -135,15 +136,18 @@ fn refused(problem: &str) -> OpenError {
 
 type Removed = Vec<(u64, String)>;
 
-fn alone(mut roster: Roster, instance: u128) -> Option<(Roster, NodeId, Removed)> {
-    let own_id = roster.id_of(instance)?;
-    let others = roster.nodes.extract_if(.., |id, _| *id != own_id);
+fn alone(
+    mut configuration: ClusterConfiguration,
+    instance: u128,
+) -> Option<(ClusterConfiguration, NodeId, Removed)> {
+    let own_id = configuration.id_of(instance)?;
+    let others = configuration.nodes.extract_if(.., |id, _| *id != own_id);
     let removed = others.map(|(id, node)| (id.0, node.info.address)).collect();
-    let own = roster.nodes.get_mut(&own_id)?;
+    let own = configuration.nodes.get_mut(&own_id)?;
     (own.membership, own.is_draining) = (Membership::Voter, false);
     own.is_retiring = false;
-    for plan in &mut roster.groups {
+    for plan in &mut configuration.groups {
         (plan.leader, plan.replicas) = (own_id, vec![own_id]);
     }
-    Some((roster, own_id, removed))
+    Some((configuration, own_id, removed))
 }

@@ -5,21 +5,21 @@ use tanda_engine::{
     AdminReply, CALLS, ConnId, Event, GroupId, GroupReply, GroupRequest, Millis, NodeId, OwnState,
     ReplyTo, Request, Return,
 };
-use tanda_forward::{Caller, Leader, Multiplexer};
+use tanda_forward::{CallOrigin, Leader, Multiplexer};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::groups::{self, Handoff, Replica};
+use crate::groups::{Handoff, HandoffBody, MetaLink};
 use crate::leadership::Leadership;
-use crate::membership::Membership;
+use crate::membership::GroupMembership;
 use crate::packet::{Body, Outbox};
-use crate::published::Published;
+use crate::published::PublishedState;
 
 pub(crate) struct Forwarding {
     /// Unused in a data group, which has no connections.
     pub(crate) multiplexer: Multiplexer,
     /// Only in a data group.
-    pub(crate) replica: Option<Replica>,
+    pub(crate) meta_link: Option<MetaLink>,
     /// The gateway may have requests for the engine, or the engine has work.
     pub(crate) has_requests: bool,
     /// The engine's events; empty between calls.
@@ -31,7 +31,7 @@ impl Forwarding {
         let group = Some(config.group()).filter(|it| !it.is_meta());
         Self {
             multiplexer: Multiplexer::new(config.seed, config.node.engine.has_groups),
-            replica: group.map(|it| Replica::new(it, config.info.host)),
+            meta_link: group.map(|it| MetaLink::new(it, config.info.host)),
             has_requests: false,
             events: Vec::new(),
         }
@@ -43,9 +43,9 @@ impl Forwarding {
         &mut self,
         now: Millis,
         meta: Option<Option<Leader>>,
-        published: &Published,
+        published: &PublishedState,
     ) {
-        if self.replica.is_some() {
+        if self.meta_link.is_some() {
             return;
         }
         self.multiplexer.set_cluster_version(published.view.version);
@@ -66,21 +66,21 @@ impl Forwarding {
         now: Millis,
         own_id: NodeId,
         leadership: Option<&mut Leadership<D>>,
-        body: groups::Body,
+        body: HandoffBody,
     ) {
         self.has_requests = true;
-        match (body, &mut self.replica, leadership) {
-            (groups::Body::Assign(it), Some(replica), _) => replica.assignment = Some(it),
-            (groups::Body::Upstream(upstream), Some(replica), Some(it)) => {
-                it.gateway.on_upstream(now, replica.host, upstream);
+        match (body, &mut self.meta_link, leadership) {
+            (HandoffBody::Assign(it), Some(meta_link), _) => meta_link.assignment = Some(it),
+            (HandoffBody::Upstream(upstream), Some(meta_link), Some(it)) => {
+                it.gateway.on_upstream(now, meta_link.host, upstream);
             }
-            (groups::Body::Return(caller, result), _, Some(it)) => {
+            (HandoffBody::Return(caller, result), _, Some(it)) => {
                 give_result(now, it, caller, result)
             }
-            (groups::Body::Downstream(group, it), None, _) => {
+            (HandoffBody::Downstream(group, it), None, _) => {
                 self.multiplexer.on_downstream(now, (group, own_id), it);
             }
-            (groups::Body::Call(caller, to, call), None, _) => {
+            (HandoffBody::Call(caller, to, call), None, _) => {
                 self.multiplexer.call(now, caller, to, call)
             }
             _ => {}
@@ -91,20 +91,20 @@ impl Forwarding {
     pub(crate) fn send_downstream<D: Disk>(
         &mut self,
         now: Millis,
-        (membership, mut leadership): (&mut Membership<D>, Option<&mut Leadership<D>>),
+        (membership, mut leadership): (&mut GroupMembership<D>, Option<&mut Leadership<D>>),
         out: &mut Outbox,
         rewrite: impl FnOnce(&mut Vec<(ConnId, Event)>),
     ) {
         let mut ended = membership.ended_gateway.take();
         if let Some(it) = &mut leadership {
-            it.gateway.retain_nodes(|id| match &self.replica {
-                Some(replica) => replica.knows(id),
-                None => !membership.roster.was_removed(id),
+            it.gateway.retain_nodes(|id| match &self.meta_link {
+                Some(meta_link) => meta_link.knows(id),
+                None => !membership.configuration.was_removed(id),
             });
             it.node.drain_released(&mut self.events);
             rewrite(&mut self.events);
             self.send_calls(now, it.term, out);
-            it.route(now, &mut self.events, &membership.peers);
+            it.release_events(now, &mut self.events, &membership.peers);
         }
         for gateway in ended
             .as_mut()
@@ -112,8 +112,8 @@ impl Forwarding {
             .chain(leadership.map(|it| &mut it.gateway))
         {
             while let Some((to, downstream)) = gateway.take_downstream() {
-                if let Some(replica) = &self.replica {
-                    replica.answer(to, downstream, out);
+                if let Some(meta_link) = &self.meta_link {
+                    meta_link.answer(to, downstream, out);
                 } else if to == membership.id {
                     self.multiplexer
                         .on_downstream(now, (GroupId::META, to), downstream);
@@ -135,13 +135,13 @@ impl Forwarding {
                 && let AdminReply::Group(reply) = *reply
                 && let GroupReply::Call(to, call) = *reply
             {
-                let caller = Caller {
+                let caller = CallOrigin {
                     group: out.group,
                     term,
                     ticket: token,
                 };
-                match self.replica {
-                    Some(_) => out.hand_to_meta(groups::Body::Call(caller, to, call)),
+                match self.meta_link {
+                    Some(_) => out.hand_to_meta(HandoffBody::Call(caller, to, call)),
                     None => self.multiplexer.call(now, caller, to, call),
                 }
             }
@@ -160,7 +160,7 @@ impl Forwarding {
         self.multiplexer.drain_events(now, events);
         for (caller, result) in self.multiplexer.take_returns() {
             if !caller.group.is_meta() {
-                let body = groups::Body::Return(caller, result);
+                let body = HandoffBody::Return(caller, result);
                 out.handoffs.push(Handoff {
                     to: caller.group,
                     body,
@@ -175,7 +175,7 @@ impl Forwarding {
     pub(crate) fn send_upstream<D: Disk>(
         &mut self,
         now: Millis,
-        (membership, mut leadership): (Option<&Membership<D>>, Option<&mut Leadership<D>>),
+        (membership, mut leadership): (Option<&GroupMembership<D>>, Option<&mut Leadership<D>>),
         out: &mut Outbox,
     ) {
         while let Some((group, to, upstream)) = self.multiplexer.take_upstream() {
@@ -186,7 +186,7 @@ impl Forwarding {
                 it.peers
                     .send_to_group(out, (group, to), Body::Upstream(upstream));
             } else if !group.is_meta() {
-                let body = groups::Body::Upstream(upstream);
+                let body = HandoffBody::Upstream(upstream);
                 out.handoffs.push(Handoff { to: group, body });
             } else if let Some(leadership) = &mut leadership {
                 leadership.gateway.on_upstream(now, to, upstream);
@@ -200,7 +200,7 @@ impl Forwarding {
 fn give_result<D: Disk>(
     now: Millis,
     leadership: &mut Leadership<D>,
-    caller: Caller,
+    caller: CallOrigin,
     result: Option<Return>,
 ) {
     if leadership.term == caller.term {

@@ -1,22 +1,23 @@
 //! Data groups (docs/internals/groups.md). Each is a Raft group of its own, with a [`Member`] on
-//! every node that has a replica. The roster of the meta group says which nodes those should be.
+//! every node that has a replica. The configuration of the meta group says which nodes those should
+//! be.
 //!
 //! [`Member`]: crate::Member
 
 mod hosting;
+mod meta_link;
 mod plan;
-mod replica;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tanda_engine::{Call, GroupId, NodeId, ReplicaView, Return};
-use tanda_forward::{Caller, Downstream, Upstream};
+use tanda_forward::{CallOrigin, Downstream, Upstream};
 
 pub(crate) use self::hosting::Hosting;
+pub(crate) use self::meta_link::MetaLink;
 pub(crate) use self::plan::{GroupPlan, Host, Planner};
-pub(crate) use self::replica::Replica;
 use crate::{MemberConfig, PeerAlarms};
 
 /// A message between two members of one node. None may be lost or reordered while both run.
@@ -24,17 +25,17 @@ use crate::{MemberConfig, PeerAlarms};
 pub struct Handoff {
     /// The group of the recipient.
     pub to: GroupId,
-    pub(crate) body: Body,
+    pub(crate) body: HandoffBody,
 }
 
 #[derive(Debug)]
-pub(crate) enum Body {
+pub(crate) enum HandoffBody {
     Upstream(Upstream),
-    Return(Caller, Option<Return>),
+    Return(CallOrigin, Option<Return>),
     Assign(Arc<Assignment>),
     Downstream(GroupId, Downstream),
-    Call(Caller, GroupId, Call),
-    Report(GroupId, Box<Report>),
+    Call(CallOrigin, GroupId, Call),
+    Report(GroupId, Box<ReplicaReport>),
     /// Whether a replica finds the disk full or stalled.
     DiskImpaired(GroupId, bool),
 }
@@ -91,8 +92,8 @@ pub(crate) struct Assignment {
 
 /// The state that a data group's member reports to the meta group's member on the same node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Report {
-    pub(crate) led: Option<Led>,
+pub(crate) struct ReplicaReport {
+    pub(crate) led: Option<LedGroup>,
     /// A leader has recently confirmed that the replica has caught up.
     pub(crate) is_current: bool,
     pub(crate) alarms: PeerAlarms,
@@ -100,7 +101,7 @@ pub(crate) struct Report {
     pub(crate) stopped: Option<(String, bool)>,
 }
 
-impl Report {
+impl ReplicaReport {
     /// The report of a replica that could not be opened.
     pub(crate) fn failed(problem: String, is_damage: bool) -> Self {
         // The group may have removed the replica just before the node stopped.
@@ -114,7 +115,7 @@ impl Report {
 
 /// The state of a data group, which its leader's node includes in its status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Led {
+pub(crate) struct LedGroup {
     pub(crate) group: GroupId,
     pub(crate) term: u32,
     pub(crate) replicas: Vec<ReplicaView>,

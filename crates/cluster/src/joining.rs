@@ -7,8 +7,8 @@ use tanda_engine::Millis;
 use tanda_node::Node;
 use tanda_wal::Disk;
 
+use crate::configuration::{ClusterConfiguration, check_version, is_plain, is_valid_info};
 use crate::packet::{Applicant, Body, Outbox};
-use crate::roster::{Roster, check_version, is_plain, is_valid_info};
 use crate::{MemberConfig, OpenError};
 
 const ASK_MS: u64 = 100;
@@ -29,8 +29,8 @@ pub(crate) struct Joining {
 
 /// How joining ends.
 pub(crate) enum Joined {
-    Founded(Roster),
-    Admitted(Roster),
+    Founded(ClusterConfiguration),
+    Admitted(ClusterConfiguration),
     Refused(String),
 }
 
@@ -56,9 +56,10 @@ impl Joining {
     ) -> Option<Joined> {
         let may_found = config.init && !config.has_belonged;
         if may_found && self.found.is_none() && self.awaited(config).next().is_none() {
-            let mut roster = Roster::of_founder(config.instance(), config.info.clone());
-            roster.version = config.implied_version.unwrap_or(roster.version);
-            return Some(Joined::Founded(roster));
+            let mut configuration =
+                ClusterConfiguration::of_founder(config.instance(), config.info.clone());
+            configuration.version = config.implied_version.unwrap_or(configuration.version);
+            return Some(Joined::Founded(configuration));
         }
         if self.ask_at <= now {
             self.ask_at = now.after_ms(ASK_MS);
@@ -96,10 +97,10 @@ impl Joining {
             Body::NotYet(_) if self.has_data => return Some(Joined::Refused(HAS_DATA.to_owned())),
             Body::NotYet(Some(leader)) if !is_plain(&leader) => {}
             Body::NotYet(leader) => self.found = Some(leader.or_else(|| self.found.take()?)),
-            Body::Welcome(roster) if roster.is_valid() && !self.has_data => {
-                return roster
+            Body::Welcome(configuration) if configuration.is_valid() && !self.has_data => {
+                return configuration
                     .id_of(config.instance())
-                    .map(|_| Joined::Admitted(roster));
+                    .map(|_| Joined::Admitted(configuration));
             }
             Body::OtherVersion(version) => {
                 return check_version(&config.info, version)

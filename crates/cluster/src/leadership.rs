@@ -13,12 +13,12 @@ use tanda_node::Node;
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::changes::{Action, Changes, Cluster};
+use crate::changes::{Action, Changes, LeaderView};
+use crate::configuration::ClusterConfiguration;
 use crate::groups::GroupPlan;
 use crate::lease::LEASE_MS;
-use crate::packet::{Body, Lane, Outbox};
+use crate::packet::{Body, Outbox, TrafficClass};
 use crate::peers::{Peer, Peers};
-use crate::roster::Roster;
 use tanda_engine::{
     CALLS, ClusterChange, GroupHint, GroupReply, GroupRequest, GroupView, RemainingGraces,
 };
@@ -54,9 +54,9 @@ pub(crate) struct Leadership<D: Disk> {
 }
 
 /// What the leader's node knows about the members, including itself.
-pub(crate) struct Members<'a> {
+pub(crate) struct MemberStates<'a> {
     pub(crate) own_id: NodeId,
-    pub(crate) roster: &'a Roster,
+    pub(crate) configuration: &'a ClusterConfiguration,
     pub(crate) peers: &'a Peers,
     pub(crate) group: &'a Group,
     pub(crate) is_leaving: bool,
@@ -71,14 +71,14 @@ pub(crate) struct Members<'a> {
     pub(crate) plan: Option<&'a GroupPlan>,
 }
 
-impl Members<'_> {
+impl MemberStates<'_> {
     /// Whether full disks leave too few voters that can store entries.
     fn are_followers_full(&self, now: Millis) -> bool {
         let is_full = |id| self.peers.live_status(now, id).map(|it| it.is_disk_full);
-        let followers = self.roster.voters().filter(|id| *id != self.own_id);
+        let followers = self.configuration.voters().filter(|id| *id != self.own_id);
         let lacking = followers.filter(|id| is_full(*id) != Some(false)).count();
         self.peers.ids().any(|id| is_full(id) == Some(true))
-            && 2 * lacking >= self.roster.voters().count()
+            && 2 * lacking >= self.configuration.voters().count()
     }
 }
 
@@ -192,7 +192,12 @@ impl<D: Disk> Leadership<D> {
     }
 
     /// Passes committed events to the gateway, leaving `events` empty.
-    pub(crate) fn route(&mut self, now: Millis, events: &mut Vec<(ConnId, Event)>, peers: &Peers) {
+    pub(crate) fn release_events(
+        &mut self,
+        now: Millis,
+        events: &mut Vec<(ConnId, Event)>,
+        peers: &Peers,
+    ) {
         let since = self.since;
         let has_spread = |(index, at): (u64, Millis)| {
             let has_expired = |from: Millis| from.min(at).after_ms(LEASE_MS + DRIFT_MS) <= now;
@@ -236,7 +241,7 @@ impl<D: Disk> Leadership<D> {
     pub(crate) fn run(
         &mut self,
         now: Millis,
-        members: &Members<'_>,
+        members: &MemberStates<'_>,
         config: &MemberConfig,
         out: &mut Outbox,
     ) -> Option<NodeId> {
@@ -253,7 +258,7 @@ impl<D: Disk> Leadership<D> {
         if self.changes.is_due(now) && !members.groups.is_empty() {
             self.hint_groups(members);
         }
-        let cluster = Cluster {
+        let cluster = LeaderView {
             groups: members.groups,
             plan: members.plan,
             now,
@@ -262,7 +267,7 @@ impl<D: Disk> Leadership<D> {
             is_rebalancing: self.node.is_rebalancing(),
             is_intact: !members.is_leaving && !members.is_damaged && !members.is_disk_impaired,
             has_bad_disk: members.is_disk_impaired || self.is_short_of_space(),
-            roster: members.roster,
+            configuration: members.configuration,
             peers: members.peers,
             group: members.group,
             entries: self.node.store().entries()?,
@@ -276,23 +281,26 @@ impl<D: Disk> Leadership<D> {
             return Some(successor);
         }
         let may_change = cluster.group.can_change_members()
-            && cluster.entries.is_roster_recoverable()
+            && cluster.entries.is_configuration_recoverable()
             && self.changes.is_due(now);
         // A damaged node may fail to reopen its log, so it steps down only if the others have a
         // majority without it. A learner can lead if it was elected before it applied its demotion.
         let must_leave = members.is_leaving
             || members.is_damaged && cluster.has_intact_majority()
             || cluster.has_healthier_successor()
-            || cluster.roster.is_draining(cluster.own_id)
-            || cluster.roster.voters().all(|id| id != cluster.own_id);
+            || cluster.configuration.is_draining(cluster.own_id)
+            || cluster
+                .configuration
+                .voters()
+                .all(|id| id != cluster.own_id);
         // Wait for an uncommitted membership change, which may demote the successor.
         let must_leave = must_leave && cluster.group.can_change_members();
         let change = may_change.then(|| self.changes.next(cluster, config, out));
         let leave = || must_leave.then(|| cluster.successor().map(Action::HandOver));
         match change.flatten().or_else(|| leave().flatten())? {
-            Action::Commit(roster) => {
+            Action::Commit(configuration) => {
                 let mut log = self.node.store_mut().replicated_log();
-                log.append_roster(&roster.encode());
+                log.append_configuration(&configuration.encode());
             }
             Action::HandOver(to) => self.begin_handover(now, to),
             Action::Wait => {}
@@ -311,18 +319,20 @@ impl<D: Disk> Leadership<D> {
     }
 
     /// Tells the engine which groups may get queues.
-    fn hint_groups(&mut self, members: &Members<'_>) {
+    fn hint_groups(&mut self, members: &MemberStates<'_>) {
         let hint = |it: &GroupView| GroupHint {
             group: it.id,
             leader: it.leader,
             // Until the plan records the founding, the group could be founded again and lose its
             // queues.
             is_open: members
-                .roster
+                .configuration
                 .plans()
                 .any(|(id, plan)| id == it.id && plan.is_founded)
                 && has_majority_of_plan(it)
-                && it.leader.is_some_and(|id| !members.roster.is_draining(id)),
+                && it
+                    .leader
+                    .is_some_and(|id| !members.configuration.is_draining(id)),
         };
         let is_calm = members.groups.iter().all(GroupView::is_settled);
         let may_balance = is_calm && self.node.is_rebalancing();
@@ -343,7 +353,7 @@ impl<D: Disk> Leadership<D> {
     fn advance_handover(
         &mut self,
         now: Millis,
-        members: &Members<'_>,
+        members: &MemberStates<'_>,
         out: &mut Outbox,
     ) -> Option<NodeId> {
         let it = self.handover.as_mut()?;
@@ -360,8 +370,8 @@ impl<D: Disk> Leadership<D> {
             let graces = self.node.engine().remaining_graces(Millis(engine_ms));
             // The graces must arrive before the election starts, so they must fit in a control
             // packet.
-            let fits = graces.weight_bytes() <= Lane::Control.packet_bytes_max() / 2;
-            if members.roster.version >= 2 && !graces.is_empty() && fits {
+            let fits = graces.weight_bytes() <= TrafficClass::Control.packet_bytes_max() / 2;
+            if members.configuration.version >= 2 && !graces.is_empty() && fits {
                 members
                     .peers
                     .send(out, it.to, Body::Graces(self.term, graces), &[]);

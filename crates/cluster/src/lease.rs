@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use tanda_consensus::ReadId;
 use tanda_engine::{GroupId, Millis};
 
-use crate::published::Published;
+use crate::published::PublishedState;
 
 /// Longer than an election, so that clients stay connected during one.
 pub(crate) const LEASE_MS: u64 = 3_000;
@@ -26,7 +26,7 @@ const RETRY_MS: u64 = 100;
 const ANSWERS_MAX: usize = 8;
 
 #[derive(Debug)]
-pub(crate) struct Lease {
+pub(crate) struct NodeLease {
     /// Makes the requests of this process unique in the cluster.
     prefix: u64,
     renew_ms: u64,
@@ -41,7 +41,7 @@ pub(crate) struct Lease {
     digest_as_of: Option<(u64, Millis)>,
 }
 
-impl Lease {
+impl NodeLease {
     pub(crate) const fn new(prefix: u64, group: GroupId) -> Self {
         Self {
             prefix,
@@ -77,7 +77,7 @@ impl Lease {
         self.offered = Some((id, digest));
     }
 
-    pub(crate) fn on_answer(&mut self, now: Millis, id: ReadId, index: u64, own: &Published) {
+    pub(crate) fn on_answer(&mut self, now: Millis, id: ReadId, index: u64, own: &PublishedState) {
         let asked_at = u64::try_from(id ^ (u128::from(self.prefix) << 64)).map(Millis);
         let Some(asked_at) = asked_at.ok().filter(|at| *at <= now) else {
             return;
@@ -108,11 +108,11 @@ impl Lease {
         self.current_as_of >= Some(time)
     }
 
-    pub(crate) fn is_valid(&self, now: Millis, own: &Published) -> bool {
+    pub(crate) fn is_valid(&self, now: Millis, own: &PublishedState) -> bool {
         now < self.end(own)
     }
 
-    pub(crate) fn end(&self, own: &Published) -> Millis {
+    pub(crate) fn end(&self, own: &PublishedState) -> Millis {
         let by_digest = self
             .digest_as_of
             .filter(|it| Some(it.1) > self.current_as_of && it.0 == own.digest());

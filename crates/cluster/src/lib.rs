@@ -8,14 +8,15 @@
 //! exchange *handoffs*. To *found* a cluster or a group is to create it with one member.
 //!
 //! ```text
-//!  connection ─► Router ─► Gateway ─► Node (leader) ─► entries ─► Replication ─► Follower
-//!  connection ◄─ Router ◄─ Gateway ◄─ events, once a majority has synced the entries
+//!  connection ─► Forwarder ─► Gateway ─► Node (leader) ─► entries ─► Replication ─► Follower
+//!  connection ◄─ Forwarder ◄─ Gateway ◄─ events, once a majority has synced the entries
 //! ```
 
 mod backup;
 mod backup_packet;
 mod changes;
 mod config;
+mod configuration;
 mod disk_health;
 mod engine_clock;
 mod forced;
@@ -29,7 +30,6 @@ mod membership;
 mod opening;
 mod packet;
 mod peers;
-mod placement;
 mod probe;
 mod progress;
 mod published;
@@ -39,21 +39,21 @@ mod relay;
 mod released_packets;
 mod replication;
 mod role;
-mod roster;
 mod stage;
 mod transfer;
 mod view;
+mod voters;
 
 pub use backup_packet::{BackupPacket, BackupStep};
 pub use changes::RETIRING;
 pub use config::MemberConfig;
-pub use forced::{Survivor, force_recover, found_again};
+pub use forced::{Survivor, force_recover, recreate_groups};
 pub use groups::{Handoff, ReplicaCommand, ReplicaSpec};
 pub use member::Member;
 pub use membership::REMOVED;
 pub use opening::OpenError;
-pub use packet::{Lane, PROTOCOL_VERSION, Packet};
+pub use packet::{PROTOCOL_VERSION, Packet, TrafficClass};
 pub use peers::PeerAlarms;
 pub use probe::Probe;
-pub use relay::Routes;
+pub use relay::RelayRoutes;
 pub use tanda_engine::CLUSTER_VERSION;

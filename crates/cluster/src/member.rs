@@ -13,16 +13,16 @@ use tanda_node::{
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
-use crate::backup::Backup;
+use crate::backup::BackupState;
 use crate::forwarding::Forwarding;
-use crate::groups::{self, Handoff, ReplicaCommand, Report};
+use crate::groups::{Handoff, HandoffBody, ReplicaCommand, ReplicaReport};
 use crate::membership::Cx;
 use crate::opening::{OpenError, Opened};
 use crate::packet::Outbox;
 use crate::probe::Probe;
-use crate::published::Published;
+use crate::published::PublishedState;
 use crate::role::Role;
-use crate::stage::{Receipt, Stage};
+use crate::stage::{PacketContext, Stage};
 use crate::{MemberConfig, Packet, PeerAlarms};
 
 const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
@@ -41,11 +41,11 @@ pub struct Member<D: Disk> {
     stage: Stage<D>,
     forwarding: Forwarding,
     out: Outbox,
-    published: Published,
+    published: PublishedState,
     started_at: Millis,
     now: Millis,
 
-    backup: Backup,
+    backup: BackupState,
 }
 
 impl<D: Disk> Member<D> {
@@ -71,30 +71,30 @@ impl<D: Disk> Member<D> {
             published: opened.published,
             started_at: now,
             now,
-            backup: Backup::None,
+            backup: BackupState::None,
         };
         member.publish(true);
         Ok(member)
     }
 
-    fn parts(&mut self, now: Millis) -> (Cx<'_, D>, &mut Stage<D>, Receipt<'_>) {
+    fn parts(&mut self, now: Millis) -> (Cx<'_, D>, &mut Stage<D>, PacketContext<'_>) {
         self.now = self.now.max(now);
-        let replica = self.forwarding.replica.as_ref();
+        let meta_link = self.forwarding.meta_link.as_ref();
         let cx = Cx {
             now: self.now,
             role: &mut self.role,
             config: &self.config,
             out: &mut self.out,
             published: &self.published,
-            plan: replica.and_then(|it| it.assignment.as_ref()?.plan.as_ref()),
+            plan: meta_link.and_then(|it| it.assignment.as_ref()?.plan.as_ref()),
         };
-        let receipt = Receipt {
+        let context = PacketContext {
             multiplexer: &mut self.forwarding.multiplexer,
-            replica,
+            meta_link,
             started_at: self.started_at,
-            has_backup: self.backup != Backup::None,
+            has_backup: self.backup != BackupState::None,
         };
-        (cx, &mut self.stage, receipt)
+        (cx, &mut self.stage, context)
     }
 
     /// Reports how far the wall clock is ahead of the caller's clock. Call it before each round,
@@ -114,21 +114,21 @@ impl<D: Disk> Member<D> {
 
     /// Handles a packet from another node. An invalid one is ignored.
     pub fn on_packet(&mut self, now: Millis, bytes: Bytes) {
-        let (mut cx, stage, receipt) = self.parts(now);
-        stage.on_packet(&mut cx, &bytes, receipt);
+        let (mut cx, stage, context) = self.parts(now);
+        stage.on_packet(&mut cx, &bytes, context);
         self.forwarding.has_requests = true;
     }
 
     /// Handles a message from another member of this node.
     pub fn on_handoff(&mut self, now: Millis, handoff: Handoff) {
         self.now = self.now.max(now);
-        if let groups::Body::Report(group, report) = handoff.body {
+        if let HandoffBody::Report(group, report) = handoff.body {
             return self.on_report(group, *report);
         }
-        if let groups::Body::DiskImpaired(group, is_impaired) = handoff.body {
+        if let HandoffBody::DiskImpaired(group, is_impaired) = handoff.body {
             return self.published.hosting.on_disk_impaired(group, is_impaired);
         }
-        if let groups::Body::Assign(it) = &handoff.body {
+        if let HandoffBody::Assign(it) = &handoff.body {
             self.config.implied_version = Some(it.version);
             self.config.meta_offset_ms = it.meta_offset_ms;
             self.published.is_disk_impaired = it.is_disk_impaired;
@@ -138,7 +138,7 @@ impl<D: Disk> Member<D> {
             .on_handoff(self.now, own_id, leadership, handoff.body);
     }
 
-    fn on_report(&mut self, group: GroupId, report: Report) {
+    fn on_report(&mut self, group: GroupId, report: ReplicaReport) {
         if self.published.hosting.on_report(group, report)
             && let Some(it) = self.stage.membership_mut()
         {
@@ -153,7 +153,7 @@ impl<D: Disk> Member<D> {
         self.out.note(format!(
             "the replica of group {group} cannot start: {problem}"
         ));
-        self.on_report(group, Report::failed(problem, is_damage));
+        self.on_report(group, ReplicaReport::failed(problem, is_damage));
     }
 
     /// Takes the commands to start and discard replicas. The caller must execute them in order
@@ -167,7 +167,7 @@ impl<D: Disk> Member<D> {
     pub fn drain_handoffs(&mut self, out: &mut Vec<Handoff>) {
         out.append(&mut self.out.handoffs);
         let stopped = self.stage.problem();
-        if let Some(it) = &mut self.forwarding.replica {
+        if let Some(it) = &mut self.forwarding.meta_link {
             out.extend(it.report(
                 &self.published.view,
                 crate::view::alarms(&self.role),
@@ -255,7 +255,7 @@ impl<D: Disk> Member<D> {
     /// rebuilt only after a change of the leader or of this node's state.
     fn publish(&mut self, mut in_full: bool) {
         let (now, role) = (self.now, &mut self.role);
-        self.published.follow_damage(role);
+        self.published.update_damage(role);
         let Some(it) = self.stage.membership_mut() else {
             self.published
                 .set_outside(self.stage.own_state(&self.config));
@@ -264,12 +264,12 @@ impl<D: Disk> Member<D> {
                 .set_leaders(now, Some(None), &self.published);
         };
         in_full |= core::mem::take(&mut it.is_view_outdated);
-        if self.published.follow_tables(now, it, role) {
+        if self.published.update_tables(now, it, role) {
             self.forwarding.multiplexer.refuse_waiting(now);
         }
         let leader = self
             .published
-            .follow_view(now, it, role, &self.config, in_full);
+            .update_view(now, it, role, &self.config, in_full);
         // Switch to the new leader only after the old gateway has sent its last packets.
         self.forwarding.set_leaders(
             now,
@@ -283,7 +283,7 @@ impl<D: Disk> Member<D> {
             let (view, offset_ms) = (&*self.published.view, it.engine_clock.offset_ms());
             let (hosting, out) = (&mut self.published.hosting, &mut self.out.handoffs);
             let is_impaired = self.published.is_disk_impaired;
-            let result = hosting.reconcile((view, &it.roster), offset_ms, is_impaired, out);
+            let result = hosting.reconcile((view, &it.configuration), offset_ms, is_impaired, out);
             let (mut cx, stage, _) = self.parts(now);
             stage.stop_on(&mut cx, result);
         }
@@ -384,7 +384,7 @@ impl<D: Disk> Member<D> {
     /// # Errors
     /// Another backup, or a snapshot for another node, is in progress.
     pub fn begin_backup(&mut self) -> Result<(), BackupRefused> {
-        if self.backup != Backup::None
+        if self.backup != BackupState::None
             || self
                 .stage
                 .membership()
@@ -394,7 +394,7 @@ impl<D: Disk> Member<D> {
         }
         // Start at the next millisecond: a lease request from this one may predate the backup.
         let since = self.now.after_ms(1);
-        self.backup = Backup::Waiting(since);
+        self.backup = BackupState::Waiting(since);
         if let Some(it) = self.stage.membership_mut() {
             it.lease.ask_at(since);
         }

@@ -12,18 +12,18 @@ use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
 pub(crate) use self::context::Cx;
-use self::report::{Reporter, next_tick};
+use self::report::{StatusReporter, next_tick};
+use crate::configuration::ClusterConfiguration;
 use crate::disk_health::DiskHealth;
 use crate::engine_clock::EngineClock;
-use crate::leadership::{Leadership, Members};
-use crate::lease::Lease;
+use crate::leadership::{Leadership, MemberStates};
+use crate::lease::NodeLease;
 use crate::packet::{Body, Transfer};
 use crate::peers::{Peers, Status};
 use crate::relay::Reachability;
 use crate::replication::Replication;
 use crate::role::Role;
-use crate::roster::Roster;
-use crate::transfer::{CatchUp, Sender};
+use crate::transfer::{CatchUp, SnapshotSender};
 use crate::{MemberConfig, view};
 
 /// A follower drops new entries while its unsynced bytes exceed this.
@@ -39,17 +39,17 @@ pub const REMOVED: &str =
 
 /// The state of a member that has joined its group. If a method returns an error, the member must
 /// stop.
-pub(crate) struct Membership<D: Disk> {
+pub(crate) struct GroupMembership<D: Disk> {
     pub(crate) id: NodeId,
-    pub(crate) roster: Roster,
-    roster_index: u64,
+    pub(crate) configuration: ClusterConfiguration,
+    configuration_index: u64,
     pub(crate) replication: Replication,
     pub(crate) peers: Peers,
-    pub(crate) lease: Lease,
-    pub(crate) reporter: Reporter,
+    pub(crate) lease: NodeLease,
+    pub(crate) reporter: StatusReporter,
     pub(crate) engine_clock: EngineClock,
     pub(crate) catch_up: CatchUp,
-    pub(crate) sender: Sender<D>,
+    pub(crate) sender: SnapshotSender<D>,
     tick_at: Millis,
     /// This node starts no election before this time.
     quiet_until: Millis,
@@ -70,28 +70,28 @@ pub(crate) struct Membership<D: Disk> {
     pub(crate) reopening: Option<BackgroundJob<D>>,
 }
 
-impl<D: Disk> Membership<D> {
+impl<D: Disk> GroupMembership<D> {
     pub(crate) fn new(
         now: Millis,
         config: &MemberConfig,
         entries: &Entries,
     ) -> Result<Self, String> {
-        let roster = Roster::of(entries, &config.info)?;
-        let id = roster.id_of(config.instance()).ok_or(REMOVED)?;
+        let configuration = ClusterConfiguration::of(entries, &config.info)?;
+        let id = configuration.id_of(config.instance()).ok_or(REMOVED)?;
         let mut peers = Peers::default();
-        peers.on_roster(now, &roster, id);
+        peers.on_configuration(now, &configuration, id);
         Ok(Self {
             id,
-            replication: Replication::new(id, config.seed, &roster, entries)?,
-            roster,
-            roster_index: entries.roster().0,
+            replication: Replication::new(id, config.seed, &configuration, entries)?,
+            configuration,
+            configuration_index: entries.configuration().0,
             peers,
-            lease: Lease::new(config.seed ^ (id.0 << 56), config.group()),
-            reporter: Reporter::default(),
+            lease: NodeLease::new(config.seed ^ (id.0 << 56), config.group()),
+            reporter: StatusReporter::default(),
             engine_clock: EngineClock::default(),
             is_view_outdated: false,
             catch_up: CatchUp::new(id, config.seed),
-            sender: Sender::new(config.transfer_bytes_per_second),
+            sender: SnapshotSender::new(config.transfer_bytes_per_second),
             tick_at: now,
             quiet_until: now,
             led_at: now,
@@ -112,13 +112,13 @@ impl<D: Disk> Membership<D> {
     /// Rebuilds the group from a log that was reopened or replaced.
     pub(crate) fn restart(&mut self, cx: &Cx<'_, D>) -> Result<(), String> {
         let entries = cx.role.entries().ok_or("the log has lost its entries")?;
-        self.set_roster(cx.now, entries, cx.config)?;
-        self.sender = Sender::new(cx.config.transfer_bytes_per_second);
+        self.set_configuration(cx.now, entries, cx.config)?;
+        self.sender = SnapshotSender::new(cx.config.transfer_bytes_per_second);
         self.reporter.earlier_elections += self.group().elections();
         let seed = cx.config.seed ^ cx.now.0;
         let (term, leader) = (self.group().term(), self.group().leader());
-        self.replication = Replication::new(self.id, seed, &self.roster, entries)?;
-        // Keep the known leader, or the router would end its session.
+        self.replication = Replication::new(self.id, seed, &self.configuration, entries)?;
+        // Keep the known leader, or the forwarder would end its session.
         if let Some(leader) = leader.filter(|it| *it != self.id.0 && term == self.group().term()) {
             self.replication.group.follow(leader);
         }
@@ -126,16 +126,20 @@ impl<D: Disk> Membership<D> {
         Ok(())
     }
 
-    fn set_roster(
+    fn set_configuration(
         &mut self,
         now: Millis,
         entries: &Entries,
         config: &MemberConfig,
     ) -> Result<(), String> {
-        (self.roster, self.roster_index) = (Roster::of(entries, &config.info)?, entries.roster().0);
-        self.peers.on_roster(now, &self.roster, self.id);
+        (self.configuration, self.configuration_index) = (
+            ClusterConfiguration::of(entries, &config.info)?,
+            entries.configuration().0,
+        );
+        self.peers
+            .on_configuration(now, &self.configuration, self.id);
         self.is_view_outdated = true;
-        self.roster
+        self.configuration
             .nodes
             .get(&self.id)
             .map(drop)
@@ -273,12 +277,12 @@ impl<D: Disk> Membership<D> {
         };
         let applied = entries.applied();
         let (is_stable, mut changed) = (entries.is_stable() && !cx.role.is_deposed(), Ok(()));
-        if entries.roster().0 != self.roster_index {
-            self.set_roster(cx.now, entries, cx.config)?;
-            let members = self.roster.members();
+        if entries.configuration().0 != self.configuration_index {
+            self.set_configuration(cx.now, entries, cx.config)?;
+            let members = self.configuration.members();
             self.with_group(cx, |group| changed = group.on_members(&members));
             if let Some(it) = cx.role.leadership_mut() {
-                it.node.set_cluster_version(self.roster.version);
+                it.node.set_cluster_version(self.configuration.version);
             }
         }
         self.replication.group.on_applied(applied);
@@ -337,10 +341,11 @@ impl<D: Disk> Membership<D> {
             self.led_at = cx.now;
         }
         cx.check_disk(&mut self.disk);
-        if host.is_none() && self.roster.version >= 2 {
+        if host.is_none() && self.configuration.version >= 2 {
             self.reachability.on_tick(cx.now, &self.peers, cx.out);
         }
-        let is_last_resort = self.roster.is_draining(self.id) || cx.published.is_unfit_to_lead();
+        let is_last_resort =
+            self.configuration.is_draining(self.id) || cx.published.is_unfit_to_lead();
         let drained_ms = u64::from(is_last_resort) * DRAINED_WAIT_MS;
         let may_campaign = self.quiet_until.max(self.led_at.after_ms(drained_ms)) <= cx.now
             && cx.role.follower().is_some_and(|it| it.replica().is_some())
@@ -374,7 +379,8 @@ impl<D: Disk> Membership<D> {
             return Ok(false);
         }
         let clock = self.engine_clock;
-        let Some(offset_ms) = clock.start_offset_ms(cx.config, &self.peers, &self.roster) else {
+        let Some(offset_ms) = clock.start_offset_ms(cx.config, &self.peers, &self.configuration)
+        else {
             return Ok(false);
         };
         // Starting the engine blocks this thread, so first send the status that announces it.
@@ -390,7 +396,7 @@ impl<D: Disk> Membership<D> {
     fn promote(&mut self, cx: &mut Cx<'_, D>, offset_ms: i64) -> Result<(), String> {
         let term = self.group().term();
         if let Role::Follower(mut follower) = cx.role.take() {
-            follower.set_cluster_version(self.roster.version);
+            follower.set_cluster_version(self.configuration.version);
             let started = follower.promote(cx.now, term, offset_ms, self.reporter.start_ms());
             let node =
                 started.map_err(|error| format!("the engine cannot start: {}", error.problem))?;
@@ -407,9 +413,9 @@ impl<D: Disk> Membership<D> {
         let Some(it) = cx.role.leadership_mut() else {
             return;
         };
-        let members = Members {
+        let members = MemberStates {
             own_id: self.id,
-            roster: &self.roster,
+            configuration: &self.configuration,
             peers: &self.peers,
             group: &self.replication.group,
             is_leaving: self.is_leaving,

@@ -11,7 +11,7 @@ use crate::groups::Hosting;
 use crate::joining::{HAS_DATA, recover_single_node};
 use crate::membership::Cx;
 use crate::packet::Outbox;
-use crate::published::Published;
+use crate::published::PublishedState;
 use crate::role::Role;
 use crate::stage::Stage;
 
@@ -32,7 +32,7 @@ pub(crate) struct Opened<D: Disk> {
     pub(crate) role: Role<D>,
     pub(crate) stage: Stage<D>,
     pub(crate) out: Outbox,
-    pub(crate) published: Published,
+    pub(crate) published: PublishedState,
 }
 
 impl<D: Disk> Opened<D> {
@@ -60,7 +60,7 @@ impl<D: Disk> Opened<D> {
         }
         let (mut role, mut out) = (Role::Follower(Box::new(follower)), Outbox::default());
         out.group = config.group();
-        let mut published = Published::default();
+        let mut published = PublishedState::default();
         if out.group.is_meta() {
             published.hosting = Hosting::new(&config.stored_groups);
         }

@@ -8,9 +8,9 @@ use tanda_consensus::{Message, Position, ReadId};
 use tanda_engine::{NodeId, NodeInfo, RemainingGraces};
 use tanda_forward::{Downstream, Upstream};
 
-use crate::groups::Handoff;
+use crate::configuration::ClusterConfiguration;
+use crate::groups::{Handoff, HandoffBody};
 use crate::peers::Status;
-use crate::roster::Roster;
 use tanda_engine::GroupId;
 
 /// The version of the link protocol. Links reject a peer with another version, so adjacent releases
@@ -20,7 +20,7 @@ pub const PROTOCOL_VERSION: u16 = 1;
 
 /// A class of packets with its own connection, so that one class never waits for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Lane {
+pub enum TrafficClass {
     /// Heartbeats, votes and membership.
     Control,
     /// Log entries.
@@ -31,8 +31,8 @@ pub enum Lane {
     Snapshot,
 }
 
-impl Lane {
-    /// All lanes.
+impl TrafficClass {
+    /// All traffic classes.
     pub const ALL: [Self; 4] = [
         Self::Control,
         Self::Replication,
@@ -56,7 +56,7 @@ pub struct Packet {
     /// The recipient's address.
     pub to: Arc<str>,
     /// Selects the connection.
-    pub lane: Lane,
+    pub class: TrafficClass,
     /// What to pass to the recipient's [`Member::on_packet`](crate::Member::on_packet).
     pub bytes: Bytes,
 }
@@ -96,7 +96,7 @@ pub(crate) enum Body {
     NoCluster(Box<Applicant>),
     /// The answer to `Join` until the applicant is admitted, with the leader's address.
     NotYet(Option<String>),
-    Welcome(Roster),
+    Welcome(ClusterConfiguration),
     /// The recipient is no longer a member.
     Removed,
     /// The node at this address belongs to another cluster.
@@ -146,7 +146,7 @@ pub(crate) enum Transfer {
 pub(crate) struct PartHead {
     pub(crate) position: Position,
     pub(crate) stable_from: u64,
-    pub(crate) roster: Bytes,
+    pub(crate) configuration: Bytes,
     pub(crate) lens: Vec<u32>,
     pub(crate) is_last: bool,
 }
@@ -204,7 +204,7 @@ impl Outbox {
         self.send_envelope(to.1, &envelope, records);
     }
 
-    pub(crate) fn hand_to_meta(&mut self, body: crate::groups::Body) {
+    pub(crate) fn hand_to_meta(&mut self, body: HandoffBody) {
         self.handoffs.push(Handoff {
             to: GroupId::META,
             body,
@@ -212,13 +212,13 @@ impl Outbox {
     }
 
     pub(crate) fn send_envelope(&mut self, to: Arc<str>, envelope: &Envelope, records: &[Bytes]) {
-        let lane = match &envelope.body {
+        let class = match &envelope.body {
             Body::Raft(Message {
                 body: tanda_consensus::Body::Append { .. },
                 ..
-            }) => Lane::Replication,
-            Body::Upstream(_) | Body::Downstream(..) => Lane::Forwarding,
-            Body::Transfer(Transfer::Part { .. }) => Lane::Snapshot,
+            }) => TrafficClass::Replication,
+            Body::Upstream(_) | Body::Downstream(..) => TrafficClass::Forwarding,
+            Body::Transfer(Transfer::Part { .. }) => TrafficClass::Snapshot,
             Body::Raft(_)
             | Body::Status(_)
             | Body::Transfer(_)
@@ -231,7 +231,7 @@ impl Outbox {
             | Body::OtherVersion(_)
             | Body::Heard(_)
             | Body::Graces(..)
-            | Body::OtherCluster(_) => Lane::Control,
+            | Body::OtherCluster(_) => TrafficClass::Control,
         };
 
         let head_bytes = postcard::experimental::serialized_size(envelope).unwrap_or(0);
@@ -243,7 +243,7 @@ impl Outbox {
                     .for_each(|record| bytes.extend_from_slice(record));
                 self.packets.push(Packet {
                     to,
-                    lane,
+                    class,
                     bytes: bytes.into(),
                 });
             }

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_engine::{Millis, NodeId, NodeInfo, NodeRole};
 
-use crate::groups::Led;
+use crate::configuration::{ClusterConfiguration, NODES_MAX};
+use crate::groups::LedGroup;
 use crate::packet::{Body, Outbox};
-use crate::roster::{NODES_MAX, Roster};
 use tanda_engine::GroupId;
 
 /// A node that has sent nothing for this long is unreachable.
@@ -63,7 +63,7 @@ pub(crate) struct Status {
     /// The recipient should send its status at once.
     pub(crate) wants_reply: bool,
     /// The data groups that the node leads.
-    pub(crate) led: Vec<Led>,
+    pub(crate) led: Vec<LedGroup>,
 }
 
 impl Status {
@@ -93,16 +93,21 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub(crate) fn on_roster(&mut self, now: Millis, roster: &Roster, own_id: NodeId) {
+    pub(crate) fn on_configuration(
+        &mut self,
+        now: Millis,
+        configuration: &ClusterConfiguration,
+        own_id: NodeId,
+    ) {
         if self
             .all
-            .extract_if(.., |id, _| roster.was_removed(*id))
+            .extract_if(.., |id, _| configuration.was_removed(*id))
             .count()
             > 0
         {
             self.removed_at = Some(now);
         }
-        for (id, node) in roster.nodes.iter().filter(|(id, _)| **id != own_id) {
+        for (id, node) in configuration.nodes.iter().filter(|(id, _)| **id != own_id) {
             let peer = self.all.entry(*id).or_insert_with(Peer::new);
             // The address in a node's status is newer than the one in the log.
             if peer.status.is_none() {
@@ -187,7 +192,7 @@ impl Peers {
 
     /// The `addresses` that belong to no reachable peer. Empty if there are peers and all are
     /// reachable.
-    pub(crate) fn unexplained<'a>(&self, now: Millis, addresses: &'a [String]) -> Vec<&'a String> {
+    pub(crate) fn unreached<'a>(&self, now: Millis, addresses: &'a [String]) -> Vec<&'a String> {
         if !self.all.is_empty() && self.ids().all(|id| self.is_reachable(now, id)) {
             return Vec::new();
         }

@@ -41,7 +41,9 @@ impl<D: Disk> Probe<'_, D> {
     /// The voters as of the applied entry. The member's view shows them only after its next tick.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {
         let membership = self.stage.membership();
-        membership.into_iter().flat_map(|it| it.roster.voters())
+        membership
+            .into_iter()
+            .flat_map(|it| it.configuration.voters())
     }
 
     /// See [`tanda_node::Follower::digest`]; `None` while the member leads.

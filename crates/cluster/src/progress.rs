@@ -16,7 +16,7 @@ const BEHIND_MS: u64 = 5_000;
 const OUTDATED_MS: u64 = 2_400;
 
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct GroupProgress {
     /// The newest commit index that any member has reported.
     commit: u64,
     members: BTreeMap<NodeId, MemberProgress>,
@@ -38,8 +38,8 @@ struct MemberProgress {
     crashed_at: Option<Millis>,
 }
 
-impl Progress {
-    pub(crate) fn follow(&mut self, now: Millis, own_id: NodeId, own: &Status, peers: &Peers) {
+impl GroupProgress {
+    pub(crate) fn update(&mut self, now: Millis, own_id: NodeId, own: &Status, peers: &Peers) {
         let statuses = || peers.ids().filter_map(|id| Some((id, peers.status(id)?)));
         self.commit = statuses().map(|it| it.1.commit).fold(own.commit, u64::max);
         self.members
@@ -49,7 +49,7 @@ impl Progress {
             it.on_status(status, peers.get(id).and_then(|peer| peer.heard_at));
             let is_reachable = id == own_id || peers.is_reachable(now, id);
             if is_reachable && !status.is_leaving && !it.is_incomplete {
-                it.pursue(now, self.commit);
+                it.update_caught_up(now, self.commit);
             } else {
                 (it.target, it.is_caught_up) = (None, false);
             }
@@ -91,7 +91,7 @@ impl MemberProgress {
 
     /// Updates `is_caught_up`. Under load a status always trails the current commit index, so it is
     /// compared with an earlier one.
-    fn pursue(&mut self, now: Millis, commit: u64) {
+    fn update_caught_up(&mut self, now: Millis, commit: u64) {
         let (index, since) = *self.target.get_or_insert((commit, now));
         let is_in_time = now < since.after_ms(BEHIND_MS);
         if self.applied >= index.min(commit) {

@@ -12,14 +12,14 @@ use tanda_node::{Entries, Store, Tables};
 use tanda_wal::Disk;
 
 use crate::groups::Hosting;
-use crate::membership::Membership;
-use crate::progress::Progress;
+use crate::membership::GroupMembership;
+use crate::progress::GroupProgress;
 use crate::readiness::Readiness;
 use crate::role::Role;
 use crate::{MemberConfig, view};
 
 #[derive(Default)]
-pub(crate) struct Published {
+pub(crate) struct PublishedState {
     pub(crate) keys: Arc<ApiKeyTable>,
     pub(crate) users: Arc<UserTable>,
     pub(crate) quotas: Arc<QuotaTable>,
@@ -33,7 +33,7 @@ pub(crate) struct Published {
     pub(crate) lease: Range<Millis>,
     pub(crate) view: Arc<ClusterView>,
     pub(crate) hosting: Hosting,
-    pub(crate) progress: Progress,
+    pub(crate) progress: GroupProgress,
     readiness: Readiness,
     /// The committed virtual hosts, sorted.
     vhosts: Vec<VhostId>,
@@ -42,12 +42,12 @@ pub(crate) struct Published {
     pub(crate) deleted_vhosts: Vec<VhostId>,
 }
 
-impl Published {
+impl PublishedState {
     pub(crate) const fn is_unfit_to_lead(&self) -> bool {
         self.damage.is_some() || self.is_disk_impaired
     }
 
-    pub(crate) fn follow_damage<D: Disk>(&mut self, role: &Role<D>) {
+    pub(crate) fn update_damage<D: Disk>(&mut self, role: &Role<D>) {
         if self.damage.is_none() {
             self.damage = role.store().and_then(Store::damage).map(str::to_owned);
         }
@@ -55,10 +55,10 @@ impl Published {
 
     /// Copies the role's users, keys and quotas. Returns `true` if they changed while the node had
     /// no lease, in which case waiting requests may rely on revoked permissions.
-    pub(crate) fn follow_tables<D: Disk>(
+    pub(crate) fn update_tables<D: Disk>(
         &mut self,
         now: Millis,
-        it: &Membership<D>,
+        it: &GroupMembership<D>,
         role: &mut Role<D>,
     ) -> bool {
         let was_current = self.view.own_state == OwnState::Current && it.lease.is_valid(now, self);
@@ -71,30 +71,30 @@ impl Published {
     }
 
     /// Updates the lease and the view. Returns the leader to which the node may forward requests.
-    pub(crate) fn follow_view<D: Disk>(
+    pub(crate) fn update_view<D: Disk>(
         &mut self,
         now: Millis,
-        it: &Membership<D>,
+        it: &GroupMembership<D>,
         role: &Role<D>,
         config: &MemberConfig,
         in_full: bool,
     ) -> Option<Leader> {
         let (own_state, leader) = (view::own_state(now, it, role, self), view::leader(it, role));
-        self.follow_lease(now, it, own_state == OwnState::Current);
+        self.update_lease(now, it, own_state == OwnState::Current);
         if config.group().is_meta() {
             self.is_disk_impaired = it.disk.is_impaired() || self.hosting.is_disk_impaired();
         }
         let has_moved = (&self.view.own_state, self.view.leader) != (&own_state, leader);
         if in_full {
-            self.hosting.follow_leaders(now, it.id, &it.peers);
+            self.hosting.update_leaders(now, it.id, &it.peers);
         }
         if in_full || has_moved || role.is_deposed() {
             let own = view::status(now, it, role, config, self);
-            self.progress.follow(now, it.id, &own, &it.peers);
+            self.progress.update(now, it.id, &own, &it.peers);
             let mut view = view::describe(now, it, role, &own, config, self);
-            view.has_caught_up = self.readiness.follow(now, &view);
+            view.has_caught_up = self.readiness.update(now, &view);
             self.set_view(view);
-            self.follow_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
+            self.update_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
         }
         let id = leader.filter(|_| self.view.own_state == OwnState::Current)?;
         Some(Leader {
@@ -104,9 +104,9 @@ impl Published {
         })
     }
 
-    fn follow_lease<D: Disk>(&mut self, now: Millis, it: &Membership<D>, is_current: bool) {
+    fn update_lease<D: Disk>(&mut self, now: Millis, it: &GroupMembership<D>, is_current: bool) {
         // The only member of a cluster cannot miss a change, so its lease never ends.
-        let is_alone = it.roster.nodes.len() == 1;
+        let is_alone = it.configuration.nodes.len() == 1;
         let end = if is_alone {
             Millis::NEVER
         } else if is_current {
@@ -165,7 +165,7 @@ impl Published {
 
     /// Detects deleted virtual hosts. `present` lists those that exist as of an entry, and takes
     /// effect once `applied` reaches that entry.
-    fn follow_vhosts(&mut self, present: Option<(Vec<VhostId>, u64)>, applied: u64) {
+    fn update_vhosts(&mut self, present: Option<(Vec<VhostId>, u64)>, applied: u64) {
         let Some(present) = present else {
             // The engine has stopped, so its uncommitted changes may be lost.
             self.newer_vhosts = None;

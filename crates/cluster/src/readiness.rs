@@ -17,7 +17,7 @@ pub(crate) struct Readiness {
 impl Readiness {
     /// Computes [`ClusterView::has_caught_up`]. Once true it stays true, because one broken group
     /// would otherwise take every node out of a load balancer.
-    pub(crate) fn follow(&mut self, now: Millis, view: &ClusterView) -> bool {
+    pub(crate) fn update(&mut self, now: Millis, view: &ClusterView) -> bool {
         let own = view.own_id.and_then(|id| view.node(id));
         let is_waiting = !self.has_caught_up && view.own_state == OwnState::Current;
         let Some(own) = own.filter(|_| is_waiting) else {
@@ -112,7 +112,7 @@ mod tests {
             (63_000, Some(3), false, true),
         ] {
             assert_eq!(
-                readiness.follow(Millis(at), &view(leader, is_up)),
+                readiness.update(Millis(at), &view(leader, is_up)),
                 expected,
                 "{at}"
             );
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn a_group_without_a_leader_delays_a_node_only_briefly() {
         let mut readiness = Readiness::default();
-        let ready = [0, LEADER_WAIT_MS].map(|at| readiness.follow(Millis(at), &view(None, false)));
+        let ready = [0, LEADER_WAIT_MS].map(|at| readiness.update(Millis(at), &view(None, false)));
         assert_eq!(ready, [false, true]);
     }
 
@@ -130,6 +130,6 @@ mod tests {
     fn a_node_waits_for_the_replica_that_it_must_replace() {
         let mut view = view(Some(2), false);
         view.groups[0].planned = vec![NodeId(9)];
-        assert!(!Readiness::default().follow(Millis(0), &view));
+        assert!(!Readiness::default().update(Millis(0), &view));
     }
 }

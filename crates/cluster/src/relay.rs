@@ -1,7 +1,7 @@
 //! Sends packets through a third node while the link between two nodes is down.
 //!
 //! Each node regularly tells every other node whose reports reach it directly. [`Reachability`]
-//! chooses relays from these reports, and the caller passes all packets through [`Routes`].
+//! chooses relays from these reports, and the caller passes all packets through [`RelayRoutes`].
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use bytes::Bytes;
 use tanda_consensus::TICK_MS;
 use tanda_engine::{ClusterView, Millis, NodeId};
 
+use crate::configuration::NODES_MAX;
 use crate::packet::{Body, Envelope, Outbox};
 use crate::peers::Peers;
-use crate::roster::NODES_MAX;
-use crate::{Lane, Packet};
+use crate::{Packet, TrafficClass};
 
 /// The first byte of a relayed packet. A member's packets start with a lower group number.
 const TAG: u8 = 253;
@@ -29,12 +29,12 @@ const WORKING_TICKS: u64 = 3_000 / TICK_MS;
 pub(crate) struct Reachability {
     /// Each peer's last report of the nodes that reach it directly, and when that arrived.
     reports: BTreeMap<NodeId, (Vec<NodeId>, Millis)>,
-    routes: BTreeMap<NodeId, Route>,
+    routes: BTreeMap<NodeId, PeerRoute>,
     report_at: Millis,
 }
 
 #[derive(Debug, Default)]
-struct Route {
+struct PeerRoute {
     relay: Option<NodeId>,
     /// For how long another route has been better.
     worse_ticks: u64,
@@ -106,9 +106,9 @@ impl Reachability {
 
 /// The routes in a node's view of the meta group, which apply to all its packets.
 #[derive(Clone, Copy, Debug)]
-pub struct Routes<'a>(pub &'a ClusterView);
+pub struct RelayRoutes<'a>(pub &'a ClusterView);
 
-impl Routes<'_> {
+impl RelayRoutes<'_> {
     /// Addresses an outgoing packet to its relay, if it needs one.
     #[must_use]
     pub fn apply(self, packet: Packet) -> Packet {
@@ -121,19 +121,19 @@ impl Routes<'_> {
             .relays
             .iter()
             .find(|it| self.address(it.0) == Some(&packet.to))?;
-        let (lane, is_meta) = (packet.lane, Packet::group_of(&packet.bytes).is_meta());
+        let (class, is_meta) = (packet.class, Packet::group_of(&packet.bytes).is_meta());
         // `Heard` packets test the direct link, so they are never relayed.
-        if lane == Lane::Control
+        if class == TrafficClass::Control
             && is_meta
             && matches!(Envelope::decode(&packet.bytes)?.0.body, Body::Heard(_))
         {
             return None;
         }
-        let bytes = [&[TAG, lane as u8][..], &to.0.to_be_bytes(), &packet.bytes].concat();
+        let bytes = [&[TAG, class as u8][..], &to.0.to_be_bytes(), &packet.bytes].concat();
         let to = self.address(*relay)?.into();
-        (bytes.len() <= lane.packet_bytes_max()).then(|| Packet {
+        (bytes.len() <= class.packet_bytes_max()).then(|| Packet {
             to,
-            lane,
+            class,
             bytes: bytes.into(),
         })
     }
@@ -141,14 +141,14 @@ impl Routes<'_> {
     /// Unwraps an incoming packet that this node must relay; `None` for any other packet.
     #[must_use]
     pub fn relay(self, bytes: &Bytes) -> Option<Packet> {
-        let (lane, rest) = bytes.strip_prefix(&[TAG])?.split_first()?;
+        let (class, rest) = bytes.strip_prefix(&[TAG])?.split_first()?;
         let (to, rest) = rest.split_first_chunk()?;
-        let lane = *Lane::ALL.get(usize::from(*lane))?;
+        let class = *TrafficClass::ALL.get(usize::from(*class))?;
         let to = self.address(NodeId(u64::from_be_bytes(*to)))?.into();
-        let is_valid = *rest.first()? != TAG && rest.len() <= lane.packet_bytes_max();
+        let is_valid = *rest.first()? != TAG && rest.len() <= class.packet_bytes_max();
         is_valid.then(|| Packet {
             to,
-            lane,
+            class,
             bytes: bytes.slice_ref(rest),
         })
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use data_encoding::BASE64;
 use serde::{Serialize, de::DeserializeOwned};
-use tanda_forward::{GatewayMessage, RouterMessage};
+use tanda_forward::{ForwarderMessage, GatewayMessage};
 
 use crate::BackupPacket;
 use crate::packet::{Body, Envelope, Transfer, split};
@@ -64,7 +64,7 @@ fn round_trip(base64: &str) -> Checked<String> {
     let mut json = values::<Envelope>(&bytes[..bytes.len() - records.len()])?;
     let mut lens = Vec::new();
     if let Body::Upstream(packet) = &envelope.body {
-        json += &values::<RouterMessage>(&fragment(packet)?)?;
+        json += &values::<ForwarderMessage>(&fragment(packet)?)?;
     } else if let Body::Downstream(_, packet) = &envelope.body {
         json += &values::<GatewayMessage>(&fragment(packet)?)?;
     } else if let Body::Transfer(Transfer::Part { head, .. }) = &envelope.body {

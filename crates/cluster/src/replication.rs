@@ -10,10 +10,10 @@ use tanda_engine::{Lsn, Millis, NodeId};
 use tanda_node::{Entries, Entry, Store};
 use tanda_wal::{Disk, ReadError};
 
-use self::window::Windows;
+use self::window::AppendWindows;
+use crate::configuration::ClusterConfiguration;
 use crate::packet::{Body, Outbox, split};
 use crate::peers::Peers;
-use crate::roster::Roster;
 
 /// The log and the network, borrowed for the Raft group's writes and messages.
 pub(crate) struct Io<'a, D: Disk> {
@@ -27,14 +27,14 @@ pub(crate) struct Replication {
     pub(crate) group: Group,
     /// Writes that are not durable yet: the end of each in the log, and its number.
     unsynced: VecDeque<(Lsn, u64)>,
-    windows: Windows,
+    windows: AppendWindows,
 }
 
 impl Replication {
     pub(crate) fn new(
         id: NodeId,
         seed: u64,
-        roster: &Roster,
+        configuration: &ClusterConfiguration,
         entries: &Entries,
     ) -> Result<Self, String> {
         let ((term, index), (vote_term, candidate)) = (entries.base(), entries.vote());
@@ -49,12 +49,12 @@ impl Replication {
                 .map(head_of)
                 .collect(),
             applied: entries.applied(),
-            members: roster.members(),
+            members: configuration.members(),
         };
         Ok(Self {
             group: Group::new(id.0, seed, recovered)?,
             unsynced: VecDeque::new(),
-            windows: Windows::default(),
+            windows: AppendWindows::default(),
         })
     }
 
@@ -66,7 +66,7 @@ impl Replication {
     ) -> R {
         self.propose(io);
         let result = change(&mut self.group);
-        self.settle(io, 0, &[]);
+        self.write_and_send(io, 0, &[]);
         result
     }
 
@@ -107,26 +107,26 @@ impl Replication {
         };
         self.propose(io);
         let step = self.group.step(from.0, message);
-        self.settle(io, first, &records);
+        self.write_and_send(io, first, &records);
         step
     }
 
     /// Proposes the engine's new entries to Raft. This must precede any other change to the group.
     pub(crate) fn propose<D: Disk>(&mut self, io: &mut Io<'_, D>) {
-        self.settle(io, 0, &[]);
+        self.write_and_send(io, 0, &[]);
         while let Some(entries) = io.store.replicated_log().entries() {
             let count = self.group.propose(entries.unproposed().map(head_of));
             if count == 0 {
                 return;
             }
             entries.on_proposed(count);
-            self.settle(io, 0, &[]);
+            self.write_and_send(io, 0, &[]);
         }
     }
 
     /// Appends the group's pending writes to the log, and sends its messages. `records` holds the
     /// contents of received entries, starting at the index `first`.
-    fn settle<D: Disk>(&mut self, io: &mut Io<'_, D>, first: u64, records: &[Bytes]) {
+    fn write_and_send<D: Disk>(&mut self, io: &mut Io<'_, D>, first: u64, records: &[Bytes]) {
         if let Some(writes) = self.group.take_writes() {
             let mut log = io.store.replicated_log();
             if let Some(vote) = writes.vote {
@@ -214,6 +214,6 @@ const fn head_of(entry: Entry) -> EntryHead {
     EntryHead {
         term: entry.term,
         len: entry.len,
-        changes_members: entry.is_roster,
+        changes_members: entry.is_configuration,
     }
 }

@@ -9,28 +9,28 @@ use tanda_node::{BackgroundJob, BackgroundOutcome, Base, Follower};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::groups::Replica;
+use crate::configuration::{is_plain, is_valid_info};
+use crate::groups::MetaLink;
 use crate::joining::{Joined, Joining};
-use crate::membership::{Cx, Membership, REMOVED};
+use crate::membership::{Cx, GroupMembership, REMOVED};
 use crate::packet::{Applicant, Body, Envelope};
 use crate::role::Role;
-use crate::roster::{is_plain, is_valid_info};
 
 /// A member stops if only nodes of another cluster have answered it for this long after its start.
 const OTHER_CLUSTER_MS: u64 = 3_000;
 
 pub(crate) enum Stage<D: Disk> {
     Joining(Joining),
-    Member(Box<Membership<D>>),
+    Member(Box<GroupMembership<D>>),
     /// The member has stopped for this reason.
     Stopped(String),
 }
 
 /// The other state of the member that handling a packet needs.
-pub(crate) struct Receipt<'a> {
+pub(crate) struct PacketContext<'a> {
     pub(crate) multiplexer: &'a mut Multiplexer,
     /// Only in a data group.
-    pub(crate) replica: Option<&'a Replica>,
+    pub(crate) meta_link: Option<&'a MetaLink>,
     pub(crate) started_at: Millis,
     pub(crate) has_backup: bool,
 }
@@ -44,16 +44,16 @@ impl<D: Disk> Stage<D> {
                 .is_some_and(Follower::has_single_node_data);
             return Self::Joining(Joining::new(has_data));
         };
-        match Membership::new(cx.now, cx.config, entries) {
+        match GroupMembership::new(cx.now, cx.config, entries) {
             Ok(it) => {
-                (cx.out.cluster_id, cx.out.from) = (it.roster.cluster_id, it.id);
+                (cx.out.cluster_id, cx.out.from) = (it.configuration.cluster_id, it.id);
                 Self::Member(Box::new(it))
             }
             Err(problem) => Self::Stopped(problem),
         }
     }
 
-    pub(crate) fn membership(&self) -> Option<&Membership<D>> {
+    pub(crate) fn membership(&self) -> Option<&GroupMembership<D>> {
         if let Self::Member(it) = self {
             Some(it)
         } else {
@@ -61,7 +61,7 @@ impl<D: Disk> Stage<D> {
         }
     }
 
-    pub(crate) fn membership_mut(&mut self) -> Option<&mut Membership<D>> {
+    pub(crate) fn membership_mut(&mut self) -> Option<&mut GroupMembership<D>> {
         if let Self::Member(it) = self {
             Some(it)
         } else {
@@ -104,7 +104,7 @@ impl<D: Disk> Stage<D> {
         self.stop_on(cx, result).unwrap_or((false, true))
     }
 
-    /// Calls [`Membership::synchronize`] after a flush.
+    /// Calls [`GroupMembership::synchronize`] after a flush.
     pub(crate) fn synchronize(&mut self, cx: &mut Cx<'_, D>) {
         let result = self
             .membership_mut()
@@ -127,7 +127,12 @@ impl<D: Disk> Stage<D> {
         self.stop_on(cx, result);
     }
 
-    pub(crate) fn on_packet(&mut self, cx: &mut Cx<'_, D>, bytes: &Bytes, receipt: Receipt<'_>) {
+    pub(crate) fn on_packet(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        bytes: &Bytes,
+        context: PacketContext<'_>,
+    ) {
         let Some((envelope, rest)) = Envelope::decode(bytes) else {
             return cx.out.note(
                 "another node sent an invalid packet; run one release on all nodes".to_owned(),
@@ -140,7 +145,7 @@ impl<D: Disk> Stage<D> {
             }
             Self::Member(it) => {
                 let result =
-                    receive(it, cx, envelope, rest, receipt).and_then(|()| it.synchronize(cx));
+                    receive(it, cx, envelope, rest, context).and_then(|()| it.synchronize(cx));
                 self.stop_on(cx, result);
             }
             Self::Stopped(_) => {}
@@ -153,9 +158,9 @@ impl<D: Disk> Stage<D> {
             return false;
         };
         match joined {
-            Joined::Founded(roster) => follower.found(roster.encode()),
-            Joined::Admitted(roster) => follower.begin_install(Base {
-                roster: roster.encode().into(),
+            Joined::Founded(configuration) => follower.found(configuration.encode()),
+            Joined::Admitted(configuration) => follower.begin_install(Base {
+                configuration: configuration.encode().into(),
                 ..Base::default()
             }),
             Joined::Refused(problem) => {
@@ -187,7 +192,7 @@ impl<D: Disk> Stage<D> {
 
 /// Reopens a deposed leader's log as a follower, once its writes and any leadership transfer have
 /// finished. Recovery can be slow, so it runs in the background while the node serves its clients.
-fn begin_reopening<D: Disk>(it: &mut Membership<D>, cx: &mut Cx<'_, D>, disk: &Arc<D>) {
+fn begin_reopening<D: Disk>(it: &mut GroupMembership<D>, cx: &mut Cx<'_, D>, disk: &Arc<D>) {
     let is_done =
         |it: &Follower<D>| it.is_deposed() && it.is_idle() && it.store().undurable_bytes() == 0;
     let is_transferring = it.group().is_leader() && !it.group().can_propose();
@@ -201,7 +206,7 @@ fn begin_reopening<D: Disk>(it: &mut Membership<D>, cx: &mut Cx<'_, D>, disk: &A
 /// Warns about a node of another cluster. Fails if that node is in `cluster.join` and no peer of
 /// this cluster has answered since the start.
 fn on_other_cluster<D: Disk>(
-    it: &Membership<D>,
+    it: &GroupMembership<D>,
     cx: &mut Cx<'_, D>,
     (address, cluster_id): (&str, u128),
     started_at: Millis,
@@ -218,19 +223,19 @@ fn on_other_cluster<D: Disk>(
 }
 
 fn receive<D: Disk>(
-    it: &mut Membership<D>,
+    it: &mut GroupMembership<D>,
     cx: &mut Cx<'_, D>,
     envelope: Envelope,
     rest: Bytes,
-    receipt: Receipt<'_>,
+    context: PacketContext<'_>,
 ) -> Result<(), String> {
     let (cluster_id, from, to) = (envelope.cluster_id, envelope.from, envelope.to);
-    let is_own_cluster = cluster_id == it.roster.cluster_id;
+    let is_own_cluster = cluster_id == it.configuration.cluster_id;
     let is_for_us =
         is_own_cluster && [it.id, NodeId(0)].contains(&to) && ![it.id, NodeId(0)].contains(&from);
-    let is_member = is_for_us && !it.roster.was_removed(from);
-    let may_forward = receipt.replica.map_or_else(
-        || is_member && it.roster.nodes.contains_key(&from),
+    let is_member = is_for_us && !it.configuration.was_removed(from);
+    let may_forward = context.meta_link.map_or_else(
+        || is_member && it.configuration.nodes.contains_key(&from),
         |it| it.admits(cluster_id, from) && to == it.host,
     );
     match envelope.body {
@@ -251,7 +256,7 @@ fn receive<D: Disk>(
             }
         }
         Body::OtherCluster(address) if !is_own_cluster && is_plain(&address) => {
-            on_other_cluster(it, cx, (&address, cluster_id), receipt.started_at)?;
+            on_other_cluster(it, cx, (&address, cluster_id), context.started_at)?;
         }
         Body::Removed if is_for_us && to == it.id => return Err(REMOVED.to_owned()),
         Body::Raft(message) if is_member => it.on_raft(cx, from, &message, rest),
@@ -261,7 +266,7 @@ fn receive<D: Disk>(
         Body::Heard(nodes) if is_member => it.reachability.on_report(cx.now, from, nodes),
         Body::Graces(term, graces) if is_member => it.graces = Some((term, graces)),
         Body::Transfer(transfer) if is_member => {
-            it.on_transfer(cx, from, transfer, rest, !receipt.has_backup)?
+            it.on_transfer(cx, from, transfer, rest, !context.has_backup)?
         }
         Body::Upstream(upstream) if may_forward => {
             if let Some(leadership) = cx.role.leadership_mut() {
@@ -269,7 +274,7 @@ fn receive<D: Disk>(
             }
         }
         Body::Downstream(group, downstream) if is_member => {
-            receipt
+            context
                 .multiplexer
                 .on_downstream(cx.now, (group, from), downstream);
         }
@@ -293,21 +298,21 @@ fn receive<D: Disk>(
 }
 
 /// Answers a request to join. A leader also queues the applicant for admission.
-fn answer_applicant<D: Disk>(it: &Membership<D>, cx: &mut Cx<'_, D>, applicant: Applicant) {
+fn answer_applicant<D: Disk>(it: &GroupMembership<D>, cx: &mut Cx<'_, D>, applicant: Applicant) {
     let address = applicant.info.address.clone();
-    if !applicant.info.supports(it.roster.version) {
-        let answer = Body::OtherVersion(it.roster.version);
+    if !applicant.info.supports(it.configuration.version) {
+        let answer = Body::OtherVersion(it.configuration.version);
         return cx.out.send_to_address(&address, answer);
     }
-    if it.roster.id_of(applicant.instance).is_some() {
+    if it.configuration.id_of(applicant.instance).is_some() {
         return cx
             .out
-            .send_to_address(&address, Body::Welcome(it.roster.clone()));
+            .send_to_address(&address, Body::Welcome(it.configuration.clone()));
     }
     let leader = it
         .group()
         .leader()
-        .and_then(|id| it.roster.nodes.get(&NodeId(id)));
+        .and_then(|id| it.configuration.nodes.get(&NodeId(id)));
     cx.out.send_to_address(
         &address,
         Body::NotYet(leader.map(|node| node.info.address.clone())),
@@ -317,11 +322,11 @@ fn answer_applicant<D: Disk>(it: &Membership<D>, cx: &mut Cx<'_, D>, applicant: 
     }
 }
 
-fn other_cluster<D: Disk>(address: &str, cluster_id: u128, it: &Membership<D>) -> String {
+fn other_cluster<D: Disk>(address: &str, cluster_id: u128, it: &GroupMembership<D>) -> String {
     format!(
         "the node at {address} belongs to cluster {cluster_id:032x}, and this node to cluster \
          {:032x}; correct --cluster-join, or delete the data directory of the node that should \
          join the other",
-        it.roster.cluster_id
+        it.configuration.cluster_id
     )
 }

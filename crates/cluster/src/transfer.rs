@@ -8,4 +8,4 @@ mod receiver;
 mod sender;
 
 pub(crate) use catch_up::CatchUp;
-pub(crate) use sender::Sender;
+pub(crate) use sender::SnapshotSender;

@@ -5,16 +5,16 @@ use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::membership::Membership;
+use crate::membership::GroupMembership;
 use crate::peers::{PeerAlarms, Status};
-use crate::published::Published;
+use crate::published::PublishedState;
 use crate::role::Role;
 
 pub(crate) fn own_state<D: Disk>(
     now: Millis,
-    it: &Membership<D>,
+    it: &GroupMembership<D>,
     role: &Role<D>,
-    published: &Published,
+    published: &PublishedState,
 ) -> OwnState {
     // There are no entries while the log is being reopened.
     match role.entries().map(Entries::is_stable) {
@@ -25,7 +25,7 @@ pub(crate) fn own_state<D: Disk>(
 }
 
 /// The leader, once its engine runs.
-pub(crate) fn leader<D: Disk>(it: &Membership<D>, role: &Role<D>) -> Option<NodeId> {
+pub(crate) fn leader<D: Disk>(it: &GroupMembership<D>, role: &Role<D>) -> Option<NodeId> {
     let (id, term) = (NodeId(it.group().leader()?), it.group().term());
     let status = it.peers.status(id);
     let serves = status.is_some_and(|it| (it.role, it.term) == (NodeRole::Leader, term));
@@ -42,16 +42,16 @@ pub(crate) fn alarms<D: Disk>(role: &Role<D>) -> PeerAlarms {
 }
 
 /// Excludes a full disk, which the member reports as an alarm while it still counts as up.
-fn is_disk_stalled<D: Disk>(role: &Role<D>, published: &Published) -> bool {
+fn is_disk_stalled<D: Disk>(role: &Role<D>, published: &PublishedState) -> bool {
     published.is_disk_impaired && !alarms(role).or(published.hosting.alarms()).disk
 }
 
 pub(crate) fn status<D: Disk>(
     now: Millis,
-    it: &Membership<D>,
+    it: &GroupMembership<D>,
     role: &Role<D>,
     config: &MemberConfig,
-    published: &Published,
+    published: &PublishedState,
 ) -> Status {
     let is_stable = role.entries().is_some_and(Entries::is_stable);
     Status {
@@ -89,14 +89,14 @@ pub(crate) fn status<D: Disk>(
 
 pub(crate) fn describe<D: Disk>(
     now: Millis,
-    it: &Membership<D>,
+    it: &GroupMembership<D>,
     role: &Role<D>,
     own: &Status,
     config: &MemberConfig,
-    published: &Published,
+    published: &PublishedState,
 ) -> ClusterView {
     let (group, leader, progress) = (it.group(), leader(it, role), &published.progress);
-    let nodes = it.roster.nodes.iter().map(|(id, node)| {
+    let nodes = it.configuration.nodes.iter().map(|(id, node)| {
         let status = if *id == it.id {
             Some(own)
         } else {
@@ -111,7 +111,7 @@ pub(crate) fn describe<D: Disk>(
             id: *id,
             info: status.map_or(&node.info, |status| &status.info).clone(),
             membership: node.membership,
-            is_draining: it.roster.is_draining(*id),
+            is_draining: it.configuration.is_draining(*id),
             is_reachable: *id == it.id || it.peers.is_reachable(now, *id),
             is_damaged: status.is_some_and(|status| status.is_damaged),
             is_disk_short: status.is_some_and(|status| status.alarms.disk),
@@ -133,8 +133,8 @@ pub(crate) fn describe<D: Disk>(
         }
     });
     ClusterView {
-        cluster_id: it.roster.cluster_id,
-        version: it.roster.version,
+        cluster_id: it.configuration.cluster_id,
+        version: it.configuration.version,
         own_id: Some(it.id),
         own_state: own_state(now, it, role, published),
         has_caught_up: published.view.has_caught_up,
@@ -153,8 +153,12 @@ pub(crate) fn describe<D: Disk>(
 }
 
 /// The data groups as their leaders report them, corrected where this node has newer knowledge.
-fn groups<D: Disk>(now: Millis, it: &Membership<D>, published: &Published) -> Vec<GroupView> {
-    let mut groups = published.hosting.describe(&it.roster);
+fn groups<D: Disk>(
+    now: Millis,
+    it: &GroupMembership<D>,
+    published: &PublishedState,
+) -> Vec<GroupView> {
+    let mut groups = published.hosting.describe(&it.configuration);
     for group in &mut groups {
         for replica in &mut group.replicas {
             let node = replica.node;

@@ -2,25 +2,25 @@
 //! events back (docs/internals/forwarding.md).
 //!
 //! ```text
-//!  connections ─ Request ─► Router ─ Upstream ───► Gateway ─ Request ─► Engine
-//!  connections ◄─ Event ─── Router ◄─ Downstream ─ Gateway ◄─ Event ─── Engine
-//!                           (every node)           (the leader)
+//!  connections ─ Request ─► Forwarder ─ Upstream ───► Gateway ─ Request ─► Engine
+//!  connections ◄─ Event ─── Forwarder ◄─ Downstream ─ Gateway ◄─ Event ─── Engine
+//!                           (every node)              (the leader)
 //! ```
 //!
-//! A *session* in this crate is the stream between a router and a gateway. Each new session
+//! A *session* in this crate is the stream between a forwarder and a gateway. Each new session
 //! *attaches* the node's connections, which restores their state in the engine. When a queue moves,
 //! its consumers *migrate*: the old group *releases* them, and the new group *adopts* them.
 //!
 //! The crate performs no I/O and reads no clock. Every `now` is the node's own monotonic time.
 
-mod channel;
+mod forwarder;
 mod gateway;
 mod multiplexer;
 mod packet;
-mod router;
+mod stream;
 mod undo;
 
+pub use forwarder::{Forwarder, Leader};
 pub use gateway::Gateway;
-pub use multiplexer::{Caller, Multiplexer};
-pub use packet::{Downstream, GatewayMessage, RouterMessage, Upstream};
-pub use router::{Leader, Router};
+pub use multiplexer::{CallOrigin, Multiplexer};
+pub use packet::{Downstream, ForwarderMessage, GatewayMessage, Upstream};

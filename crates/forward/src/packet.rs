@@ -1,19 +1,20 @@
-//! The packets between a router and a gateway, and the messages in them.
+//! The packets between a forwarder and a gateway, and the messages in them.
 
 use serde::{Deserialize, Serialize};
 use tanda_model::{AdminReply, ConnId, Event, KvReply, QueueEvent, Request, WatchEvent};
 
-use crate::channel::{Message, Packet};
+use crate::stream::{DataPacket, StreamMessage};
 
-/// A packet from a [`crate::Router`] to a [`crate::Gateway`]. It encodes to at most 257 KiB. A
-/// packet for the router's own node must be passed as a value, because encoding it fails.
+/// A packet from a [`crate::Forwarder`] to a [`crate::Gateway`]. It encodes to at most 257 KiB. A
+/// packet for the forwarder's own node must be passed as a value, because encoding it fails.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Upstream {
     pub(crate) session: SessionId,
     pub(crate) body: UpstreamBody,
 }
 
-/// A packet from a [`crate::Gateway`] to a [`crate::Router`], with the limits of an [`Upstream`].
+/// A packet from a [`crate::Gateway`] to a [`crate::Forwarder`], with the limits of an
+/// [`Upstream`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Downstream {
     pub(crate) session: SessionId,
@@ -24,7 +25,7 @@ pub struct Downstream {
 pub(crate) struct SessionId {
     pub(crate) term: u64,
     pub(crate) incarnation: u64,
-    /// Grows with each session of the router.
+    /// Grows with each session of the forwarder.
     pub(crate) number: u64,
 }
 
@@ -35,14 +36,14 @@ pub(crate) enum UpstreamBody {
         #[serde(skip)]
         is_local: bool,
     },
-    Data(Packet<RouterMessage>),
+    Data(DataPacket<ForwarderMessage>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum DownstreamBody {
     /// The session has ended on the gateway.
     Reset,
-    Data(Packet<GatewayMessage>),
+    Data(DataPacket<GatewayMessage>),
 }
 
 /// A message in the data of an [`Upstream`].
@@ -51,10 +52,10 @@ pub(crate) enum DownstreamBody {
     clippy::large_enum_variant,
     reason = "nearly all messages are requests"
 )]
-pub enum RouterMessage {
+pub enum ForwarderMessage {
     /// A request for the engine.
     Request(Request),
-    /// The router has paused, and only blocking requests are unanswered.
+    /// The forwarder has paused, and only blocking requests are unanswered.
     Quiet,
 }
 
@@ -63,13 +64,13 @@ pub enum RouterMessage {
 pub enum GatewayMessage {
     /// An event for a connection.
     Event(ConnId, Event),
-    /// The router must hold its requests for the next leader.
+    /// The forwarder must hold its requests for the next leader.
     Pause,
     /// The engine has stopped. No unanswered blocking request has taken effect.
     Closed,
 }
 
-impl Message for RouterMessage {
+impl StreamMessage for ForwarderMessage {
     fn weight_bytes(&self) -> usize {
         match self {
             Self::Request(request) => request.weight_bytes(),
@@ -78,7 +79,7 @@ impl Message for RouterMessage {
     }
 }
 
-impl Message for GatewayMessage {
+impl StreamMessage for GatewayMessage {
     fn weight_bytes(&self) -> usize {
         size_of::<Self>()
             + match self {

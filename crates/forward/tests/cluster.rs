@@ -1,11 +1,11 @@
-//! Three routers, a leader, and the network between them.
+//! Three forwarders, a leader, and the network between them.
 
 use std::collections::BTreeMap;
 
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use tanda_engine::{ConnId, ConnLimits, ConnRequest, Event, Millis, NodeId, Request};
-use tanda_forward::{Leader, Router};
+use tanda_forward::{Forwarder, Leader};
 
 use crate::leader::{Lead, Log};
 
@@ -43,7 +43,7 @@ pub(crate) struct Flight {
 pub(crate) struct Cluster {
     pub(crate) now: Millis,
     pub(crate) dice: Dice,
-    pub(crate) routers: Vec<Router>,
+    pub(crate) forwarders: Vec<Forwarder>,
     pub(crate) lead: Option<Lead>,
     pub(crate) network: Vec<Flight>,
     /// The nodes whose links drop everything.
@@ -71,7 +71,7 @@ impl Cluster {
         let mut cluster = Self {
             now: Millis(1_000_000),
             dice: Dice::new(seed),
-            routers: (0..NODES).map(|_| Router::new(seed)).collect(),
+            forwarders: (0..NODES).map(|_| Forwarder::new(seed)).collect(),
             lead: None,
             network: Vec::new(),
             is_cut: [false; NODES],
@@ -100,7 +100,7 @@ impl Cluster {
     }
 
     pub(crate) fn send(&mut self, client: Client, request: Request) {
-        self.routers[client.node].on_request(self.now, request);
+        self.forwarders[client.node].on_request(self.now, request);
     }
 
     pub(crate) fn take_events(&mut self, client: Client) -> Vec<Event> {
@@ -126,8 +126,8 @@ impl Cluster {
         self.lead.as_mut().unwrap().gateway.pause(self.now);
     }
 
-    /// Completes a planned handover, if the gateway is quiet. The routers see the next term before
-    /// the last packets.
+    /// Completes a planned handover, if the gateway is quiet. The forwarders see the next term
+    /// before the last packets.
     pub(crate) fn try_close(&mut self, next: usize) -> bool {
         let Some(lead) = self.lead.as_mut().filter(|it| it.gateway.is_quiet()) else {
             return false;
@@ -171,17 +171,17 @@ impl Cluster {
     pub(crate) fn step(&mut self) {
         self.now = self.now.after_ms(STEP_MS);
         let now = self.now;
-        for (node, router) in self.routers.iter_mut().enumerate() {
+        for (node, forwarder) in self.forwarders.iter_mut().enumerate() {
             let leader = self.lead.as_ref().map(|it| Leader {
                 id: node_id(it.node),
                 term: it.term,
                 is_local: it.node == node,
             });
-            router.set_leader(now, leader);
+            forwarder.set_leader(now, leader);
         }
         self.deliver();
         for node in 0..NODES {
-            self.run_router(node);
+            self.run_forwarder(node);
         }
         if let Some(lead) = &mut self.lead {
             // The records of this step commit in the next.
@@ -194,10 +194,10 @@ impl Cluster {
         }
     }
 
-    fn run_router(&mut self, node: usize) {
-        let router = &mut self.routers[node];
-        router.run(self.now);
-        while let Some((to, packet)) = router.take_upstream() {
+    fn run_forwarder(&mut self, node: usize) {
+        let forwarder = &mut self.forwarders[node];
+        forwarder.run(self.now);
+        while let Some((to, packet)) = forwarder.take_upstream() {
             let to = usize::try_from(to.0).unwrap() - 1;
             if to != node {
                 self.network.push(Flight {
@@ -210,9 +210,9 @@ impl Cluster {
                 lead.gateway.on_upstream(self.now, node_id(node), packet);
             }
         }
-        assert!(router.next_deadline().is_none_or(|at| at > self.now));
+        assert!(forwarder.next_deadline().is_none_or(|at| at > self.now));
         let mut events = Vec::new();
-        router.drain_events(&mut events);
+        forwarder.drain_events(&mut events);
         for (conn, event) in events {
             let client = Client { node, conn };
             self.events.entry(client).or_default().push(event);
@@ -224,7 +224,7 @@ impl Cluster {
         while let Some((to, packet)) = lead.gateway.take_downstream() {
             let (from, to) = (lead.node, usize::try_from(to.0).unwrap() - 1);
             if to == from {
-                self.routers[to].on_downstream(self.now, node_id(from), packet);
+                self.forwarders[to].on_downstream(self.now, node_id(from), packet);
                 continue;
             }
             self.network.push(Flight {
@@ -260,7 +260,7 @@ impl Cluster {
     pub(crate) fn receive(&mut self, it: &Flight) {
         if !it.is_upstream {
             let packet = postcard::from_bytes(&it.bytes).unwrap();
-            self.routers[it.to].on_downstream(self.now, node_id(it.from), packet);
+            self.forwarders[it.to].on_downstream(self.now, node_id(it.from), packet);
         } else if let Some(lead) = self.lead.as_mut().filter(|lead| lead.node == it.to)
             && let Ok(packet) = postcard::from_bytes(&it.bytes)
         {

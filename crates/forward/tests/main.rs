@@ -1,4 +1,4 @@
-//! Routers, gateways and real engines on a simulated network.
+//! Forwarders, gateways and real engines on a simulated network.
 
 #![expect(
     clippy::unwrap_used,

@@ -239,22 +239,22 @@ fn a_session_survives_a_message_that_takes_seconds_to_arrive() {
 }
 
 #[test]
-fn a_stalled_leader_congests_the_routers_and_then_serves_them_in_turn() {
+fn a_stalled_leader_congests_the_forwarders_and_then_serves_them_in_turn() {
     let (mut it, c) = with_queue();
     let (local, now) = (it.connect(0), it.now);
     it.settle();
     let (batch, mut sent) = (message("", "q", &"x".repeat(100 << 10)), [0, 0]);
     let gateway = &mut it.lead.as_mut().unwrap().gateway;
     for client in [local, c] {
-        let router = &mut it.routers[client.node];
-        while !router.is_congested() {
-            router.on_request(now, client.publish(2, batch.clone()));
+        let forwarder = &mut it.forwarders[client.node];
+        while !forwarder.is_congested() {
+            forwarder.on_request(now, client.publish(2, batch.clone()));
             sent[client.node] += 1;
-            while let Some((_, packet)) = router.take_upstream() {
+            while let Some((_, packet)) = forwarder.take_upstream() {
                 gateway.on_upstream(now, crate::cluster::node_id(client.node), packet);
             }
         }
-        assert!(!router.is_idle());
+        assert!(!forwarder.is_idle());
     }
     assert!(sent.iter().all(|it| (100..140).contains(it)), "{sent:?}");
     let nodes: Vec<_> = (0..20)
@@ -265,7 +265,7 @@ fn a_stalled_leader_congests_the_routers_and_then_serves_them_in_turn() {
         .collect();
     assert!(nodes.windows(2).all(|it| it[0] != it[1]), "{nodes:?}");
     it.wait(1_000);
-    assert!(it.routers.iter().all(tanda_forward::Router::is_idle));
+    assert!(it.forwarders.iter().all(tanda_forward::Forwarder::is_idle));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Loads the broker's configuration from an arbitrary file, environment and flags.
 //!
-//! The input is a script of `Part`s: well-formed settings and arbitrary text. Every error must name
-//! its option, every value must come from the source with the highest precedence, and no secret may
-//! be printed.
+//! The input is a script of `ConfigPart`s: well-formed settings and arbitrary text. Every error
+//! must name its option, every value must come from the source with the highest precedence, and no
+//! secret may be printed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -19,7 +19,7 @@ const HUSH: &str = "hush-hush-hush-hush-hush-hush-hush";
 
 /// A part of the configuration, selected by a byte modulo the number of parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum ConfigPart {
     /// A line of the file: an option and its value, in quotes or bare.
     Line,
     /// Arbitrary text in the file: length, text.
@@ -36,7 +36,7 @@ pub(crate) enum Part {
     Rest,
 }
 
-impl Part {
+impl ConfigPart {
     pub(crate) const ALL: [Self; 7] = [
         Self::Line,
         Self::Text,
@@ -119,44 +119,44 @@ fn read(script: &mut Script<'_>) -> Given {
         if script.is_empty() {
             break;
         }
-        let at = script.pick(Part::ALL.len());
-        read_part(script, &mut given, Part::ALL.get(at).copied());
+        let at = script.pick(ConfigPart::ALL.len());
+        read_part(script, &mut given, ConfigPart::ALL.get(at).copied());
     }
     let file = core::mem::take(&mut given.file);
     given.sources.file = Some(("tanda.toml".to_owned(), file));
     given
 }
 
-fn read_part(script: &mut Script<'_>, given: &mut Given, part: Option<Part>) {
+fn read_part(script: &mut Script<'_>, given: &mut Given, part: Option<ConfigPart>) {
     match part {
-        None | Some(Part::Line) => {
+        None | Some(ConfigPart::Line) => {
             let spec = option(script);
             let quoted = script.byte().is_multiple_of(2);
             let value = given.value(script, spec);
             given.write_line(spec, &value, quoted);
         }
-        Some(Part::Text) => {
+        Some(ConfigPart::Text) => {
             let text = given.text(script.short());
             given.file.push_str(&text);
             given.is_plain = false;
         }
-        Some(Part::Env) => {
+        Some(ConfigPart::Env) => {
             let spec = option(script);
             let value = given.value(script, spec);
             given.sources.env.push((spec.env(), value));
         }
-        Some(Part::AnyEnv) => {
+        Some(ConfigPart::AnyEnv) => {
             let name = format!("TANDA_{}", given.text(script.short()));
             let value = given.text(script.short());
             given.sources.env.push((name, value));
         }
-        Some(Part::Flag) => {
+        Some(ConfigPart::Flag) => {
             let spec = option(script);
             let value = given.value(script, spec);
             given.sources.flags.push((spec.key.to_owned(), value));
         }
-        Some(Part::Secret) => secret(script, given),
-        Some(Part::Rest) => {
+        Some(ConfigPart::Secret) => secret(script, given),
+        Some(ConfigPart::Rest) => {
             let text = given.text(script.rest());
             given.file.push_str(&text);
             given.is_plain = false;

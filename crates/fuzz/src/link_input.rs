@@ -1,10 +1,10 @@
 //! Reads bytes as what a peer sends on a link between nodes: a greeting, then frames.
 //!
-//! The first byte selects the lane, the packet limit and whether the peer knows the secret. The
-//! second is the size of a read. The next 35 bytes are XORed into a valid greeting, and the rest is
-//! the stream.
+//! The first byte selects the traffic class, the packet limit and whether the peer knows the
+//! secret. The second is the size of a read. The next 35 bytes are XORed into a valid greeting, and
+//! the rest is the stream.
 
-use tanda_cluster::Lane;
+use tanda_cluster::TrafficClass;
 use tanda_server::link_codec::{Decoder, Greeting, Handshake, Refusal, header};
 
 const PACKET_BYTES_MAX: [usize; 4] = [1, 64, 1024, u32::MAX as usize];
@@ -22,13 +22,16 @@ pub fn run(input: &[u8]) {
     let Some((damage, stream)) = rest.split_first_chunk() else {
         return;
     };
-    let lane = Lane::ALL.into_iter().cycle().nth(usize::from(choice % 4));
+    let class = TrafficClass::ALL
+        .into_iter()
+        .cycle()
+        .nth(usize::from(choice % 4));
     let secret: &[u8] = if choice & 0x10 == 0 {
         b"ours"
     } else {
         b"other"
     };
-    greet(secret, lane.unwrap_or(Lane::Control), damage);
+    greet(secret, class.unwrap_or(TrafficClass::Control), damage);
     let max = PACKET_BYTES_MAX.get(usize::from(choice >> 2) % 4);
     decode(
         stream,
@@ -37,7 +40,7 @@ pub fn run(input: &[u8]) {
     );
 }
 
-fn greet(secret: &[u8], lane: Lane, damage: &Greeting) {
+fn greet(secret: &[u8], class: TrafficClass, damage: &Greeting) {
     let listener = Handshake::new(b"ours", [7; 32], 1);
     let dialer = Handshake::new(secret, [7; 32], 1);
     let damaged = |mut greeting: Greeting| {
@@ -47,10 +50,10 @@ fn greet(secret: &[u8], lane: Lane, damage: &Greeting) {
             .for_each(|(it, bits)| *it ^= bits);
         greeting
     };
-    let hello = dialer.hello(lane);
+    let hello = dialer.hello(class);
     let (reply, outcome) = listener.on_hello(&damaged(hello));
     if secret == b"ours" && *damage == [0; 35] {
-        assert_eq!((outcome, dialer.on_reply(&reply)), (Ok(lane), Ok(())));
+        assert_eq!((outcome, dialer.on_reply(&reply)), (Ok(class), Ok(())));
         assert_eq!(listener.on_hello(&reply).1, Err(Refusal::Secret));
     } else {
         assert_eq!((reply, outcome), ([0; 35], Err(Refusal::Secret)));

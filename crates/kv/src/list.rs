@@ -13,7 +13,7 @@ const PART: usize = 1024;
 #[derive(Debug)]
 pub(crate) struct List {
     /// No part is empty.
-    parts: VecDeque<Part>,
+    parts: VecDeque<ListPart>,
     len: usize,
     /// Below every position ever used.
     low: i64,
@@ -24,7 +24,7 @@ pub(crate) struct List {
 
 /// A run of consecutive items.
 #[derive(Debug, Default)]
-struct Part {
+struct ListPart {
     items: VecDeque<(i64, Datum)>,
     bytes: usize,
 }
@@ -47,7 +47,7 @@ fn is_compact<T>(buffer: &VecDeque<T>) -> bool {
     buffer.capacity() <= 4 * buffer.len().max(1)
 }
 
-impl Part {
+impl ListPart {
     fn of(items: VecDeque<(i64, Datum)>) -> Self {
         let bytes = items.iter().map(|(_, it)| bytes_of(it)).sum();
         Self { items, bytes }
@@ -155,8 +155,8 @@ impl List {
         }
         let front = self.parts.front();
         let is_before = front.and_then(|part| part.items.front());
-        if is_before.is_some_and(|(at, _)| position < *at) && front.is_some_and(Part::is_full) {
-            self.parts.push_front(Part::default());
+        if is_before.is_some_and(|(at, _)| position < *at) && front.is_some_and(ListPart::is_full) {
+            self.parts.push_front(ListPart::default());
             return 0;
         }
         number
@@ -164,8 +164,8 @@ impl List {
 
     /// The part for an appended item.
     fn last_part(&mut self) -> usize {
-        if self.parts.back().is_none_or(Part::is_full) {
-            self.parts.push_back(Part::default());
+        if self.parts.back().is_none_or(ListPart::is_full) {
+            self.parts.push_back(ListPart::default());
         }
         self.parts.len() - 1
     }
@@ -252,7 +252,7 @@ impl List {
     }
 
     /// Splits off everything from `position` on.
-    fn cut(&mut self, position: i64) -> VecDeque<Part> {
+    fn cut(&mut self, position: i64) -> VecDeque<ListPart> {
         let number = self.part_at(position);
         let mut behind = self.parts.split_off(number);
         if let Some(part) = behind.front_mut() {

@@ -28,12 +28,12 @@ pub struct SnapshotCursor {
     id: u64,
     /// Keys above this id were created after the snapshot began.
     end: u64,
-    part: Part,
+    part: KeyProgress,
 }
 
 /// Progress within the key that follows `id`.
 #[derive(Clone, Debug, Default)]
-enum Part {
+enum KeyProgress {
     #[default]
     Start,
     /// Fields after this one.
@@ -99,7 +99,7 @@ impl Keyspaces {
             vhost: Some(*vhost),
             id: 0,
             end: counters.id,
-            part: Part::Start,
+            part: KeyProgress::Start,
         };
         // A read creates a keyspace without a record, so a replica does not have it.
         if counters != Counters::default() {
@@ -154,18 +154,18 @@ impl Keyspace {
         let Some((id, key)) = keys.next().filter(|(id, _)| *id <= cursor.end) else {
             return false;
         };
-        if id != next && !matches!(cursor.part, Part::Start) {
+        if id != next && !matches!(cursor.part, KeyProgress::Start) {
             // The partly written key was deleted.
-            (cursor.id, cursor.part) = (id - 1, Part::Start);
+            (cursor.id, cursor.part) = (id - 1, KeyProgress::Start);
             return true;
         }
         cursor.id = id - 1;
-        if matches!(cursor.part, Part::Start) {
+        if matches!(cursor.part, KeyProgress::Start) {
             snapshot_head(key, slice);
         }
         match snapshot_part(key, &cursor.part, slice) {
             Some(part) => cursor.part = part,
-            None => (cursor.id, cursor.part) = (id, Part::Start),
+            None => (cursor.id, cursor.part) = (id, KeyProgress::Start),
         }
         true
     }
@@ -206,14 +206,17 @@ fn snapshot_head(key: &Key, slice: &mut Slice<'_>) {
 }
 
 /// Writes more elements of a key; `None` when it is complete.
-fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> {
+fn snapshot_part(key: &Key, part: &KeyProgress, slice: &mut Slice<'_>) -> Option<KeyProgress> {
     let id = key.id;
     match &key.body {
         Body::Value(_) | Body::Blob(_) | Body::Counter(_) | Body::Lock { .. } => {}
         Body::Map(map) => {
             let after = match part {
-                Part::Fields(field) => Excluded(&**field),
-                Part::Start | Part::Members(_) | Part::Items(_) | Part::Nodes(_) => Unbounded,
+                KeyProgress::Fields(field) => Excluded(&**field),
+                KeyProgress::Start
+                | KeyProgress::Members(_)
+                | KeyProgress::Items(_)
+                | KeyProgress::Nodes(_) => Unbounded,
             };
             for (field, datum) in map.fields().range::<str, _>((after, Unbounded)) {
                 let field = field.clone();
@@ -221,34 +224,40 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
                 let datum = datum.clone();
                 slice.put(id, &Change::Field { field, datum });
                 if slice.budget == 0 {
-                    return Some(Part::Fields(last));
+                    return Some(KeyProgress::Fields(last));
                 }
             }
         }
         Body::Set(set) => {
             let after = match part {
-                Part::Members(member) => Excluded(&**member),
-                Part::Start | Part::Fields(_) | Part::Items(_) | Part::Nodes(_) => Unbounded,
+                KeyProgress::Members(member) => Excluded(&**member),
+                KeyProgress::Start
+                | KeyProgress::Fields(_)
+                | KeyProgress::Items(_)
+                | KeyProgress::Nodes(_) => Unbounded,
             };
             for member in set.members().range::<[u8], _>((after, Unbounded)) {
                 let members = vec![member.clone()];
                 slice.put(id, &Change::Members { members });
                 if slice.budget == 0 {
-                    return Some(Part::Members(member.clone()));
+                    return Some(KeyProgress::Members(member.clone()));
                 }
             }
         }
         Body::List(list) => {
             let from = match part {
-                Part::Items(from) => *from,
-                Part::Start | Part::Fields(_) | Part::Members(_) | Part::Nodes(_) => i64::MIN,
+                KeyProgress::Items(from) => *from,
+                KeyProgress::Start
+                | KeyProgress::Fields(_)
+                | KeyProgress::Members(_)
+                | KeyProgress::Nodes(_) => i64::MIN,
             };
             for (position, item) in list.from(from) {
                 let items = vec![item.clone()];
                 let first = *position;
                 slice.put(id, &Change::Items { first, items });
                 if slice.budget == 0 {
-                    return Some(Part::Items(first.saturating_add(1)));
+                    return Some(KeyProgress::Items(first.saturating_add(1)));
                 }
             }
         }
@@ -260,12 +269,15 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
 fn snapshot_ranking(
     id: u64,
     ranking: &Ranking,
-    part: &Part,
+    part: &KeyProgress,
     slice: &mut Slice<'_>,
-) -> Option<Part> {
+) -> Option<KeyProgress> {
     let from = match part {
-        Part::Nodes(from) => *from,
-        Part::Start | Part::Fields(_) | Part::Members(_) | Part::Items(_) => 0,
+        KeyProgress::Nodes(from) => *from,
+        KeyProgress::Start
+        | KeyProgress::Fields(_)
+        | KeyProgress::Members(_)
+        | KeyProgress::Items(_) => 0,
     };
     for number in from.. {
         let Some(node) = ranking.node(number) else {
@@ -278,7 +290,7 @@ fn snapshot_ranking(
             slice.budget = slice.budget.saturating_sub(1);
         }
         if slice.budget == 0 {
-            return Some(Part::Nodes(number + 1));
+            return Some(KeyProgress::Nodes(number + 1));
         }
     }
     None

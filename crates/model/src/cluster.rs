@@ -37,7 +37,7 @@ pub struct NodeInfo {
     pub version: u16,
     /// The number of data groups that the node should lead.
     pub shards: u8,
-    /// In the roster of a data group, the node's ID in the meta group.
+    /// In the cluster configuration of a data group, the node's ID in the meta group.
     pub host: NodeId,
 }
 

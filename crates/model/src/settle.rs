@@ -205,7 +205,7 @@ pub enum SettleError {
     Forbidden,
     /// The queue is in another group. Sessions never see this.
     Elsewhere,
-    /// A node's router reports this for a settlement that it has restricted to one delivery, so
+    /// A node's forwarder reports this for a settlement that it has restricted to one delivery, so
     /// that the restriction follows the queue. To a session it means `MessageNotFound`.
     Restricted {
         /// See [`SettleQueue::Delivered`].

@@ -12,7 +12,7 @@ use tanda_wal::{
 };
 
 use crate::pages::PAGE_FILE;
-use crate::snapshot::files::Target;
+use crate::snapshot::files::SnapshotFile;
 use crate::snapshot::reserve::ReserveWork;
 use crate::{BackupError, BackupSource, Follower, NodeConfig, OpenError, SnapshotPart};
 
@@ -35,13 +35,13 @@ pub(crate) enum Work<D: Disk> {
 
 /// The next bytes of a snapshot.
 pub(crate) struct SnapshotWork<D: Disk> {
-    pub(crate) target: Box<Target<D>>,
+    pub(crate) target: Box<SnapshotFile<D>>,
     pub(crate) bytes: Vec<u8>,
-    pub(crate) step: Step<D>,
+    pub(crate) step: SnapshotStep<D>,
 }
 
 /// What a snapshot job does with its bytes.
-pub(crate) enum Step<D: Disk> {
+pub(crate) enum SnapshotStep<D: Disk> {
     /// Appends the bytes.
     Write,
     /// Syncs the pages that the snapshot references, then writes the final bytes and syncs the
@@ -77,7 +77,7 @@ pub(crate) enum Outcome<D: Disk> {
 pub type Exported<D> = (Box<BackupSource<D>>, Result<SnapshotPart, BackupError>);
 
 pub(crate) struct SnapshotOutcome<D: Disk> {
-    pub(crate) target: Box<Target<D>>,
+    pub(crate) target: Box<SnapshotFile<D>>,
     /// The snapshot is on disk.
     pub(crate) finished: bool,
     pub(crate) result: Result<(), DiskError>,
@@ -150,7 +150,7 @@ impl<D: Disk> SnapshotWork<D> {
     pub(crate) fn run(mut self) -> SnapshotOutcome<D> {
         let result = self.try_run();
         SnapshotOutcome {
-            finished: matches!(self.step, Step::Finish { .. }) && result.is_ok(),
+            finished: matches!(self.step, SnapshotStep::Finish { .. }) && result.is_ok(),
             target: self.target,
             result,
         }
@@ -158,8 +158,8 @@ impl<D: Disk> SnapshotWork<D> {
 
     fn try_run(&mut self) -> Result<(), DiskError> {
         match &self.step {
-            Step::Write => self.target.write(&self.bytes),
-            Step::Finish { pages } => {
+            SnapshotStep::Write => self.target.write(&self.bytes),
+            SnapshotStep::Finish { pages } => {
                 if let Some(pages) = pages {
                     sync_pages(&**pages)?;
                     // The page file may be new, and its name must be durable before a snapshot

@@ -13,7 +13,7 @@ use tanda_wal::Disk;
 
 use crate::Store;
 use crate::background::Exported;
-use crate::snapshot::Published;
+use crate::snapshot::PublishedSnapshot;
 pub use source::{BackupError, BackupSource, SnapshotPart};
 
 /// Interval at which the node checks whether a backup's reader is done.
@@ -84,7 +84,7 @@ impl Backup {
         }
     }
 
-    pub(crate) fn on_published(&mut self, published: &Published) {
+    pub(crate) fn on_published(&mut self, published: &PublishedSnapshot) {
         if matches!(self, Self::Taking(sequence) if *sequence == published.sequence) {
             *self = Self::Ready;
         }

@@ -9,7 +9,7 @@ use crate::background::{CopyOutcome, CopyWork};
 use crate::log_journal::LogJournal;
 use crate::machine::Machine;
 use crate::maintenance::is_retained;
-use crate::reclaim::{Kept, Next};
+use crate::reclaim::{KeptSegment, ReclaimStep};
 
 /// Messages or lanes scanned per slice.
 const SLICE: u32 = 128;
@@ -22,14 +22,14 @@ impl<D: Disk> Store<D> {
         }
         let (now, is_full) = (self.now, self.is_full());
         match self.reclaim.next(now) {
-            Next::Nothing => {}
+            ReclaimStep::Nothing => {}
             // A new cold file takes the space of a whole segment.
-            Next::Choose if is_full && !self.log.disk_has(self.log.segment_bytes()) => {}
-            Next::Choose => {
+            ReclaimStep::Choose if is_full && !self.log.disk_has(self.log.segment_bytes()) => {}
+            ReclaimStep::Choose => {
                 let kept = self.kept_segments(state);
                 self.reclaim.choose(kept, self.snapshots.is_disk_short);
             }
-            Next::Search(segments, cursor, found) => {
+            ReclaimStep::Search(segments, cursor, found) => {
                 let mut journal = LogJournal {
                     log: &mut self.log,
                     refused: &mut None,
@@ -45,14 +45,14 @@ impl<D: Disk> Store<D> {
                     self.reclaim.on_searched(self.log.reader());
                 }
             }
-            Next::Copy(found) => {
+            ReclaimStep::Copy(found) => {
                 let piece = found.take_piece();
                 self.copy_piece(piece);
             }
         }
     }
 
-    fn kept_segments(&self, state: &impl Machine) -> Vec<Kept> {
+    fn kept_segments(&self, state: &impl Machine) -> Vec<KeptSegment> {
         let (files, retained) = (self.log.segment_files(), self.oldest_entry_window());
         let kept = files.filter(|file| !file.is_replayed && !is_retained(file, retained));
         kept.map(|file| {
@@ -62,7 +62,7 @@ impl<D: Disk> Store<D> {
                 messages: sum.messages + it.messages,
                 bytes: sum.bytes + it.bytes,
             });
-            Kept {
+            KeptSegment {
                 windows,
                 file_bytes: file.bytes,
                 needed,

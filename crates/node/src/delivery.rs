@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tanda_engine::{DeliveryBatch, DeliveryItem, Lsn};
 
 /// Consecutive bytes of the log.
-pub(crate) struct Chunk {
+pub(crate) struct LogChunk {
     /// The position of the first byte.
     pub(crate) base: Lsn,
     /// The bytes from `base` on.
@@ -22,7 +22,7 @@ const CONTENT_BYTES_PER_CHUNK: usize = 64 << 10;
 /// Unreadable items are removed and returned as a separate batch.
 pub(crate) fn resolve(
     batch: &mut DeliveryBatch,
-    mut read: impl FnMut(Lsn, u32) -> Option<Chunk>,
+    mut read: impl FnMut(Lsn, u32) -> Option<LogChunk>,
 ) -> Option<DeliveryBatch> {
     let mut lost: Vec<DeliveryItem> = Vec::new();
     let mut resolver = Resolver {
@@ -60,7 +60,7 @@ struct Resolver<'a> {
     /// The size of the batch's contents.
     content_bytes: usize,
     /// The chunk most recently read, and its index if the batch keeps it.
-    held: Option<(Chunk, Option<u32>)>,
+    held: Option<(LogChunk, Option<u32>)>,
     /// The copied contents, and the index reserved for them.
     copies: Option<(Vec<u8>, u32)>,
 }
@@ -70,7 +70,7 @@ impl Resolver<'_> {
     fn place(
         &mut self,
         item: &mut DeliveryItem,
-        read: &mut impl FnMut(Lsn, u32) -> Option<Chunk>,
+        read: &mut impl FnMut(Lsn, u32) -> Option<LogChunk>,
     ) -> Option<()> {
         let held = self.held.as_ref().filter(|_| !item.is_shared());
         let start = match held.and_then(|(chunk, _)| chunk.start_of(item)) {
@@ -116,7 +116,7 @@ fn push(chunks: &mut Vec<Bytes>, chunk: Bytes) -> u32 {
     u32::try_from(chunks.len() - 1).unwrap_or(u32::MAX)
 }
 
-impl Chunk {
+impl LogChunk {
     /// Returns the offset of the item's content, or `None` if the chunk does not cover it.
     fn start_of(&self, item: &DeliveryItem) -> Option<u32> {
         let start = u32::try_from(item.at.0.checked_sub(self.base.0)?).ok()?;
@@ -138,10 +138,10 @@ mod tests {
     }
 
     /// A log of 100-byte chunks in which the byte at position p is p mod 251.
-    fn chunk_at(at: Lsn) -> Chunk {
+    fn chunk_at(at: Lsn) -> LogChunk {
         let base = at.0 / 100 * 100;
         let bytes: Vec<u8> = (base..base + 100).map(|p| (p % 251) as u8).collect();
-        Chunk {
+        LogChunk {
             base: Lsn(base),
             bytes: Bytes::from(bytes),
         }

@@ -59,12 +59,12 @@ pub(crate) struct DeliveryJournal<D: Disk> {
 }
 
 /// The entries read at startup.
-pub(crate) struct Found {
+pub(crate) struct RecoveredDeliveries {
     /// The entries in order, without headers.
     entries: Vec<Vec<u8>>,
 }
 
-impl Found {
+impl RecoveredDeliveries {
     /// Applies the entries to a replica that has replayed the log.
     ///
     /// # Errors
@@ -87,7 +87,10 @@ impl<D: Disk> DeliveryJournal<D> {
     ///
     /// # Errors
     /// The file exists and cannot be read.
-    pub(crate) fn open(disk: Arc<D>, log_id: u128) -> Result<(Self, Found), DiskError> {
+    pub(crate) fn open(
+        disk: Arc<D>,
+        log_id: u128,
+    ) -> Result<(Self, RecoveredDeliveries), DiskError> {
         let mut entries = Self {
             disk,
             log_id,
@@ -99,7 +102,7 @@ impl<D: Disk> DeliveryJournal<D> {
             errors: 0,
             last_error: None,
         };
-        let mut found = Found {
+        let mut found = RecoveredDeliveries {
             entries: Vec::new(),
         };
         let failed = |call| move |error| DiskError::new(call, JOURNAL_FILE, error);

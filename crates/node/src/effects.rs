@@ -29,14 +29,14 @@ const SEEDS: [u64; 4] = [
 pub(crate) struct EffectQueue {
     /// Sorted by `after`. An output that could be released before its predecessor waits with it, so
     /// only the front needs checking.
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<WaitingOutput>,
     /// Counts of the entries in `waiting`, by connection.
     conns: HashMap<ConnId, ConnWaiting, ahash::RandomState>,
     /// Sum of `waiting[..].bytes`.
     bytes: usize,
 }
 
-struct Waiting {
+struct WaitingOutput {
     after: Lsn,
     bytes: usize,
     conn: ConnId,
@@ -76,7 +76,7 @@ impl EffectQueue {
         let counts = self.conns.entry(conn).or_default();
         counts.all += 1;
         counts.ordered += u32::from(ordered);
-        self.waiting.push_back(Waiting {
+        self.waiting.push_back(WaitingOutput {
             after,
             bytes,
             conn,
@@ -164,7 +164,7 @@ impl EffectQueue {
         !self.waiting.is_empty() && self.conns.get(&conn).is_some_and(|c| c.ordered > 0)
     }
 
-    fn forget(&mut self, gone: &Waiting) {
+    fn forget(&mut self, gone: &WaitingOutput) {
         self.bytes = self.bytes.saturating_sub(gone.bytes);
         let Some(counts) = self.conns.get_mut(&gone.conn) else {
             return;
@@ -180,11 +180,11 @@ impl EffectQueue {
 
     fn remove_where(
         &mut self,
-        gone: impl Fn(&Waiting) -> bool,
+        gone: impl Fn(&WaitingOutput) -> bool,
         undelivered: &mut Vec<Undelivered>,
     ) {
         let kept = VecDeque::with_capacity(self.waiting.len());
-        let all: vec_deque::IntoIter<Waiting> =
+        let all: vec_deque::IntoIter<WaitingOutput> =
             core::mem::replace(&mut self.waiting, kept).into_iter();
         for waiting in all {
             if !gone(&waiting) {
@@ -358,7 +358,7 @@ fn event_bytes(event: &Event) -> usize {
         | Event::StorageFailed { .. }
         | Event::Unavailable { .. } => 0,
     };
-    size_of::<Waiting>() + held
+    size_of::<WaitingOutput>() + held
 }
 
 fn delivery_bytes(batch: &DeliveryBatch) -> usize {

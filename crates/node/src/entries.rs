@@ -24,7 +24,7 @@ pub struct Entry {
     /// The number of bytes.
     pub len: u32,
     /// The bytes describe the cluster's members. Otherwise they are an engine record, or none.
-    pub is_roster: bool,
+    pub is_configuration: bool,
     /// The address of the entry's record.
     at: Lsn,
 }
@@ -41,8 +41,8 @@ pub struct Entries {
     /// The term and index of the entry before the first of `entries`.
     base: (u32, u64),
     entries: VecDeque<Entry>,
-    /// The applied roster and any newer ones, each with its index.
-    rosters: VecDeque<(u64, Bytes)>,
+    /// The applied configuration and any newer ones, each with its index.
+    configurations: VecDeque<(u64, Bytes)>,
     /// The term and the candidate.
     vote: (u32, u64),
     is_complete: bool,
@@ -89,19 +89,19 @@ impl Entries {
         self.vote
     }
 
-    /// The index and bytes of the applied roster.
+    /// The index and bytes of the applied configuration.
     #[must_use]
-    pub fn roster(&self) -> (u64, &[u8]) {
-        self.rosters
+    pub fn configuration(&self) -> (u64, &[u8]) {
+        self.configurations
             .front()
-            .map_or((0, &[]), |(index, roster)| (*index, roster))
+            .map_or((0, &[]), |(index, configuration)| (*index, configuration))
     }
 
-    /// Whether recovery would apply the applied roster. Otherwise a restart could need the vote
-    /// of a node that it removes.
+    /// Whether recovery would apply the applied configuration. Otherwise a restart could need the
+    /// vote of a node that it removes.
     #[must_use]
-    pub fn is_roster_recoverable(&self) -> bool {
-        self.roster().0 <= self.durable_commit
+    pub fn is_configuration_recoverable(&self) -> bool {
+        self.configuration().0 <= self.durable_commit
     }
 
     /// False while the node waits for a snapshot, or for the rest of one.
@@ -130,8 +130,10 @@ impl Entries {
 
     /// The members as of the newest entry, which may not be committed.
     #[must_use]
-    pub fn newest_roster(&self) -> &[u8] {
-        self.rosters.back().map_or(&[], |(_, roster)| roster)
+    pub fn newest_configuration(&self) -> &[u8] {
+        self.configurations
+            .back()
+            .map_or(&[], |(_, configuration)| configuration)
     }
 
     /// The log space from entry `index` to the newest.
@@ -173,11 +175,11 @@ impl Entries {
     pub(crate) fn on_applied(&mut self, index: u64) {
         self.applied = self.applied.max(index.min(self.commit));
         while self
-            .rosters
+            .configurations
             .get(1)
             .is_some_and(|(at, _)| *at <= self.applied)
         {
-            self.rosters.pop_front();
+            self.configurations.pop_front();
         }
     }
 
@@ -232,18 +234,23 @@ impl Entries {
             self.commit
         );
         self.entries.truncate(self.offset(index).unwrap_or(0));
-        while self.rosters.pop_back_if(|(at, _)| *at >= index).is_some() {}
+        while self
+            .configurations
+            .pop_back_if(|(at, _)| *at >= index)
+            .is_some()
+        {}
         self.on_commit_written(commit);
-        let is_roster = kind == Kind::Roster;
-        if is_roster {
-            self.rosters.push_back((index, parts.concat().into()));
+        let is_configuration = kind == Kind::Configuration;
+        if is_configuration {
+            self.configurations
+                .push_back((index, parts.concat().into()));
         }
         let len = parts.iter().map(|part| part.len()).sum::<usize>();
         let len = u32::try_from(len).unwrap_or(u32::MAX);
         self.entries.push_back(Entry {
             term,
             len,
-            is_roster,
+            is_configuration,
             at,
         });
     }
@@ -282,7 +289,7 @@ impl Entries {
     pub(crate) fn on_base(&mut self, kind: Kind, base: Base) {
         *self = Self {
             base: (base.term, base.index),
-            rosters: [(base.index, base.roster)].into(),
+            configurations: [(base.index, base.configuration)].into(),
             vote: self.vote,
             is_complete: kind == Kind::Base,
             stable_from: base.stable_from,
@@ -305,12 +312,14 @@ impl Entries {
     /// The record with which a snapshot of the state begins.
     pub(crate) fn snapshot_record(&self) -> Vec<u8> {
         let index = self.state_index();
-        let roster = self.rosters.iter().rfind(|(at, _)| *at <= index);
+        let configuration = self.configurations.iter().rfind(|(at, _)| *at <= index);
         let base = Base {
             term: self.get(index).map_or(self.base.0, |entry| entry.term),
             index,
             stable_from: 0,
-            roster: roster.map(|(_, roster)| roster.clone()).unwrap_or_default(),
+            configuration: configuration
+                .map(|(_, configuration)| configuration.clone())
+                .unwrap_or_default(),
         };
         base.encode(if self.is_complete {
             Kind::Base

@@ -125,7 +125,7 @@ impl<D: Disk> Follower<D> {
     }
 
     /// Makes the present state that of a new cluster.
-    pub fn found(&mut self, roster: Vec<u8>) {
+    pub fn found(&mut self, configuration: Vec<u8>) {
         // The order of records continues that of the single node, which is their address.
         let index = if self.has_records {
             self.store.end().0
@@ -138,7 +138,7 @@ impl<D: Disk> Follower<D> {
                 term: 1,
                 index,
                 stable_from: 0,
-                roster: roster.into(),
+                configuration: configuration.into(),
             },
         );
     }

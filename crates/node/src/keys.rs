@@ -12,13 +12,13 @@ use crate::Node;
 
 /// The current table, and newer ones with the log position at which each becomes durable.
 #[derive(Debug)]
-struct Published<T> {
+struct TableVersions<T> {
     /// Oldest first.
     waiting: VecDeque<(Lsn, Arc<T>)>,
     current: Arc<T>,
 }
 
-impl<T: Default> Default for Published<T> {
+impl<T: Default> Default for TableVersions<T> {
     fn default() -> Self {
         Self {
             waiting: VecDeque::new(),
@@ -27,7 +27,7 @@ impl<T: Default> Default for Published<T> {
     }
 }
 
-impl<T> Published<T> {
+impl<T> TableVersions<T> {
     fn push(&mut self, after: Lsn, table: Arc<T>) {
         self.waiting.push_back((after, table));
     }
@@ -61,9 +61,9 @@ pub struct Tables<'a> {
 /// The tables used for authentication and authorization.
 #[derive(Debug, Default)]
 pub(crate) struct PublishedTables {
-    keys: Published<ApiKeyTable>,
-    users: Published<UserTable>,
-    quotas: Published<QuotaTable>,
+    keys: TableVersions<ApiKeyTable>,
+    users: TableVersions<UserTable>,
+    quotas: TableVersions<QuotaTable>,
     vhosts: usize,
 }
 

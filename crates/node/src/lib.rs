@@ -64,7 +64,7 @@ pub use reclaim::Pinned;
 pub use replicated_log::ReplicatedLog;
 pub use restore::{Restore, RestoreError};
 pub use salvage::{Salvage, SalvageError, Salvaged, examine, salvage};
-pub use snapshot::Published;
+pub use snapshot::PublishedSnapshot;
 pub use stats::NodeStats;
 pub use store::Store;
 pub use stream::{StreamError, StreamHeader, StreamKind, StreamReader, StreamWriter};

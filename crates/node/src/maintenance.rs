@@ -6,7 +6,7 @@ use tanda_wal::{Disk, SegmentFile};
 use crate::Store;
 use crate::background::{BackgroundJob, BackgroundOutcome, Outcome, Work};
 use crate::machine::Machine;
-use crate::snapshot::Published;
+use crate::snapshot::PublishedSnapshot;
 use crate::snapshot::reserve::StateSize;
 
 /// Messages per snapshot slice; takes well under a millisecond.
@@ -28,7 +28,7 @@ impl<D: Disk> Store<D> {
             && (is_idle
                 || self.sweep_once_durable.is_some()
                 || self.snapshots.is_taking()
-                || !entries.is_roster_recoverable())
+                || !entries.is_configuration_recoverable())
         {
             self.replicated_log().append_commit();
         }
@@ -112,7 +112,7 @@ impl<D: Disk> Store<D> {
 
     /// The snapshot that recovery would use.
     #[must_use]
-    pub const fn published_snapshot(&self) -> Option<Published> {
+    pub const fn published_snapshot(&self) -> Option<PublishedSnapshot> {
         self.snapshots.published()
     }
 
@@ -211,7 +211,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Handles a snapshot that recovery would use from now on.
-    fn on_published(&mut self, published: Published) {
+    fn on_published(&mut self, published: PublishedSnapshot) {
         self.snapshot_reserve.on_published(published.bytes);
         if self.record_snapshot(published) {
             self.pages.on_published(published.sequence);
@@ -232,7 +232,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Records the snapshot in the log and advances the start of the log to it.
-    fn record_snapshot(&mut self, published: Published) -> bool {
+    fn record_snapshot(&mut self, published: PublishedSnapshot) -> bool {
         // The next engine starts after the newest record, so a member's own clock must stay out.
         let time = self.entries.as_ref().map_or(self.now, |_| Millis(0));
         let record = snapshot_record(time, published.sequence);

@@ -13,9 +13,9 @@ use crate::pages::{PageError, PageFile, PageReader};
 use crate::reclaim::Rates;
 use crate::replay::Replay;
 use crate::replay_pages::ReplayPages;
-use crate::snapshot::files::{Found, scan};
+use crate::snapshot::files::{StoredSnapshot, scan};
 use crate::snapshot::reserve::SnapshotReserve;
-use crate::snapshot::{Published, Schedule, Snapshots};
+use crate::snapshot::{PublishedSnapshot, Schedule, Snapshots};
 use crate::store::Files;
 use crate::stream::{StreamError, StreamHeader};
 use crate::{Node, NodeConfig, Store};
@@ -201,7 +201,10 @@ pub(crate) fn recover<D: Disk>(
     let (rates, schedule) = (Rates::of(&config), Schedule::of(&config));
     let page_bytes = tanda_engine::page_bytes(config.engine.page_messages);
     let log_id = config.log.log_id;
-    let (mut replay, mut reporter) = (Replay::new(config.for_engine()), Reporter::default());
+    let (mut replay, mut reporter) = (
+        Replay::new(config.for_engine()),
+        ProgressReporter::default(),
+    );
     let scanned = scan(&*disk, log_id).map_err(disk_failed)?;
     let mut loaded = Loaded::default();
     if let Some(found) = &scanned.found {
@@ -310,8 +313,8 @@ struct Loaded {
 }
 
 impl Loaded {
-    const fn published(self, header: &StreamHeader) -> Published {
-        Published {
+    const fn published(self, header: &StreamHeader) -> PublishedSnapshot {
+        PublishedSnapshot {
             sequence: self.sequence,
             at: self.at,
             taken_at: Millis(header.taken_at_ms),
@@ -323,7 +326,7 @@ impl Loaded {
 
 /// Loads a snapshot into the engine.
 fn load<D: Disk>(
-    found: &Found<D>,
+    found: &StoredSnapshot<D>,
     replay: &mut Replay,
     pages: &PageReader<D::File>,
     note: &mut dyn FnMut(usize),
@@ -423,12 +426,12 @@ fn snapshot_gone(problem: &str, invalid: &[(&'static str, StreamError)]) -> Open
 }
 
 #[derive(Default)]
-struct Reporter {
+struct ProgressReporter {
     done: RecoveryProgress,
     reported: RecoveryProgress,
 }
 
-impl Reporter {
+impl ProgressReporter {
     fn note(&mut self, at: Lsn, len: usize, progress: &mut dyn FnMut(RecoveryProgress)) {
         const REPORT_BYTES: u64 = 16 << 20;
         const REPORT_RECORDS: u64 = 65_536;

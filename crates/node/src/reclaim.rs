@@ -38,7 +38,7 @@ pub(crate) type Tools<D> = (Box<ColdWriter<D>>, Box<LogReader<D>>);
 
 /// A segment that is not replayed.
 #[derive(Clone, Debug)]
-pub(crate) struct Kept {
+pub(crate) struct KeptSegment {
     pub(crate) windows: std::ops::Range<u64>,
     pub(crate) file_bytes: u64,
     pub(crate) needed: SegmentUse,
@@ -76,7 +76,7 @@ pub(crate) struct Reclaim<D: Disk> {
     bytes_per_second: u64,
     thresholds: ReclaimThresholds,
     segment_bytes: u64,
-    stage: Stage<D>,
+    stage: ReclaimStage<D>,
     /// The time of the next step, set by the rate limit or the retry delay.
     not_before: Millis,
     writer: Option<Box<ColdWriter<D>>>,
@@ -93,7 +93,7 @@ pub(crate) struct Reclaim<D: Disk> {
     last_error: Option<String>,
 }
 
-enum Stage<D: Disk> {
+enum ReclaimStage<D: Disk> {
     Idle,
     /// Finding the live messages in `segments`.
     Search {
@@ -157,7 +157,7 @@ fn piece_of(found: &[Survivor]) -> usize {
 }
 
 /// The next step of a round.
-pub(crate) enum Next<'a> {
+pub(crate) enum ReclaimStep<'a> {
     Nothing,
     Choose,
     Search(&'a BTreeSet<u64>, &'a mut SurvivorCursor, &'a mut Survivors),
@@ -175,7 +175,7 @@ impl<D: Disk> Reclaim<D> {
             bytes_per_second,
             thresholds,
             segment_bytes,
-            stage: Stage::Idle,
+            stage: ReclaimStage::Idle,
             not_before: now.after_ms(CHOOSE_MS),
             writer: None,
             is_closing: false,
@@ -194,8 +194,8 @@ impl<D: Disk> Reclaim<D> {
     /// Whether a segment must wait for a snapshot, or for the end of the round that empties it.
     pub(crate) fn is_blocked(&self, window: u64) -> bool {
         let is_emptied_now = match &self.stage {
-            Stage::Idle => false,
-            Stage::Search { segments, .. } | Stage::Copy { segments, .. } => {
+            ReclaimStage::Idle => false,
+            ReclaimStage::Search { segments, .. } | ReclaimStage::Copy { segments, .. } => {
                 segments.contains(&window)
             }
         };
@@ -210,35 +210,35 @@ impl<D: Disk> Reclaim<D> {
     pub(crate) const fn next_deadline(&self) -> Option<Millis> {
         match &self.stage {
             _ if self.is_closing => None,
-            Stage::Idle | Stage::Search { .. } => Some(self.not_before),
-            Stage::Copy { out, .. } if out.is_empty() => Some(self.not_before),
-            Stage::Copy { .. } => None,
+            ReclaimStage::Idle | ReclaimStage::Search { .. } => Some(self.not_before),
+            ReclaimStage::Copy { out, .. } if out.is_empty() => Some(self.not_before),
+            ReclaimStage::Copy { .. } => None,
         }
     }
 
     /// Returns the step that is due.
-    pub(crate) fn next(&mut self, now: Millis) -> Next<'_> {
+    pub(crate) fn next(&mut self, now: Millis) -> ReclaimStep<'_> {
         if now < self.not_before || self.is_closing {
-            return Next::Nothing;
+            return ReclaimStep::Nothing;
         }
         match &mut self.stage {
-            Stage::Idle => {
+            ReclaimStage::Idle => {
                 self.not_before = now.after_ms(CHOOSE_MS);
-                Next::Choose
+                ReclaimStep::Choose
             }
-            Stage::Search {
+            ReclaimStage::Search {
                 segments,
                 cursor,
                 found,
-            } => Next::Search(segments, cursor, found),
-            Stage::Copy { found, out, .. } if out.is_empty() => Next::Copy(found),
-            Stage::Copy { .. } => Next::Nothing,
+            } => ReclaimStep::Search(segments, cursor, found),
+            ReclaimStage::Copy { found, out, .. } if out.is_empty() => ReclaimStep::Copy(found),
+            ReclaimStage::Copy { .. } => ReclaimStep::Nothing,
         }
     }
 
     /// Starts a round with the emptiest kept segments if enough space is dead. When disk space is
     /// low, freeing half a segment is enough.
-    pub(crate) fn choose(&mut self, kept: Vec<Kept>, is_disk_short: bool) {
+    pub(crate) fn choose(&mut self, kept: Vec<KeptSegment>, is_disk_short: bool) {
         self.pinned = Pinned::default();
         for it in &kept {
             self.pinned.file_bytes += it.file_bytes;
@@ -255,7 +255,7 @@ impl<D: Disk> Reclaim<D> {
                     && !it.windows.clone().any(|window| self.is_blocked(window))
             })
             .collect();
-        let dead_in = |it: &Kept| it.file_bytes.saturating_sub(it.needed.bytes);
+        let dead_in = |it: &KeptSegment| it.file_bytes.saturating_sub(it.needed.bytes);
         let gain: u64 = candidates.iter().map(dead_in).sum();
         let is_urgent = is_disk_short && gain >= self.segment_bytes / 2;
         if !is_enough && !is_urgent {
@@ -271,7 +271,7 @@ impl<D: Disk> Reclaim<D> {
             segments.extend(it.windows);
         }
         if !segments.is_empty() {
-            self.stage = Stage::Search {
+            self.stage = ReclaimStage::Search {
                 segments,
                 cursor: SurvivorCursor::default(),
                 found: Survivors::default(),
@@ -282,11 +282,11 @@ impl<D: Disk> Reclaim<D> {
     /// Switches from searching to copying. The survivors are in log order for sequential reads, and
     /// those of one page are adjacent.
     pub(crate) fn on_searched(&mut self, reader: LogReader<D>) {
-        if let Stage::Search {
+        if let ReclaimStage::Search {
             segments, found, ..
-        } = core::mem::replace(&mut self.stage, Stage::Idle)
+        } = core::mem::replace(&mut self.stage, ReclaimStage::Idle)
         {
-            self.stage = Stage::Copy {
+            self.stage = ReclaimStage::Copy {
                 segments,
                 found,
                 out: Vec::new(),
@@ -306,7 +306,7 @@ impl<D: Disk> Reclaim<D> {
         let cost = bytes + READ_BYTES;
         let pace_ms = cost.saturating_mul(1000) / self.bytes_per_second.max(1);
         self.not_before = now.after_ms(pace_ms.max(1));
-        let Stage::Copy { out, reader, .. } = &mut self.stage else {
+        let ReclaimStage::Copy { out, reader, .. } = &mut self.stage else {
             return None;
         };
         self.writer = self.writer.take().or_else(|| create().map(Box::new));
@@ -323,7 +323,7 @@ impl<D: Disk> Reclaim<D> {
         positions: Vec<Lsn>,
     ) -> Vec<Moved> {
         self.writer = writer;
-        let Stage::Copy {
+        let ReclaimStage::Copy {
             out, reader: slot, ..
         } = &mut self.stage
         else {
@@ -348,10 +348,14 @@ impl<D: Disk> Reclaim<D> {
     /// there is more to copy.
     pub(crate) fn end_round(&mut self, begun: u64) -> bool {
         match &self.stage {
-            Stage::Copy { found, out, .. } if found.is_empty() && out.is_empty() => {}
-            Stage::Copy { .. } | Stage::Idle | Stage::Search { .. } => return false,
+            ReclaimStage::Copy { found, out, .. } if found.is_empty() && out.is_empty() => {}
+            ReclaimStage::Copy { .. } | ReclaimStage::Idle | ReclaimStage::Search { .. } => {
+                return false;
+            }
         }
-        if let Stage::Copy { segments, .. } = core::mem::replace(&mut self.stage, Stage::Idle) {
+        if let ReclaimStage::Copy { segments, .. } =
+            core::mem::replace(&mut self.stage, ReclaimStage::Idle)
+        {
             self.blocked
                 .extend(segments.into_iter().map(|segment| (segment, begun)));
         }
@@ -362,8 +366,8 @@ impl<D: Disk> Reclaim<D> {
     /// done.
     pub(crate) const fn take_writer(&mut self) -> Option<Box<ColdWriter<D>>> {
         let writer = match self.stage {
-            Stage::Idle => self.writer.take(),
-            Stage::Search { .. } | Stage::Copy { .. } => None,
+            ReclaimStage::Idle => self.writer.take(),
+            ReclaimStage::Search { .. } | ReclaimStage::Copy { .. } => None,
         };
         self.is_closing |= writer.is_some();
         writer
@@ -387,7 +391,9 @@ impl<D: Disk> Reclaim<D> {
         self.last_error = Some(error);
         self.not_before = now.after_ms(RETRY_MS);
         self.writer = writer.or_else(|| self.writer.take());
-        if let Stage::Copy { segments, .. } = core::mem::replace(&mut self.stage, Stage::Idle) {
+        if let ReclaimStage::Copy { segments, .. } =
+            core::mem::replace(&mut self.stage, ReclaimStage::Idle)
+        {
             self.blocked
                 .extend(segments.into_iter().map(|segment| (segment, begun)));
         }

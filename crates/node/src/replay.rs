@@ -44,7 +44,7 @@ impl Replay {
         };
         let entries = self.entries.get_or_insert_default();
         match header.kind {
-            Kind::Entry | Kind::Roster if entries.accepts(header.index) => {
+            Kind::Entry | Kind::Configuration if entries.accepts(header.index) => {
                 let kept = header.index - entries.applied() - 1;
                 self.unapplied
                     .truncate(usize::try_from(kept).unwrap_or(usize::MAX));
@@ -65,7 +65,7 @@ impl Replay {
                 let at = Lsn(at.0 + HEADER_BYTES as u64);
                 return self.replica.replay_with_pages(at, rest, pages);
             }
-            Kind::Entry | Kind::Roster | Kind::Base | Kind::Reset | Kind::Part => {
+            Kind::Entry | Kind::Configuration | Kind::Base | Kind::Reset | Kind::Part => {
                 let (Header { kind, index, .. }, last) = (header, entries.last());
                 let problem = format!("the record {kind:?} {index} cannot follow entry {last}");
                 return Err(ReplayError { problem });
@@ -104,7 +104,10 @@ pub(crate) fn apply_next(
     pages: &mut dyn PageStore,
 ) -> Result<(), ReplayError> {
     let index = entries.applied() + 1;
-    if let Some(entry) = entries.get(index).filter(|it| !it.is_roster && it.len > 0) {
+    if let Some(entry) = entries
+        .get(index)
+        .filter(|it| !it.is_configuration && it.len > 0)
+    {
         // The log of a single node that founded the cluster may have such changes too.
         let unknown = replica.counts().unknown_positions;
         replica.replay_with_pages(entry.payload_at(), bytes, pages)?;

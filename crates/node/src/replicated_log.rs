@@ -21,11 +21,15 @@ impl<D: Disk> ReplicatedLog<'_, D> {
     pub fn append(
         &mut self,
         (term, index): (u32, u64),
-        is_roster: bool,
+        is_configuration: bool,
         bytes: &[u8],
         commit: u64,
     ) {
-        let kind = if is_roster { Kind::Roster } else { Kind::Entry };
+        let kind = if is_configuration {
+            Kind::Configuration
+        } else {
+            Kind::Entry
+        };
         let header = Header {
             kind,
             term,
@@ -39,21 +43,22 @@ impl<D: Disk> ReplicatedLog<'_, D> {
     }
 
     /// Appends the leader's change of the members.
-    pub fn append_roster(&mut self, roster: &[u8]) {
+    pub fn append_configuration(&mut self, configuration: &[u8]) {
         if let Some(entries) = &mut self.0.entries {
-            let appended = entries.append_own(&mut self.0.log, Kind::Roster, &[roster]);
+            let appended =
+                entries.append_own(&mut self.0.log, Kind::Configuration, &[configuration]);
             self.0.on_appended(appended);
         }
     }
 
     /// Commits the whole log and then a change of the members, in a new term, without consensus.
-    pub fn force_roster(&mut self, roster: &[u8]) {
+    pub fn force_configuration(&mut self, configuration: &[u8]) {
         let Some(entries) = &self.0.entries else {
             return;
         };
         let last = entries.last_term();
         let (term, index) = (entries.vote().0.max(last) + 1, entries.last() + 1);
-        self.append((term, index), true, roster, 0);
+        self.append((term, index), true, configuration, 0);
         self.entries()
             .into_iter()
             .for_each(|it| it.on_committed(index));

@@ -17,7 +17,7 @@ use tanda_wal::{Disk, DiskError, DiskFile};
 
 use self::entries::{LenientEntries, Unwrapped};
 use crate::pages::{PAGE_FILE, PageFile};
-use crate::snapshot::files::{Found, scan};
+use crate::snapshot::files::{StoredSnapshot, scan};
 use crate::{NodeConfig, Restore, RestoreError};
 
 /// Messages per snapshot slice.
@@ -300,7 +300,7 @@ impl<D: Disk> Salvager<'_, D> {
         available < needed
     }
 
-    fn load(&mut self, found: &Found<D>, name: &str) -> Result<(), String> {
+    fn load(&mut self, found: &StoredSnapshot<D>, name: &str) -> Result<(), String> {
         let mut stream = found.read().map_err(|error| error.to_string())?;
         let mut number = 0;
         while let Some(record) = stream.next_record().map_err(|error| error.to_string())? {

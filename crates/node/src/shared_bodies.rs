@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tanda_engine::{DeliveryItem, Lsn};
 use tanda_wal::{Disk, Log, ReadError};
 
-use crate::delivery::Chunk;
+use crate::delivery::LogChunk;
 
 /// The buffers by log position. A buffer is freed when its last delivery is written.
 #[derive(Default)]
@@ -23,10 +23,10 @@ impl SharedBodies {
         log: &mut Log<D>,
         at: Lsn,
         len: u32,
-    ) -> Result<Chunk, ReadError> {
+    ) -> Result<LogChunk, ReadError> {
         if len < DeliveryItem::SHARED_BYTES_MIN {
             let (base, bytes) = log.read_chunk(at, len)?;
-            return Ok(Chunk { base, bytes });
+            return Ok(LogChunk { base, bytes });
         }
         match self.0.get(&at).and_then(Weak::upgrade) {
             Some(content) => Ok(chunk(at, content)),
@@ -34,7 +34,7 @@ impl SharedBodies {
         }
     }
 
-    fn insert(&mut self, at: Lsn, content: Bytes) -> Chunk {
+    fn insert(&mut self, at: Lsn, content: Bytes) -> LogChunk {
         // The outbound budget keeps this to a few hundred entries per GiB of the memory limit.
         self.0.retain(|_, it| it.strong_count() > 0);
         let content = Arc::new(content);
@@ -43,9 +43,9 @@ impl SharedBodies {
     }
 }
 
-fn chunk(base: Lsn, content: Arc<Bytes>) -> Chunk {
+fn chunk(base: Lsn, content: Arc<Bytes>) -> LogChunk {
     let bytes = Bytes::from_owner(Owner(content));
-    Chunk { base, bytes }
+    LogChunk { base, bytes }
 }
 
 impl AsRef<[u8]> for Owner {

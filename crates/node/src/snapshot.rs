@@ -14,10 +14,10 @@ use tanda_engine::{Lsn, Millis};
 use tanda_wal::{Disk, DiskCall, DiskError};
 
 use crate::NodeConfig;
-use crate::background::{SnapshotOutcome, SnapshotWork, Step};
+use crate::background::{SnapshotOutcome, SnapshotStep, SnapshotWork};
 use crate::pages::PAGE_FILE;
 use crate::stream::{StreamHeader, StreamKind, StreamWriter};
-use files::{Opener, SNAPSHOT_FILES, Target};
+use files::{Opener, SNAPSHOT_FILES, SnapshotFile};
 use pieces::Pieces;
 
 /// No more slices are taken while this many bytes wait to be written, which paces the shard thread
@@ -56,7 +56,7 @@ impl Schedule {
 
 /// A snapshot that recovery would use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Published {
+pub struct PublishedSnapshot {
     /// The snapshot's number.
     pub sequence: u64,
     /// The log position whose state it holds.
@@ -75,7 +75,7 @@ pub(crate) struct Snapshots<D: Disk> {
     schedule: Schedule,
     /// Number of the newest snapshot begun.
     sequence: u64,
-    published: Option<Published>,
+    published: Option<PublishedSnapshot>,
     /// Index of the published snapshot's file. The next snapshot uses the other file.
     published_index: usize,
     taking: Option<Taking<D>>,
@@ -103,7 +103,7 @@ struct Taking<D: Disk> {
     writer: Option<StreamWriter>,
     pending: Pieces,
     /// `None` while a job is in flight.
-    target: Option<Box<Target<D>>>,
+    target: Option<Box<SnapshotFile<D>>>,
     /// The log's end when the last slice was taken.
     sliced_until: Option<Lsn>,
     /// The log must also be proven up to this position.
@@ -120,7 +120,11 @@ impl<D: Disk> Taking<D> {
 
 impl<D: Disk> Snapshots<D> {
     /// `found` is the snapshot that recovery used, with its file index.
-    pub(crate) fn new(disk: Arc<D>, schedule: Schedule, found: Option<(usize, Published)>) -> Self {
+    pub(crate) fn new(
+        disk: Arc<D>,
+        schedule: Schedule,
+        found: Option<(usize, PublishedSnapshot)>,
+    ) -> Self {
         Self {
             disk,
             schedule,
@@ -139,7 +143,7 @@ impl<D: Disk> Snapshots<D> {
         }
     }
 
-    pub(crate) const fn published(&self) -> Option<Published> {
+    pub(crate) const fn published(&self) -> Option<PublishedSnapshot> {
         self.published
     }
 
@@ -237,7 +241,8 @@ impl<D: Disk> Snapshots<D> {
         if self.wanted || self.grown(end) >= self.schedule.segment_bytes {
             return Some(Millis(0));
         }
-        let rested = |it: Published| it.taken_at.after_ms(it.took_ms * IDLE_TIME_PER_SNAPSHOT);
+        let rested =
+            |it: PublishedSnapshot| it.taken_at.after_ms(it.took_ms * IDLE_TIME_PER_SNAPSHOT);
         (self.is_disk_short && end > self.unchanged_end)
             .then(|| self.published.map_or(Millis(0), rested))
     }
@@ -269,7 +274,7 @@ impl<D: Disk> Snapshots<D> {
             began: now,
             writer,
             pending,
-            target: Some(Box::new(Target::new(Arc::clone(&self.disk), other))),
+            target: Some(Box::new(SnapshotFile::new(Arc::clone(&self.disk), other))),
             sliced_until: None,
             needs_log_until: Lsn::ZERO,
             failed: false,
@@ -334,10 +339,10 @@ impl<D: Disk> Snapshots<D> {
             taking.pending.extend(|out| writer.finish(out));
         }
         let (bytes, step) = match taking.pending.pop() {
-            Some(piece) => (piece, Step::Write),
+            Some(piece) => (piece, SnapshotStep::Write),
             None if may_end => {
                 let pages = pages();
-                (taking.pending.take_rest(), Step::Finish { pages })
+                (taking.pending.take_rest(), SnapshotStep::Finish { pages })
             }
             None => return None,
         };
@@ -368,7 +373,7 @@ impl<D: Disk> Snapshots<D> {
         &mut self,
         now: Millis,
         outcome: SnapshotOutcome<D>,
-    ) -> Option<Published> {
+    ) -> Option<PublishedSnapshot> {
         if let Err(error) = outcome.result {
             self.on_failed(now, &error);
             return None;
@@ -378,7 +383,7 @@ impl<D: Disk> Snapshots<D> {
             taking.target = Some(outcome.target);
             return None;
         }
-        let published = Published {
+        let published = PublishedSnapshot {
             sequence: taking.header.sequence,
             at: taking.header.at,
             taken_at: taking.began,

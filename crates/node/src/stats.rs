@@ -3,7 +3,7 @@
 use tanda_engine::{Lsn, SegmentUse};
 use tanda_wal::{Disk, LogStats};
 
-use crate::{Node, Pinned, Published, Store};
+use crate::{Node, Pinned, PublishedSnapshot, Store};
 
 /// Statistics of a node. Counters start at zero with the process.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ pub struct NodeStats {
     /// Messages with unreadable contents that wait for a retry.
     pub unreadable_messages: usize,
     /// The snapshot that recovery would use.
-    pub snapshot: Option<Published>,
+    pub snapshot: Option<PublishedSnapshot>,
     /// Whether a snapshot is in progress.
     pub taking_snapshot: bool,
     /// Counter: snapshots that could not be written.

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, fmt, path::Path, sync::Arc};
 
-use tanda_cluster::{Survivor, found_again};
+use tanda_cluster::{Survivor, recreate_groups};
 use tanda_engine::GroupId;
 use tanda_node::NodeConfig;
 use tanda_wal::Disk;
@@ -57,7 +57,7 @@ pub(crate) fn force_meta<D: Disk>(
     }
     let lacking: Vec<_> = survivor.lacking().collect();
     if !lacking.is_empty() {
-        survivor.emptied = found_again(disk, config, wall_now(), &lacking).map_err(forced)?;
+        survivor.emptied = recreate_groups(disk, config, wall_now(), &lacking).map_err(forced)?;
     }
     Ok(survivor)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use tanda_engine::GroupId;
 
 use sha2::{Digest, Sha256};
-use tanda_cluster::Lane;
+use tanda_cluster::TrafficClass;
 use tanda_engine::{ClusterView, Millis};
 
 /// Hashes every event so that two runs can be compared. Also keeps readable lines if requested.
@@ -40,10 +40,10 @@ impl Trace {
     }
 
     /// Records a packet between members. Its length is enough to tell two runs apart.
-    pub(crate) fn packet(&mut self, now: Millis, to: usize, lane: Lane, bytes: &[u8]) {
+    pub(crate) fn packet(&mut self, now: Millis, to: usize, class: TrafficClass, bytes: &[u8]) {
         self.hasher.update(bytes.len().to_be_bytes());
         self.note(now, || {
-            format!("  h{to} receives {} bytes on {lane:?}", bytes.len())
+            format!("  h{to} receives {} bytes of class {class:?}", bytes.len())
         });
     }
 

@@ -10,7 +10,7 @@ const DEPTH_MAX: u32 = 24;
 /// A hash table that grows by splitting one part at a time.
 #[derive(Debug)]
 pub struct IncrementalTable<T> {
-    parts: Vec<Part<T>>,
+    parts: Vec<TablePart<T>>,
     /// Maps `depth` hash bits to a part; empty while there is at most one.
     directory: Vec<u32>,
     depth: u32,
@@ -19,7 +19,7 @@ pub struct IncrementalTable<T> {
 }
 
 #[derive(Debug)]
-struct Part<T> {
+struct TablePart<T> {
     table: HashTable<T>,
     /// Number of hash bits shared by all elements.
     depth: u32,
@@ -84,7 +84,7 @@ impl<T> IncrementalTable<T> {
     /// Adds an element that must not already be present.
     pub fn insert_unique(&mut self, hash: u64, value: T, hasher: impl Fn(&T) -> u64) {
         if self.parts.is_empty() {
-            self.parts.push(Part {
+            self.parts.push(TablePart {
                 table: HashTable::new(),
                 depth: 0,
             });
@@ -114,7 +114,7 @@ impl<T> IncrementalTable<T> {
         };
         let depth = part.depth;
         part.depth += 1;
-        let mut fresh = Part {
+        let mut fresh = TablePart {
             table: HashTable::with_capacity(PART),
             depth: depth + 1,
         };

@@ -9,18 +9,18 @@ use tanda_node::Entries;
 
 use super::refused;
 use crate::MemberConfig;
+use crate::configuration::{ClusterConfiguration, ConfiguredNode, NODES_MAX};
 use crate::groups::{GroupPlan, Host, Planner};
 use crate::packet::{Applicant, Outbox};
 use crate::peers::{Peers, Status};
-use crate::placement::{Health, Move, Placement, Seat};
-use crate::roster::{NODES_MAX, Node, Roster};
+use crate::voters::{Health, MemberSummary, VoterChange, VoterSelection};
 
 /// A member may become a voter or the leader only if its log lags by at most this much.
 const LAG_BYTES_MAX: u64 = 64 << 20;
 
 /// The cluster as its leader sees it.
 #[derive(Clone, Copy)]
-pub(crate) struct Cluster<'a> {
+pub(crate) struct LeaderView<'a> {
     pub(crate) now: Millis,
     pub(crate) own_id: NodeId,
     /// When this node began to lead.
@@ -30,7 +30,7 @@ pub(crate) struct Cluster<'a> {
     pub(crate) is_intact: bool,
     /// This node's disk is short of space or stalled.
     pub(crate) has_bad_disk: bool,
-    pub(crate) roster: &'a Roster,
+    pub(crate) configuration: &'a ClusterConfiguration,
     pub(crate) peers: &'a Peers,
     pub(crate) group: &'a Group,
     pub(crate) entries: &'a Entries,
@@ -40,19 +40,19 @@ pub(crate) struct Cluster<'a> {
 
 /// The next step toward a change.
 pub(crate) enum Action {
-    Commit(Roster),
+    Commit(ClusterConfiguration),
     HandOver(NodeId),
     /// The change waits for a data group to follow its plan.
     Wait,
 }
 
-impl Cluster<'_> {
+impl LeaderView<'_> {
     /// The voter that should lead in place of this node.
     pub(crate) fn successor(&self) -> Option<NodeId> {
         let able = self
-            .roster
+            .configuration
             .voters()
-            .filter(|id| self.can_lead(*id) && !self.roster.is_draining(*id));
+            .filter(|id| self.can_lead(*id) && !self.configuration.is_draining(*id));
         let has_space = |id: NodeId| self.peers.status(id).is_some_and(|it| !it.alarms.disk);
         able.max_by_key(|id| {
             (
@@ -78,7 +78,8 @@ impl Cluster<'_> {
 
     pub(crate) fn has_intact_majority(&self) -> bool {
         let is_intact = |id: &NodeId| *id == self.own_id && self.is_intact || self.can_lead(*id);
-        2 * self.roster.voters().filter(is_intact).count() > self.roster.voters().count()
+        2 * self.configuration.voters().filter(is_intact).count()
+            > self.configuration.voters().count()
     }
 
     fn can_lead(&self, id: NodeId) -> bool {
@@ -109,9 +110,9 @@ impl Cluster<'_> {
         else {
             return Ok(self.finalized().map_err(refused)?.map(Action::Commit));
         };
-        let mut roster = self.roster.clone();
-        let Some(node) = roster.nodes.get_mut(&id) else {
-            let is_done = change == Remove(id) && self.roster.was_removed(id);
+        let mut configuration = self.configuration.clone();
+        let Some(node) = configuration.nodes.get_mut(&id) else {
+            let is_done = change == Remove(id) && self.configuration.was_removed(id);
             return is_done
                 .then_some(None)
                 .ok_or(ClusterChangeError::NodeNotFound);
@@ -158,33 +159,33 @@ impl Cluster<'_> {
                 }
             }
             Remove(_) => {
-                roster = self.without(id).map_err(refused)?;
+                configuration = self.without(id).map_err(refused)?;
                 if id == self.own_id {
                     return hand_over().map(Some);
                 }
             }
         }
-        Ok((roster != *self.roster).then_some(Action::Commit(roster)))
+        Ok((configuration != *self.configuration).then_some(Action::Commit(configuration)))
     }
 
     fn move_group(&self, group: GroupId, id: NodeId) -> Result<Option<Action>, ClusterChangeError> {
-        let mut roster = self.roster.clone();
+        let mut configuration = self.configuration.clone();
         let at = usize::from(group.0).wrapping_sub(1);
-        let found = roster.groups.get_mut(at).zip(self.groups.get(at));
+        let found = configuration.groups.get_mut(at).zip(self.groups.get(at));
         // Fila reports `NodeNotFound` for a node outside the queue's group.
         let (plan, seen) = found
             .filter(|it| it.0.replicas.contains(&id))
             .ok_or(ClusterChangeError::NodeNotFound)?;
         // The planner would undo a move to a node that is not up.
         let is_up = self.is_up(id) && seen.replicas.iter().any(|it| it.node == id && it.is_up);
-        if self.roster.is_draining(id) || !is_up {
+        if self.configuration.is_draining(id) || !is_up {
             return Err(refused(format!(
                 "node {id} is drained, unreachable or catching up; try again once it is up"
             )));
         }
         Ok(match core::mem::replace(&mut plan.leader, id) == id {
             true => (seen.leader != Some(id)).then_some(Action::Wait),
-            false => Some(Action::Commit(roster)),
+            false => Some(Action::Commit(configuration)),
         })
     }
 
@@ -210,19 +211,27 @@ impl Cluster<'_> {
 
     /// The next step in the removal of a node whose replicas have moved.
     pub(super) fn retire(&self) -> Option<Action> {
-        let (id, _) = self.roster.nodes.iter().find(|(_, it)| it.is_retiring)?;
+        let (id, _) = self
+            .configuration
+            .nodes
+            .iter()
+            .find(|(_, it)| it.is_retiring)?;
         let action = self.step_toward(ClusterChange::Remove(*id)).ok()?;
         action.filter(|it| !matches!(it, Action::Wait))
     }
 
-    /// In the meta group, the roster with updated plans for the data groups, if any plan must
-    /// change.
+    /// In the meta group, the configuration with updated plans for the data groups, if any plan
+    /// must change.
     pub(super) fn with_next_plans(
         &self,
         config: &MemberConfig,
         may_balance: bool,
-    ) -> Option<Roster> {
-        let staying = self.roster.nodes.iter().filter(|it| !it.1.is_retiring);
+    ) -> Option<ClusterConfiguration> {
+        let staying = self
+            .configuration
+            .nodes
+            .iter()
+            .filter(|it| !it.1.is_retiring);
         let hosts = staying.map(|(id, node)| Host {
             id: *id,
             zone: &node.info.zone,
@@ -230,15 +239,15 @@ impl Cluster<'_> {
             is_draining: node.is_draining,
             health: self.health(*id, config),
         });
-        // The view lags behind the roster, so plan only once it shows the current plans.
+        // The view lags behind the configuration, so plan only once it shows the current plans.
         let is_seen = |((_, plan), seen): ((_, &GroupPlan), &GroupView)| {
             (plan.leader, &plan.replicas) == (seen.planned_leader, &seen.planned)
         };
-        let is_current = self.roster.groups.len() == self.groups.len()
-            && self.roster.plans().zip(self.groups).all(is_seen);
+        let is_current = self.configuration.groups.len() == self.groups.len()
+            && self.configuration.plans().zip(self.groups).all(is_seen);
         let planner = (config.group().is_meta() && is_current).then(|| Planner {
             hosts: hosts.collect(),
-            plans: self.roster.groups.clone(),
+            plans: self.configuration.groups.clone(),
             seen: self.groups,
             replication: self.replication(),
             is_rebalancing: self.is_rebalancing,
@@ -246,19 +255,19 @@ impl Cluster<'_> {
         });
         let groups = planner
             .map(Planner::next)
-            .filter(|it| *it != self.roster.groups)?;
-        Some(Roster {
+            .filter(|it| *it != self.configuration.groups)?;
+        Some(ClusterConfiguration {
             groups,
-            ..self.roster.clone()
+            ..self.configuration.clone()
         })
     }
 
     /// In a data group, hands over to the planned leader or removes a member that is not in the
     /// plan.
     pub(super) fn toward_plan(&self) -> Option<Action> {
-        let (plan, nodes) = (self.plan?, &self.roster.nodes);
+        let (plan, nodes) = (self.plan?, &self.configuration.nodes);
         let voter_on = |host: NodeId| {
-            self.roster
+            self.configuration
                 .voters()
                 .find(|id| nodes.get(id).is_some_and(|it| it.info.host == host))
         };
@@ -286,20 +295,20 @@ impl Cluster<'_> {
     /// misconfigured node cannot lower it.
     fn replication(&self) -> usize {
         let asked = self
-            .roster
+            .configuration
             .nodes
             .values()
             .map(|it| it.info.replication as usize);
         asked.max().unwrap_or(1)
     }
 
-    /// The roster raised to the newest cluster version; `None` if it has that version.
-    fn finalized(&self) -> Result<Option<Roster>, String> {
-        let versions = self.roster.nodes.values().map(|it| it.info.version);
-        let Some(version) = versions.max().filter(|it| *it > self.roster.version) else {
+    /// The configuration raised to the newest cluster version; `None` if it has that version.
+    fn finalized(&self) -> Result<Option<ClusterConfiguration>, String> {
+        let versions = self.configuration.nodes.values().map(|it| it.info.version);
+        let Some(version) = versions.max().filter(|it| *it > self.configuration.version) else {
             return Ok(None);
         };
-        for (id, Node { info, .. }) in &self.roster.nodes {
+        for (id, ConfiguredNode { info, .. }) in &self.configuration.nodes {
             if *id != self.own_id && self.peers.live_status(self.now, *id).is_none() {
                 return Err(format!(
                     "node {id} is unreachable; start or remove it first"
@@ -313,20 +322,20 @@ impl Cluster<'_> {
                 ));
             }
         }
-        Ok(Some(Roster {
+        Ok(Some(ClusterConfiguration {
             version,
-            ..self.roster.clone()
+            ..self.configuration.clone()
         }))
     }
 
-    /// The roster without a node, unless the rest would have no quorum.
-    fn without(&self, id: NodeId) -> Result<Roster, String> {
-        let mut roster = self.roster.clone();
-        roster.nodes.remove(&id);
+    /// The configuration without a node, unless the rest would have no quorum.
+    fn without(&self, id: NodeId) -> Result<ClusterConfiguration, String> {
+        let mut configuration = self.configuration.clone();
+        configuration.nodes.remove(&id);
         let is_up = |id: &NodeId| *id == self.own_id || self.is_caught_up(*id);
         let (up, voters) = (
-            roster.voters().filter(is_up).count(),
-            roster.voters().count(),
+            configuration.voters().filter(is_up).count(),
+            configuration.voters().count(),
         );
         if 2 * up <= voters {
             return Err(format!(
@@ -334,18 +343,18 @@ impl Cluster<'_> {
                  start the missing nodes, or add one first"
             ));
         }
-        Ok(roster)
+        Ok(configuration)
     }
 
-    /// The roster without a damaged node, provided that the intact voters are a majority of the
-    /// current ones. A cluster of three therefore rebuilds one node at a time.
-    pub(super) fn without_damaged(&self, out: &mut Outbox) -> Option<Roster> {
+    /// The configuration without a damaged node, provided that the intact voters are a majority of
+    /// the current ones. A cluster of three therefore rebuilds one node at a time.
+    pub(super) fn without_damaged(&self, out: &mut Outbox) -> Option<ClusterConfiguration> {
         let is_damaged = |id: &NodeId| {
             self.peers
                 .live_status(self.now, *id)
                 .is_some_and(|it| it.is_damaged)
         };
-        let id = self.roster.nodes.keys().copied().find(is_damaged)?;
+        let id = self.configuration.nodes.keys().copied().find(is_damaged)?;
         // Removing the node also stops its replicas of data groups, so each group must be able to
         // spare one. With fewer than three replicas it never can, and waiting would not help.
         let can_spare =
@@ -360,17 +369,20 @@ impl Cluster<'_> {
         self.without(id).ok()
     }
 
-    pub(super) fn admit(&self, applicant: &Applicant) -> Result<Option<Roster>, String> {
-        let mut roster = self.roster.clone();
+    pub(super) fn admit(
+        &self,
+        applicant: &Applicant,
+    ) -> Result<Option<ClusterConfiguration>, String> {
+        let mut configuration = self.configuration.clone();
         // The version may have been raised since the applicant asked.
-        if roster.id_of(applicant.instance).is_some()
+        if configuration.id_of(applicant.instance).is_some()
             || !self.is_planned(&applicant.info)
-            || !applicant.info.supports(roster.version)
+            || !applicant.info.supports(configuration.version)
         {
             return Ok(None);
         }
         // A new directory at a member's address means that the member has lost its disk.
-        let mut nodes = self.roster.nodes.iter();
+        let mut nodes = self.configuration.nodes.iter();
         if let Some((id, _)) = nodes.find(|(_, node)| node.info.address == applicant.info.address) {
             if *id == self.own_id || self.peers.is_reachable(self.now, *id) {
                 return Err(format!(
@@ -380,69 +392,69 @@ impl Cluster<'_> {
             }
             return self.without(*id).map(Some);
         }
-        if roster.nodes.len() >= NODES_MAX {
+        if configuration.nodes.len() >= NODES_MAX {
             return Err(format!(
                 "the cluster has {NODES_MAX} nodes already; remove one"
             ));
         }
-        roster.add(
+        configuration.add(
             applicant.instance,
             applicant.info.clone(),
             Membership::Learner,
         );
-        Ok(Some(roster))
+        Ok(Some(configuration))
     }
 
-    /// The roster with the node details from the latest statuses, if any have changed.
-    pub(super) fn with_newest_info(&self, config: &MemberConfig) -> Option<Roster> {
-        let mut roster = self.roster.clone();
-        for (id, node) in &mut roster.nodes {
+    /// The configuration with the node details from the latest statuses, if any have changed.
+    pub(super) fn with_newest_info(&self, config: &MemberConfig) -> Option<ClusterConfiguration> {
+        let mut configuration = self.configuration.clone();
+        for (id, node) in &mut configuration.nodes {
             let reported = self.peers.status(*id).map(|status| &status.info);
             if let Some(info) = reported.or_else(|| (*id == self.own_id).then_some(&config.info)) {
                 node.info.clone_from(info);
             }
         }
-        (roster != *self.roster).then_some(roster)
+        (configuration != *self.configuration).then_some(configuration)
     }
 
-    /// In a data group, the roster with one more planned learner promoted to voter. Unplanned
-    /// voters are removed only after all planned members are voters.
-    fn with_planned_voter(&self) -> Option<Roster> {
-        let (plan, mut roster) = (self.plan?, self.roster.clone());
-        let (_, node) = roster.nodes.iter_mut().find(|(id, it)| {
+    /// In a data group, the configuration with one more planned learner promoted to voter.
+    /// Unplanned voters are removed only after all planned members are voters.
+    fn with_planned_voter(&self) -> Option<ClusterConfiguration> {
+        let (plan, mut configuration) = (self.plan?, self.configuration.clone());
+        let (_, node) = configuration.nodes.iter_mut().find(|(id, it)| {
             let is_planned = plan.replicas.contains(&it.info.host);
             is_planned && it.membership == Membership::Learner && self.is_up(**id)
         })?;
         node.membership = Membership::Voter;
-        Some(roster)
+        Some(configuration)
     }
 
-    /// The roster with one member promoted or demoted, if the voters must change.
-    pub(super) fn with_moved_vote(&self, config: &MemberConfig) -> Option<Roster> {
+    /// The configuration with one member promoted or demoted, if the voters must change.
+    pub(super) fn with_moved_vote(&self, config: &MemberConfig) -> Option<ClusterConfiguration> {
         if !config.group().is_meta() {
             return self.with_planned_voter();
         }
-        let nodes = &self.roster.nodes;
-        let seats = nodes.iter().map(|(id, node)| Seat {
+        let nodes = &self.configuration.nodes;
+        let members = nodes.iter().map(|(id, node)| MemberSummary {
             id: *id,
             zone: &node.info.zone,
             is_voter: node.membership == Membership::Voter,
             is_draining: node.is_draining || node.is_retiring,
             health: self.health(*id, config),
         });
-        let placement = Placement {
-            seats: seats.collect(),
+        let selection = VoterSelection {
+            members: members.collect(),
             leader: self.own_id,
             replication: self.replication(),
             is_rebalancing: self.is_rebalancing,
         };
-        let (id, membership) = match placement.next()? {
-            Move::Promote(id) => (id, Membership::Voter),
-            Move::Demote(id) => (id, Membership::Learner),
+        let (id, membership) = match selection.next()? {
+            VoterChange::Promote(id) => (id, Membership::Voter),
+            VoterChange::Demote(id) => (id, Membership::Learner),
         };
-        let mut roster = self.roster.clone();
-        roster.nodes.get_mut(&id)?.membership = membership;
-        Some(roster)
+        let mut configuration = self.configuration.clone();
+        configuration.nodes.get_mut(&id)?.membership = membership;
+        Some(configuration)
     }
 
     fn is_up(&self, id: NodeId) -> bool {

@@ -6,17 +6,20 @@ use std::sync::Arc;
 use tanda_engine::{ClusterView, GroupId, GroupView, Millis, NodeId, OwnState};
 use tanda_forward::Leader;
 
-use super::{Assignment, Body, GroupPlan, Handoff, Led, ReplicaCommand, ReplicaSpec, Report};
+use super::{
+    Assignment, GroupPlan, Handoff, HandoffBody, LedGroup, ReplicaCommand, ReplicaReport,
+    ReplicaSpec,
+};
 use crate::PeerAlarms;
+use crate::configuration::ClusterConfiguration;
 use crate::peers::Peers;
-use crate::roster::Roster;
 
 #[derive(Debug, Default)]
 pub(crate) struct Hosting {
     /// The groups that have a directory on this node.
     hosted: BTreeMap<GroupId, Hosted>,
     /// For each group, the current leader if it has one, and the last state that a leader reported.
-    leaders: BTreeMap<GroupId, (Option<NodeId>, Led)>,
+    leaders: BTreeMap<GroupId, (Option<NodeId>, LedGroup)>,
     pub(crate) commands: Vec<ReplicaCommand>,
 }
 
@@ -24,7 +27,7 @@ pub(crate) struct Hosting {
 struct Hosted {
     is_started: bool,
     is_disk_impaired: bool,
-    report: Report,
+    report: ReplicaReport,
     assignment: Option<Arc<Assignment>>,
 }
 
@@ -37,12 +40,12 @@ impl Hosting {
     }
 
     /// Stores a replica's report. Returns whether the node should send its status at once.
-    pub(crate) fn on_report(&mut self, group: GroupId, report: Report) -> bool {
+    pub(crate) fn on_report(&mut self, group: GroupId, report: ReplicaReport) -> bool {
         let Some(it) = self.hosted.get_mut(&group).filter(|it| it.is_started) else {
             return false;
         };
-        let essence = |it: &Report| {
-            let replicas = |it: &Led| {
+        let essence = |it: &ReplicaReport| {
+            let replicas = |it: &LedGroup| {
                 it.replicas
                     .iter()
                     .map(|it| (it.node, it.membership, it.is_up))
@@ -67,7 +70,7 @@ impl Hosting {
     }
 
     /// The groups that this node leads.
-    pub(crate) fn led(&self) -> impl Iterator<Item = &Led> {
+    pub(crate) fn led(&self) -> impl Iterator<Item = &LedGroup> {
         self.hosted.values().filter_map(|it| it.report.led.as_ref())
     }
 
@@ -84,7 +87,7 @@ impl Hosting {
     }
 
     /// Finds the leader of each group.
-    pub(crate) fn follow_leaders(&mut self, now: Millis, own_id: NodeId, peers: &Peers) {
+    pub(crate) fn update_leaders(&mut self, now: Millis, own_id: NodeId, peers: &Peers) {
         let statuses = peers
             .ids()
             .filter_map(|id| Some((id, peers.live_status(now, id)?)));
@@ -93,7 +96,7 @@ impl Hosting {
             .hosted
             .values()
             .filter_map(|it| Some((own_id, it.report.led.as_ref()?)));
-        let mut newest = BTreeMap::<GroupId, (NodeId, &Led)>::new();
+        let mut newest = BTreeMap::<GroupId, (NodeId, &LedGroup)>::new();
         for (id, led) in others.chain(own) {
             if newest.get(&led.group).is_none_or(|it| it.1.term < led.term) {
                 newest.insert(led.group, (id, led));
@@ -114,7 +117,7 @@ impl Hosting {
         })
     }
 
-    pub(crate) fn describe(&self, roster: &Roster) -> Vec<GroupView> {
+    pub(crate) fn describe(&self, configuration: &ClusterConfiguration) -> Vec<GroupView> {
         let describe = |(id, plan): (GroupId, &GroupPlan)| {
             let known = self.leaders.get(&id);
             GroupView {
@@ -125,14 +128,14 @@ impl Hosting {
                 replicas: known.map(|it| it.1.replicas.clone()).unwrap_or_default(),
             }
         };
-        roster.plans().map(describe).collect()
+        configuration.plans().map(describe).collect()
     }
 
     /// Starts and discards replicas, and sends them their assignments. On an error, the node must
     /// stop.
     pub(crate) fn reconcile(
         &mut self,
-        (view, roster): (&ClusterView, &Roster),
+        (view, configuration): (&ClusterView, &ClusterConfiguration),
         meta_offset_ms: Option<i64>,
         is_disk_impaired: bool,
         out: &mut Vec<Handoff>,
@@ -146,7 +149,7 @@ impl Hosting {
             .iter()
             .map(|it| (it.id, it.info.address.as_str().into()));
         let addresses: BTreeMap<_, Arc<str>> = addresses.collect();
-        for ((group, plan), seen) in roster.plans().zip(&view.groups) {
+        for ((group, plan), seen) in configuration.plans().zip(&view.groups) {
             let is_planned = plan.replicas.contains(&own_id);
             if !(self.hosted.contains_key(&group) || is_planned && is_current) {
                 continue;
@@ -174,7 +177,7 @@ impl Hosting {
                     host: own_id,
                     founds,
                     join: others.map(|it| it.to_string()).collect(),
-                    version: roster.version,
+                    version: configuration.version,
                 }));
             }
             // Keep the first offset. It varies slightly with every status, and each change would
@@ -183,13 +186,14 @@ impl Hosting {
             let assignment = Assignment {
                 meta_offset_ms: assigned_ms.or(meta_offset_ms),
                 cluster_id: view.cluster_id,
-                version: roster.version,
+                version: configuration.version,
                 addresses: addresses.clone(),
                 plan: is_current.then(|| plan.clone()),
                 is_disk_impaired,
             };
             if it.assignment.as_deref() != Some(&assignment) {
-                let body = Body::Assign(Arc::clone(it.assignment.insert(Arc::new(assignment))));
+                let body =
+                    HandoffBody::Assign(Arc::clone(it.assignment.insert(Arc::new(assignment))));
                 out.push(Handoff { to: group, body });
             }
         }

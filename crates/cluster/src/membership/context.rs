@@ -5,10 +5,10 @@ use tanda_wal::Disk;
 
 use crate::MemberConfig;
 use crate::disk_health::DiskHealth;
-use crate::groups::{self, GroupPlan};
+use crate::groups::{GroupPlan, HandoffBody};
 use crate::packet::{Body, Outbox};
 use crate::peers::{Peers, Status};
-use crate::published::Published;
+use crate::published::PublishedState;
 use crate::replication::Io;
 use crate::role::Role;
 
@@ -18,7 +18,7 @@ pub(crate) struct Cx<'a, D: Disk> {
     pub(crate) role: &'a mut Role<D>,
     pub(crate) config: &'a MemberConfig,
     pub(crate) out: &'a mut Outbox,
-    pub(crate) published: &'a Published,
+    pub(crate) published: &'a PublishedState,
     /// In a data group, its plan from the meta group.
     pub(crate) plan: Option<&'a GroupPlan>,
 }
@@ -49,7 +49,7 @@ impl<D: Disk> Cx<'_, D> {
         }
         if !self.out.group.is_meta() {
             self.out
-                .hand_to_meta(groups::Body::DiskImpaired(self.out.group, is_impaired));
+                .hand_to_meta(HandoffBody::DiskImpaired(self.out.group, is_impaired));
         }
     }
 
@@ -59,7 +59,7 @@ impl<D: Disk> Cx<'_, D> {
         }
         // Also try the join addresses: an unreachable node may have moved to one, or they may
         // belong to another cluster.
-        for address in peers.unexplained(self.now, &self.config.join) {
+        for address in peers.unreached(self.now, &self.config.join) {
             if *address != self.config.info.address {
                 self.out
                     .send_to_address(address, Body::Status(Box::new(status.clone())));

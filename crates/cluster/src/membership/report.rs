@@ -16,7 +16,7 @@ const START_MS_PER_PAGE: u64 = 1;
 const START_BYTES_PER_MS: u64 = 50 << 10;
 
 #[derive(Debug, Default)]
-pub(crate) struct Reporter {
+pub(crate) struct StatusReporter {
     pub(crate) sequence: u64,
     sent_at: Millis,
     due_at: Millis,
@@ -32,7 +32,7 @@ pub(crate) struct Reporter {
     pub(crate) snapshots_received: u64,
 }
 
-impl Reporter {
+impl StatusReporter {
     pub(crate) fn report_soon(&mut self) {
         (self.due_at, self.last) = (Millis(0), None);
     }

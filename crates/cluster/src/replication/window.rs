@@ -16,9 +16,9 @@ const BYTES_PER_MS: u64 = 32 << 10;
 
 /// Each member's newest large append: the index before it, and when it may be resent.
 #[derive(Debug, Default)]
-pub(super) struct Windows(BTreeMap<u64, (u64, Millis)>);
+pub(super) struct AppendWindows(BTreeMap<u64, (u64, Millis)>);
 
-impl Windows {
+impl AppendWindows {
     /// Returns whether to send a message to a member that has confirmed the entry `matched`.
     pub(super) fn admit(
         &mut self,

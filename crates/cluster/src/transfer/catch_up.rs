@@ -6,7 +6,7 @@ use tanda_engine::{Millis, NodeId};
 use tanda_node::Follower;
 use tanda_wal::Disk;
 
-use super::receiver::{Received, Receiver};
+use super::receiver::{Received, SnapshotReceiver};
 use crate::packet::Transfer;
 
 pub(crate) struct CatchUp {
@@ -14,7 +14,7 @@ pub(crate) struct CatchUp {
     seed: u64,
     /// The leader no longer has the entries that this member needs.
     pub(crate) needs_snapshot: bool,
-    receiver: Option<Receiver>,
+    receiver: Option<SnapshotReceiver>,
 }
 
 impl CatchUp {
@@ -53,7 +53,7 @@ impl CatchUp {
         let (source, id) = (source?, self.seed ^ now.0);
         let receiver = self
             .receiver
-            .get_or_insert_with(|| Receiver::new(source, id));
+            .get_or_insert_with(|| SnapshotReceiver::new(source, id));
         Some((source.0, receiver.take_fetch(now, follower)?))
     }
 

@@ -6,15 +6,15 @@ use tanda_engine::{Millis, NodeId};
 use tanda_node::{Base, Follower};
 use tanda_wal::Disk;
 
+use crate::configuration::ClusterConfiguration;
 use crate::packet::{PartHead, Transfer, split};
-use crate::roster::Roster;
 
 /// Interval at which an unanswered request is repeated.
 const FETCH_MS: u64 = 200;
 /// No part is fetched while the unsynced bytes exceed this.
 const UNDURABLE_BYTES_MAX: usize = 8 << 20;
 
-pub(crate) struct Receiver {
+pub(crate) struct SnapshotReceiver {
     /// The leader and its term.
     pub(crate) source: (NodeId, u32),
     id: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Received {
     pub(crate) is_complete: bool,
 }
 
-impl Receiver {
+impl SnapshotReceiver {
     pub(crate) const fn new(source: (NodeId, u32), id: u64) -> Self {
         Self {
             source,
@@ -82,11 +82,11 @@ impl Receiver {
         let PartHead {
             position,
             stable_from,
-            roster,
+            configuration,
             lens,
             is_last,
         } = head;
-        let is_valid = Roster::decode(&roster).is_some()
+        let is_valid = ClusterConfiguration::decode(&configuration).is_some()
             && (1..=self.source.1).contains(&position.term)
             && (1..1 << 62).contains(&position.index);
         // Discarding the log is safe if the snapshot is newer than its last entry: the snapshot's
@@ -102,7 +102,7 @@ impl Receiver {
             term: position.term,
             index: position.index,
             stable_from,
-            roster,
+            configuration,
         };
         let began = self.next == 0;
         if began && !follower.is_state_free() {

@@ -16,7 +16,7 @@ const SILENCE_MS: u64 = 5_000;
 const RESEND_MS: u64 = 500;
 const RESEND_BYTES_PER_MS: u64 = 2 << 10;
 
-pub(crate) struct Sender<D: Disk> {
+pub(crate) struct SnapshotSender<D: Disk> {
     bytes_per_second: u64,
     current: Option<Sending<D>>,
     /// When a member last asked for the first part of a snapshot.
@@ -49,7 +49,7 @@ enum Source<D: Disk> {
     Finished,
 }
 
-impl<D: Disk> Sender<D> {
+impl<D: Disk> SnapshotSender<D> {
     pub(crate) const fn new(bytes_per_second: u64) -> Self {
         Self {
             bytes_per_second,
@@ -203,7 +203,7 @@ impl<D: Disk> Sending<D> {
                     index: base.index,
                 },
                 stable_from: self.stable_from,
-                roster: base.roster,
+                configuration: base.configuration,
                 lens: records
                     .iter()
                     .map(|it| u32::try_from(it.len()).unwrap_or(u32::MAX))

@@ -1,6 +1,6 @@
 //! How long a consumer keeps a message while its queue moves or its node leaves.
 
-use tanda_cluster::{Lane, Packet};
+use tanda_cluster::{Packet, TrafficClass};
 use tanda_engine::{
     AdminRequest, ClusterChange, ConnId, Event, GetSpec, GroupId, LeaseMode, QueueEvent,
     QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue,
@@ -135,8 +135,8 @@ fn a_connected_consumer_keeps_its_lease_however_late_it_finds_the_moved_queue() 
             it.net.led_by(1)[0]
         };
         it.net.drops = Box::new(move |from, _, packet| {
-            (from, packet.lane, Packet::group_of(&packet.bytes))
-                == (HOLDER, Lane::Forwarding, lacked)
+            (from, packet.class, Packet::group_of(&packet.bytes))
+                == (HOLDER, TrafficClass::Forwarding, lacked)
         });
         it.net.pass(2_500);
         it.net.move_queue(QUEUE, 0);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_cluster::{Member, MemberConfig, OpenError, Packet, ReplicaCommand, Routes};
+use tanda_cluster::{Member, MemberConfig, OpenError, Packet, RelayRoutes, ReplicaCommand};
 use tanda_engine::{ClusterView, ConnId, Event, GroupId, Millis, NodeId, OwnState};
 use tanda_node::NodeConfig;
 use tanda_wal::FlushJob;
@@ -312,7 +312,7 @@ impl Net {
             it.turn(now, group, &mut packets);
         }
         for packet in packets {
-            self.carry(host, Routes(self.view(host)).apply(packet));
+            self.carry(host, RelayRoutes(self.view(host)).apply(packet));
         }
     }
 
@@ -322,12 +322,12 @@ impl Net {
         let Some(to) = to.filter(|to| !(self.drops)(from, *to, &packet)) else {
             return;
         };
-        assert!(packet.bytes.len() <= packet.lane.packet_bytes_max());
+        assert!(packet.bytes.len() <= packet.class.packet_bytes_max());
         self.recorded
             .iter_mut()
             .for_each(|all| all.push((to, packet.bytes.clone())));
         let (now, it) = (self.time_of(to), &mut self.hosts[to]);
-        let routes = it.member.as_ref().map(|it| Routes(it.view()));
+        let routes = it.member.as_ref().map(|it| RelayRoutes(it.view()));
         if let Some(packet) = routes.and_then(|it| it.relay(&packet.bytes)) {
             self.carry(to, packet);
         } else if let Some(member) = it.member_of(Packet::group_of(&packet.bytes)) {

@@ -1,7 +1,7 @@
 //! A link or a disk fails while its node continues to run.
 
 use bytes::Bytes;
-use tanda_cluster::Routes;
+use tanda_cluster::RelayRoutes;
 use tanda_engine::{AdminRequest, ClusterChange, QueueRequest, Request};
 
 use crate::client::{QUEUE, batch};
@@ -45,7 +45,7 @@ fn a_node_that_is_down_gets_no_relay() {
 #[test]
 fn a_relay_passes_a_packet_on_once_and_only_to_a_member() {
     let net = Net::formed();
-    let relay = |bytes: &[u8]| Routes(net.view(0)).relay(&Bytes::copy_from_slice(bytes));
+    let relay = |bytes: &[u8]| RelayRoutes(net.view(0)).relay(&Bytes::copy_from_slice(bytes));
     let valid = [253, 2, 0, 0, 0, 0, 0, 0, 0, 2, 7];
     assert_eq!(*relay(&valid).unwrap().bytes, [7]);
     assert!((0..valid.len()).all(|len| relay(&valid[..len]).is_none()));

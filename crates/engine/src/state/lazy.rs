@@ -7,13 +7,13 @@ use ahash::RandomState;
 
 /// A box that is allocated by the first mutable access. Until then it reads as an empty value.
 #[derive(Debug)]
-pub(crate) struct Lazy<T: Part> {
+pub(crate) struct Lazy<T: LazyPart> {
     value: Option<Box<T>>,
     pub(crate) args: T::Args,
 }
 
 /// A type that can be kept in a [`Lazy`]; implemented with [`part!`].
-pub(crate) trait Part: 'static {
+pub(crate) trait LazyPart: 'static {
     /// The arguments of the constructor.
     type Args: Copy + Debug + Default;
 
@@ -23,7 +23,7 @@ pub(crate) trait Part: 'static {
     fn empty() -> &'static Self;
 }
 
-/// Implements [`Part`] with `Default`, or with a constructor that takes a hasher or other
+/// Implements [`LazyPart`] with `Default`, or with a constructor that takes a hasher or other
 /// arguments.
 macro_rules! part {
     ($part:ty) => {
@@ -35,7 +35,7 @@ macro_rules! part {
         ));
     };
     ($part:ty, $args:ty, |$name:pat_param| $create:expr) => {
-        impl $crate::state::lazy::Part for $part {
+        impl $crate::state::lazy::LazyPart for $part {
             type Args = $args;
 
             fn create($name: $args) -> Self {
@@ -46,7 +46,7 @@ macro_rules! part {
             fn empty() -> &'static Self {
                 use std::sync::LazyLock;
                 static EMPTY: LazyLock<$part> = LazyLock::new(|| {
-                    <$part as $crate::state::lazy::Part>::create(<$args>::default())
+                    <$part as $crate::state::lazy::LazyPart>::create(<$args>::default())
                 });
                 &EMPTY
             }
@@ -70,7 +70,7 @@ impl Seed {
     }
 }
 
-impl<T: Part> Lazy<T> {
+impl<T: LazyPart> Lazy<T> {
     pub(crate) const fn new(args: T::Args) -> Self {
         Self { value: None, args }
     }
@@ -105,13 +105,13 @@ impl<T: Part> Lazy<T> {
     }
 }
 
-impl<T: Part<Args = ()>> Default for Lazy<T> {
+impl<T: LazyPart<Args = ()>> Default for Lazy<T> {
     fn default() -> Self {
         Self::new(())
     }
 }
 
-impl<T: Part> Deref for Lazy<T> {
+impl<T: LazyPart> Deref for Lazy<T> {
     type Target = T;
 
     #[inline]
@@ -120,7 +120,7 @@ impl<T: Part> Deref for Lazy<T> {
     }
 }
 
-impl<T: Part> DerefMut for Lazy<T> {
+impl<T: LazyPart> DerefMut for Lazy<T> {
     #[inline]
     fn deref_mut(&mut self) -> &mut T {
         let args = &self.args;

@@ -1,4 +1,4 @@
-//! The leader's end of the sessions of all routers.
+//! The leader's end of the sessions of all forwarders.
 
 mod session;
 
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::{ConnId, ConnRequest, Event, Millis, NodeId, Request};
 
-use self::session::{Prefixes, Session};
+use self::session::{GatewaySession, Prefixes};
 use crate::packet::{
     Downstream, DownstreamBody, GatewayMessage, SessionId, Upstream, UpstreamBody,
 };
@@ -14,8 +14,8 @@ use crate::undo::{is_undo, undo_request};
 
 /// A node has one session, and briefly a second after it restarts.
 const SESSIONS_OF_NODE_MAX: usize = 2;
-/// How many routers' latest session numbers are kept to detect duplicate packets.
-const ROUTERS_MAX: usize = 1024;
+/// How many forwarders' latest session numbers are kept to detect duplicate packets.
+const FORWARDERS_MAX: usize = 1024;
 
 /// Passes the requests of all nodes to one engine, and its events back.
 ///
@@ -26,10 +26,10 @@ pub struct Gateway {
     term: u64,
     now: Millis,
     /// In round-robin order.
-    sessions: VecDeque<Session>,
-    /// The newest session of each router, oldest first.
-    routers: VecDeque<(NodeId, SessionId)>,
-    /// Ended sessions whose routers have not been sent a reset yet.
+    sessions: VecDeque<GatewaySession>,
+    /// The newest session of each forwarder, oldest first.
+    forwarders: VecDeque<(NodeId, SessionId)>,
+    /// Ended sessions whose forwarders have not been sent a reset yet.
     resets: BTreeMap<NodeId, SessionId>,
     /// Requests that clean up after ended sessions. They take priority over all others.
     cleanup: VecDeque<Request>,
@@ -45,7 +45,7 @@ impl Gateway {
             term,
             now: Millis(0),
             sessions: VecDeque::new(),
-            routers: VecDeque::new(),
+            forwarders: VecDeque::new(),
             resets: BTreeMap::new(),
             cleanup: VecDeque::new(),
             prefixes: Prefixes::default(),
@@ -53,7 +53,7 @@ impl Gateway {
         }
     }
 
-    /// Handles a packet from the router of node `from`.
+    /// Handles a packet from the forwarder of node `from`.
     pub fn on_upstream(&mut self, now: Millis, from: NodeId, upstream: Upstream) {
         self.now = now;
         let id = upstream.session;
@@ -67,7 +67,7 @@ impl Gateway {
             (UpstreamBody::Data(_), None) => _ = self.resets.insert(from, id),
             (UpstreamBody::Data(packet), Some(at)) => {
                 let session = self.sessions.get_mut(at);
-                if session.is_some_and(|it| it.channel.on_packet(now, packet).is_err()) {
+                if session.is_some_and(|it| it.stream.on_packet(now, packet).is_err()) {
                     self.end_session(at);
                 }
             }
@@ -79,27 +79,27 @@ impl Gateway {
             return;
         }
         let is_same = |it: &(NodeId, SessionId)| it.0 == node && it.1.incarnation == id.incarnation;
-        if (self.routers.iter()).any(|it| is_same(it) && it.1.number >= id.number) {
+        if (self.forwarders.iter()).any(|it| is_same(it) && it.1.number >= id.number) {
             self.resets.insert(node, id);
             return;
         }
-        self.routers.retain(|it| !is_same(it));
-        if self.routers.len() == ROUTERS_MAX {
-            self.routers.pop_front();
+        self.forwarders.retain(|it| !is_same(it));
+        if self.forwarders.len() == FORWARDERS_MAX {
+            self.forwarders.pop_front();
         }
-        self.routers.push_back((node, id));
+        self.forwarders.push_back((node, id));
         self.end_sessions(|it| is_same(&(it.node, it.id)));
         let of_node = || self.sessions.iter().filter(|it| it.node == node);
         if of_node().count() >= SESSIONS_OF_NODE_MAX {
-            let first = of_node().min_by_key(|it| it.channel.next_deadline());
+            let first = of_node().min_by_key(|it| it.stream.next_deadline());
             let first = first.map(|it| it.id);
             self.end_sessions(|it| it.node == node && Some(it.id) == first);
         }
-        (self.sessions).push_back(Session::new(self.now, node, id, is_local));
+        (self.sessions).push_back(GatewaySession::new(self.now, node, id, is_local));
     }
 
-    /// The next request for the engine. Taking requests opens the routers' windows, so a stalled
-    /// leader slows the routers down.
+    /// The next request for the engine. Taking requests opens the forwarders' windows, so a stalled
+    /// leader slows the forwarders down.
     pub fn next_request(&mut self) -> Option<Request> {
         let mut idle = 0;
         while self.cleanup.is_empty() && idle < self.sessions.len() {
@@ -133,13 +133,13 @@ impl Gateway {
     /// connection. `None` once the session has ended.
     #[must_use]
     pub fn origin_of(&self, conn: ConnId) -> Option<(NodeId, ConnId)> {
-        (self.sessions.iter()).find_map(|it| Some((it.node, it.router_conn(conn)?)))
+        (self.sessions.iter()).find_map(|it| Some((it.node, it.forwarder_conn(conn)?)))
     }
 
     /// Queues a committed event for its session, or undoes it if the session has ended.
     pub fn on_event(&mut self, conn: ConnId, event: Event) {
         for session in &mut self.sessions {
-            if let Some(conn) = session.router_conn(conn) {
+            if let Some(conn) = session.forwarder_conn(conn) {
                 return session.push(GatewayMessage::Event(conn, event));
             }
         }
@@ -149,7 +149,7 @@ impl Gateway {
     /// Ends silent sessions. Call [`Self::next_request`] and [`Self::take_downstream`] afterwards.
     pub fn run(&mut self, now: Millis) {
         self.now = now;
-        self.end_sessions(|it| it.channel.is_silent(now));
+        self.end_sessions(|it| it.stream.is_silent(now));
     }
 
     /// Closes the connections of nodes that have left the cluster. There is no grace period,
@@ -165,7 +165,7 @@ impl Gateway {
     /// When [`Self::run`] must next be called.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
-        let deadlines = self.sessions.iter().map(|it| it.channel.next_deadline());
+        let deadlines = self.sessions.iter().map(|it| it.stream.next_deadline());
         deadlines.flatten().min()
     }
 
@@ -187,7 +187,7 @@ impl Gateway {
         Some((node, Downstream { session, body }))
     }
 
-    /// Begins a planned handover: the routers hold new requests, and no session is accepted.
+    /// Begins a planned handover: the forwarders hold new requests, and no session is accepted.
     pub fn pause(&mut self, now: Millis) {
         self.now = now;
         if !core::mem::replace(&mut self.is_paused, true) {
@@ -197,10 +197,12 @@ impl Gateway {
         }
     }
 
-    /// Whether every router has paused, and only blocking requests are unanswered.
+    /// Whether every forwarder has paused, and only blocking requests are unanswered.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
-        self.is_paused && self.cleanup.is_empty() && self.sessions.iter().all(Session::is_quiet)
+        self.is_paused
+            && self.cleanup.is_empty()
+            && self.sessions.iter().all(GatewaySession::is_quiet)
     }
 
     /// Completes a handover. Call it once the engine has stopped and all its events have gone
@@ -209,11 +211,11 @@ impl Gateway {
         (self.now, self.is_paused) = (now, true);
         for session in &mut self.sessions {
             session.push(GatewayMessage::Closed);
-            session.channel.flush();
+            session.stream.flush();
         }
     }
 
-    fn end_sessions(&mut self, has_ended: impl Fn(&Session) -> bool) {
+    fn end_sessions(&mut self, has_ended: impl Fn(&GatewaySession) -> bool) {
         while let Some(at) = self.sessions.iter().position(&has_ended) {
             self.end_session(at);
         }

@@ -1,4 +1,4 @@
-//! One router's session on the gateway.
+//! One forwarder's session on the gateway.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,8 +7,8 @@ use tanda_model::{
     QueueRequest, Request,
 };
 
-use crate::channel::{Broken, Channel, Message, Packet};
-use crate::packet::{GatewayMessage, RouterMessage, SessionId};
+use crate::packet::{ForwarderMessage, GatewayMessage, SessionId};
+use crate::stream::{Broken, DataPacket, SessionStream, StreamMessage};
 use crate::undo::undo_request;
 
 /// The bits of a connection ID below its prefix.
@@ -40,15 +40,15 @@ impl Prefixes {
 
 #[derive(Clone, Copy, Debug)]
 struct Prefix {
-    router: u64,
+    forwarder: u64,
     engine: u64,
 }
 
 #[derive(Debug)]
-pub(super) struct Session {
+pub(super) struct GatewaySession {
     pub(super) node: NodeId,
     pub(super) id: SessionId,
-    pub(super) channel: Channel<GatewayMessage, RouterMessage>,
+    pub(super) stream: SessionStream<GatewayMessage, ForwarderMessage>,
     prefixes: Vec<Prefix>,
     /// The attached connections, by their IDs in the engine.
     conns: BTreeSet<ConnId>,
@@ -58,12 +58,12 @@ pub(super) struct Session {
     has_paused: bool,
 }
 
-impl Session {
+impl GatewaySession {
     pub(super) const fn new(now: Millis, node: NodeId, id: SessionId, is_local: bool) -> Self {
         Self {
             node,
             id,
-            channel: Channel::new(now, is_local),
+            stream: SessionStream::new(now, is_local),
             prefixes: Vec::new(),
             conns: BTreeSet::new(),
             outbox: VecDeque::new(),
@@ -77,11 +77,13 @@ impl Session {
         prefixes: &mut Prefixes,
     ) -> Result<Option<Request>, Broken> {
         while self.outbox_bytes <= OUTBOX_BYTES_MAX
-            && let Some(message) = self.channel.next_message()
+            && let Some(message) = self.stream.next_message()
         {
             match message {
-                RouterMessage::Request(request) => return self.admit(request, prefixes).map(Some),
-                RouterMessage::Quiet => self.has_paused = true,
+                ForwarderMessage::Request(request) => {
+                    return self.admit(request, prefixes).map(Some);
+                }
+                ForwarderMessage::Quiet => self.has_paused = true,
             }
         }
         Ok(None)
@@ -107,7 +109,7 @@ impl Session {
         ) = &mut request
         {
             batch.blockable = batch.blockable.and(Some(conn));
-            if !self.channel.is_local() && !has_valid_spans(batch) {
+            if !self.stream.is_local() && !has_valid_spans(batch) {
                 return Err(Broken);
             }
         }
@@ -143,23 +145,23 @@ impl Session {
     }
 
     fn engine_conn(&mut self, conn: ConnId, prefixes: &mut Prefixes) -> Result<ConnId, Broken> {
-        let router = conn.0 >> PREFIX_SHIFT;
-        if let Some(known) = self.prefixes.iter().find(|it| it.router == router) {
+        let forwarder = conn.0 >> PREFIX_SHIFT;
+        if let Some(known) = self.prefixes.iter().find(|it| it.forwarder == forwarder) {
             return Ok(with_prefix(conn, known.engine));
         }
         if self.prefixes.len() == PREFIXES_MAX {
             return Err(Broken);
         }
         let engine = prefixes.issue();
-        self.prefixes.push(Prefix { router, engine });
+        self.prefixes.push(Prefix { forwarder, engine });
         Ok(with_prefix(conn, engine))
     }
 
-    /// The router's ID for a connection of the engine; `None` if another session owns it.
-    pub(super) fn router_conn(&self, conn: ConnId) -> Option<ConnId> {
+    /// The forwarder's ID for a connection of the engine; `None` if another session owns it.
+    pub(super) fn forwarder_conn(&self, conn: ConnId) -> Option<ConnId> {
         let engine = conn.0 >> PREFIX_SHIFT;
         let known = self.prefixes.iter().find(|it| it.engine == engine)?;
-        Some(with_prefix(conn, known.router))
+        Some(with_prefix(conn, known.forwarder))
     }
 
     pub(super) fn push(&mut self, message: GatewayMessage) {
@@ -171,9 +173,9 @@ impl Session {
     pub(super) fn take_packet(
         &mut self,
         now: Millis,
-    ) -> Result<Option<Packet<GatewayMessage>>, Broken> {
-        let is_local = self.channel.is_local();
-        self.channel.take_packet(now, || {
+    ) -> Result<Option<DataPacket<GatewayMessage>>, Broken> {
+        let is_local = self.stream.is_local();
+        self.stream.take_packet(now, || {
             let (mut message, bytes) = self.outbox.pop_front()?;
             self.outbox_bytes -= bytes;
             if !is_local && let GatewayMessage::Event(_, Event::Queue(_, event)) = &mut message {
@@ -184,7 +186,7 @@ impl Session {
     }
 
     pub(super) fn is_quiet(&self) -> bool {
-        self.has_paused && !self.channel.has_messages()
+        self.has_paused && !self.stream.has_messages()
     }
 
     /// Appends to `cleanup` the request `last` for each connection, and an undo request for each
@@ -195,7 +197,7 @@ impl Session {
         for (message, _) in self.outbox.iter().rev() {
             if let GatewayMessage::Event(conn, event) = message
                 && let Some(prefix) =
-                    (self.prefixes.iter()).find(|it| it.router == conn.0 >> PREFIX_SHIFT)
+                    (self.prefixes.iter()).find(|it| it.forwarder == conn.0 >> PREFIX_SHIFT)
             {
                 cleanup.extend(undo_request(with_prefix(*conn, prefix.engine), event));
             }

@@ -15,14 +15,14 @@ use tanda_model::{
 
 use super::item_queues::{queue_name, settle_key};
 use super::operation::Kind;
-use super::part::{Failure, Part, joined};
 use super::places::Places;
+use super::sub_batch::{Failure, SubBatch, joined};
 
 /// The result of an item that no group has stored yet.
 const NOT_STORED: PublishResult = PublishResult::Sent { receivers: 0 };
 
 #[derive(Debug)]
-pub(super) struct Batch {
+pub(super) struct SplitBatch {
     pub(super) kind: Kind,
     publish: PublishBatch,
     settle: SettleBatch,
@@ -36,8 +36,8 @@ pub(super) struct Batch {
     unrouted: Vec<u32>,
     /// The indexes of the unsent settlements.
     settlements: Vec<u32>,
-    /// The parts in flight.
-    parts: BTreeMap<GroupId, Part>,
+    /// The sub-batches in flight.
+    sub_batches: BTreeMap<GroupId, SubBatch>,
     /// At least one sub-batch may have taken effect.
     has_effect: bool,
     /// This is a transaction whose leases have not been checked.
@@ -47,7 +47,7 @@ pub(super) struct Batch {
     placed: BTreeMap<Arc<str>, GroupId>,
 }
 
-impl Batch {
+impl SplitBatch {
     /// Returns the batch, and its request for the meta group if it has one.
     pub(super) fn start(
         request: QueueRequest,
@@ -69,21 +69,21 @@ impl Batch {
             copies: Vec::new(),
             unrouted: Vec::new(),
             settlements: Vec::new(),
-            parts: BTreeMap::new(),
+            sub_batches: BTreeMap::new(),
             has_effect: false,
             needs_check: kind == Kind::Transaction,
             failure: None,
             placed: BTreeMap::new(),
         };
-        let part = batch.meta_part(places);
+        let sub_batch = batch.meta_sub_batch(places);
         let is_needed =
-            !part.items.is_empty() || !part.settlements.is_empty() || !batch.has_unsent();
-        let request = is_needed.then(|| batch.send(GroupId::META, part, None));
+            !sub_batch.items.is_empty() || !sub_batch.settlements.is_empty() || !batch.has_unsent();
+        let request = is_needed.then(|| batch.send(GroupId::META, sub_batch, None));
         Some((batch, request))
     }
 
-    fn meta_part(&mut self, places: &Places) -> Part {
-        let (mut part, mut last) = (Part::default(), None);
+    fn meta_sub_batch(&mut self, places: &Places) -> SubBatch {
+        let (mut sub_batch, mut last) = (SubBatch::default(), None);
         for (at, item) in (0..).zip(&self.publish.items) {
             let name = queue_name(&self.publish, item);
             let is_known = match last {
@@ -93,7 +93,7 @@ impl Batch {
             last = Some((name, is_known));
             match is_known {
                 true => self.copies.push((at, None)),
-                false => part.items.push(at),
+                false => sub_batch.items.push(at),
             }
         }
         let mut last = None;
@@ -108,16 +108,16 @@ impl Batch {
             let is_refused = matches!(item.settlement, Settlement::Refused(_));
             match !is_refused && (is_known || !self.copies.is_empty()) {
                 true => self.settlements.push(at),
-                false => part.settlements.push(at),
+                false => sub_batch.settlements.push(at),
             }
         }
-        part
+        sub_batch
     }
 
     /// Whether a sub-batch is unsent, or the meta group's pending reply may require more.
     pub(super) fn is_waiting(&self) -> bool {
-        let is_routing = |it: &Part| it.targets.is_empty() && !it.items.is_empty();
-        self.has_unsent() || self.parts.get(&GroupId::META).is_some_and(is_routing)
+        let is_routing = |it: &SubBatch| it.targets.is_empty() && !it.items.is_empty();
+        self.has_unsent() || self.sub_batches.get(&GroupId::META).is_some_and(is_routing)
     }
 
     fn has_unsent(&self) -> bool {
@@ -125,56 +125,64 @@ impl Batch {
     }
 
     pub(super) fn is_in_flight(&self) -> bool {
-        !self.parts.is_empty()
+        !self.sub_batches.is_empty()
     }
 
-    /// The requests for the next groups, or the queues that must be looked up first. No part may be
-    /// in flight.
-    pub(super) fn next_parts(
+    /// The requests for the next groups, or the queues that must be looked up first. No sub-batch
+    /// may be in flight.
+    pub(super) fn next_sub_batches(
         &mut self,
         places: &Places,
     ) -> Result<Vec<(GroupId, QueueRequest)>, Vec<QueueKey>> {
         if !self.unrouted.is_empty() {
-            let part = Part {
+            let sub_batch = SubBatch {
                 items: core::mem::take(&mut self.unrouted),
-                ..Part::default()
+                ..SubBatch::default()
             };
-            return Ok(vec![(GroupId::META, self.send(GroupId::META, part, None))]);
+            return Ok(vec![(
+                GroupId::META,
+                self.send(GroupId::META, sub_batch, None),
+            )]);
         }
-        let (mut parts, mut unknown) = (BTreeMap::<GroupId, Part>::new(), Vec::new());
-        self.add_copies(places, &mut parts, &mut unknown);
+        let (mut sub_batches, mut unknown) = (BTreeMap::<GroupId, SubBatch>::new(), Vec::new());
+        self.add_copies(places, &mut sub_batches, &mut unknown);
         let settlements = self.group_settlements(places, &mut unknown);
         if !unknown.is_empty() {
             return Err(unknown);
         }
-        let is_one_group = parts.len() == 1 && parts.keys().eq(settlements.keys());
+        let is_one_group = sub_batches.len() == 1 && sub_batches.keys().eq(settlements.keys());
         if !is_one_group
-            && parts.len() + settlements.len() > 1
+            && sub_batches.len() + settlements.len() > 1
             && core::mem::take(&mut self.needs_check)
         {
             let check = |(group, all)| {
                 (
                     group,
-                    self.send(group, Part::check(all, &self.settle), Some(0)),
+                    self.send(group, SubBatch::check(all, &self.settle), Some(0)),
                 )
             };
             return Ok(settlements.into_iter().map(check).collect());
         }
         self.copies.clear();
-        if parts.is_empty() || is_one_group {
+        if sub_batches.is_empty() || is_one_group {
             self.settlements.clear();
             for (group, items) in settlements {
-                parts.entry(group).or_default().settlements = items;
+                sub_batches.entry(group).or_default().settlements = items;
             }
         }
-        let send = |(group, part)| (group, self.send(group, part, Some(places.as_of(group))));
-        Ok(parts.into_iter().map(send).collect())
+        let send = |(group, sub_batch)| {
+            (
+                group,
+                self.send(group, sub_batch, Some(places.as_of(group))),
+            )
+        };
+        Ok(sub_batches.into_iter().map(send).collect())
     }
 
     fn add_copies(
         &mut self,
         places: &Places,
-        parts: &mut BTreeMap<GroupId, Part>,
+        sub_batches: &mut BTreeMap<GroupId, SubBatch>,
         unknown: &mut Vec<QueueKey>,
     ) {
         self.copies.sort_unstable();
@@ -199,7 +207,7 @@ impl Batch {
             };
             last = Some((target, found));
             if let Some((id, group)) = found {
-                parts.entry(group).or_default().add(*at, id);
+                sub_batches.entry(group).or_default().add(*at, id);
             }
         }
     }
@@ -230,10 +238,10 @@ impl Batch {
         groups
     }
 
-    fn send(&mut self, group: GroupId, part: Part, as_of: Option<u64>) -> QueueRequest {
-        let publish = part.publishes(&self.publish, as_of);
-        let settle = part.settlements(&self.settle);
-        self.parts.insert(group, part);
+    fn send(&mut self, group: GroupId, sub_batch: SubBatch, as_of: Option<u64>) -> QueueRequest {
+        let publish = sub_batch.publishes(&self.publish, as_of);
+        let settle = sub_batch.settlements(&self.settle);
+        self.sub_batches.insert(group, sub_batch);
         if self.kind == Kind::Transaction {
             QueueRequest::Transaction(publish, settle)
         } else if self.kind == Kind::Settle {
@@ -245,15 +253,16 @@ impl Batch {
 
     /// Handles a `Routed` or `Reasons` event, which precedes the reply to a sub-batch.
     pub(super) fn on_preamble(&mut self, group: GroupId, event: QueueEvent) {
-        let Some(part) = self.parts.get_mut(&group) else {
+        let Some(sub_batch) = self.sub_batches.get_mut(&group) else {
             return;
         };
         if let QueueEvent::Routed(routed) = event {
-            part.routed.extend(routed.iter().map(|it| it.0));
-            let copy = |(at, id): (u32, QueueId)| Some((*part.items.get(at as usize)?, Some(id)));
+            sub_batch.routed.extend(routed.iter().map(|it| it.0));
+            let copy =
+                |(at, id): (u32, QueueId)| Some((*sub_batch.items.get(at as usize)?, Some(id)));
             self.copies.extend(routed.into_iter().filter_map(copy));
         } else if let QueueEvent::Reasons(reasons) = event {
-            self.reasons.add_part(reasons, &part.items);
+            self.reasons.add_part(reasons, &sub_batch.items);
         }
     }
 
@@ -261,30 +270,32 @@ impl Batch {
     /// back, the group rejects the consumer's settlements until it has adopted the consumer again,
     /// so those must be retried.
     pub(super) fn on_left(&mut self, group: GroupId, queue: QueueId) {
-        let part = self.parts.get_mut(&group);
-        if let Some(part) = part.filter(|it| !it.left.contains(&queue)) {
-            part.left.push(queue);
+        let sub_batch = self.sub_batches.get_mut(&group);
+        if let Some(sub_batch) = sub_batch.filter(|it| !it.left.contains(&queue)) {
+            sub_batch.left.push(queue);
         }
     }
 
     /// Handles the reply to a sub-batch. Returns true if the group did not serve one of its queues.
     pub(super) fn on_reply(&mut self, group: GroupId, mut event: Event) -> bool {
-        let Some(part) = self.parts.remove(&group) else {
+        let Some(sub_batch) = self.sub_batches.remove(&group) else {
             return false;
         };
         if let Event::Queue(_, QueueEvent::Committed(_, settled)) = &mut event {
-            part.redirect_commit(settled);
+            sub_batch.redirect_commit(settled);
         }
-        if part.is_check {
-            return self.on_checked(&part, event);
+        if sub_batch.is_check {
+            return self.on_checked(&sub_batch, event);
         }
         let unsent = self.copies.len() + self.settlements.len();
-        let is_routed = !part.routed.is_empty();
+        let is_routed = !sub_batch.routed.is_empty();
         match event {
-            Event::Queue(_, QueueEvent::Published(results)) => self.add_published(&part, results),
-            Event::Queue(_, QueueEvent::Settled(results)) => self.add_settled(&part, results),
+            Event::Queue(_, QueueEvent::Published(results)) => {
+                self.add_published(&sub_batch, results)
+            }
+            Event::Queue(_, QueueEvent::Settled(results)) => self.add_settled(&sub_batch, results),
             Event::Queue(_, QueueEvent::Committed(published, settled)) => {
-                self.add_committed(&part, published, settled, is_routed);
+                self.add_committed(&sub_batch, published, settled, is_routed);
             }
             Event::Unavailable { outcome, .. } => self.fail(Failure::Unavailable(outcome)),
             Event::Queue(..)
@@ -296,10 +307,11 @@ impl Batch {
                 self.fail(Failure::Storage);
             }
         }
-        self.copies.len() + self.settlements.len() > unsent || is_routed && !part.targets.is_empty()
+        self.copies.len() + self.settlements.len() > unsent
+            || is_routed && !sub_batch.targets.is_empty()
     }
 
-    fn on_checked(&mut self, part: &Part, event: Event) -> bool {
+    fn on_checked(&mut self, sub_batch: &SubBatch, event: Event) -> bool {
         let Event::Queue(_, QueueEvent::Committed(_, settled)) = event else {
             self.abandon();
             return false;
@@ -307,14 +319,14 @@ impl Batch {
         let is_elsewhere = settled.contains(&Err(SettleError::Elsewhere));
         self.needs_check |= is_elsewhere;
         if settled.contains(&Err(SettleError::Superseded)) {
-            self.add_committed(part, Vec::new(), settled, false);
+            self.add_committed(sub_batch, Vec::new(), settled, false);
         }
         is_elsewhere
     }
 
-    fn add_published(&mut self, part: &Part, results: Vec<PublishResult>) {
-        for (number, (at, result)) in part.items.iter().zip(results).enumerate() {
-            let queues = part.queues_of(number);
+    fn add_published(&mut self, sub_batch: &SubBatch, results: Vec<PublishResult>) {
+        for (number, (at, result)) in sub_batch.items.iter().zip(results).enumerate() {
+            let queues = sub_batch.queues_of(number);
             if !queues.is_empty() && result == PublishResult::Refused(PublishError::QueueNotFound) {
                 self.copies.extend(queues.iter().map(|id| (*at, Some(*id))));
                 continue;
@@ -326,7 +338,7 @@ impl Batch {
             let item = self.publish.items.get(*at as usize);
             let topic = item.filter(|it| it.target == PublishTarget::Topic);
             let counted =
-                topic.map(|it| usize::from(!it.counts_only_watches) * part.served(number));
+                topic.map(|it| usize::from(!it.counts_only_watches) * sub_batch.served(number));
             if let Some(known) = self.published.get_mut(*at as usize) {
                 *known = match queues.len() {
                     0 => result,
@@ -336,11 +348,11 @@ impl Batch {
         }
     }
 
-    fn add_settled(&mut self, part: &Part, results: Vec<SettleResult>) {
-        for (at, result) in part.settlements.iter().zip(results) {
+    fn add_settled(&mut self, sub_batch: &SubBatch, results: Vec<SettleResult>) {
+        for (at, result) in sub_batch.settlements.iter().zip(results) {
             self.has_effect |= result.is_ok();
             let item = self.settle.items.get_mut(*at as usize);
-            let is_misdirected = item.is_some_and(|it| part.redirect(it, result));
+            let is_misdirected = item.is_some_and(|it| sub_batch.redirect(it, result));
             match self.settled.get_mut(*at as usize) {
                 Some(_) if is_misdirected => self.settlements.push(*at),
                 Some(known) => *known = result,
@@ -354,12 +366,12 @@ impl Batch {
     /// therefore not applied the settlements.
     fn add_committed(
         &mut self,
-        part: &Part,
+        sub_batch: &SubBatch,
         published: Vec<PublishResult>,
         settled: Vec<SettleResult>,
         is_routed: bool,
     ) {
-        let is_placed = !part.targets.is_empty();
+        let is_placed = !sub_batch.targets.is_empty();
         let lacks_queue = |it: &PublishResult| {
             is_placed && *it == PublishResult::Refused(PublishError::QueueNotFound)
         };
@@ -373,18 +385,18 @@ impl Batch {
         if is_misdirected && !is_refused {
             if !is_placed {
                 // Nothing was routed, so the meta group must get these items again.
-                self.unrouted.clone_from(&part.items);
+                self.unrouted.clone_from(&sub_batch.items);
             }
-            for (number, at) in part.items.iter().enumerate() {
-                let queues = part.queues_of(number).iter();
+            for (number, at) in sub_batch.items.iter().enumerate() {
+                let queues = sub_batch.queues_of(number).iter();
                 self.copies.extend(queues.map(|id| (*at, Some(*id))));
             }
-            self.settlements.extend(&part.settlements);
+            self.settlements.extend(&sub_batch.settlements);
             return self.settlements.sort_unstable();
         }
         let had_effect = self.has_effect;
-        self.add_published(part, published);
-        self.add_settled(part, settled);
+        self.add_published(sub_batch, published);
+        self.add_settled(sub_batch, settled);
         if is_refused {
             self.has_effect = had_effect;
             self.fail(Failure::Refused);
@@ -392,12 +404,12 @@ impl Batch {
     }
 
     fn fail(&mut self, failure: Failure) {
-        // A part with an unknown outcome may have had an effect.
+        // A sub-batch with an unknown outcome may have had an effect.
         self.has_effect |= failure == Failure::Unavailable(Outcome::Unknown);
         self.failure = self.failure.or(Some(failure));
     }
 
-    /// Gives up on the parts that have not been sent.
+    /// Gives up on the sub-batches that have not been sent.
     pub(super) fn abandon(&mut self) {
         self.fail(Failure::Unavailable(Outcome::NotExecuted));
     }

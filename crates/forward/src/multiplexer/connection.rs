@@ -10,24 +10,24 @@ use tanda_model::{
     Request, SubId, SubRequest,
 };
 
-use super::batch::Batch;
+use super::batch::SplitBatch;
 use super::dispatcher::Dispatcher;
+use super::forwarders::Cx;
 use super::gather;
-use super::links::Cx;
 use super::operation::{Gather, Kind, Single, Work};
 
 /// The delay before a failed lookup is retried.
 const RETRY_MS: u64 = 100;
 
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(super) struct MultiplexedConnection {
     dispatcher: Dispatcher,
     /// An unanswered declaration or deletion. Later requests wait in `held` until it completes.
     barrier: Option<u64>,
     held: VecDeque<Request>,
 }
 
-impl Connection {
+impl MultiplexedConnection {
     pub(super) fn new(limits: ConnLimits) -> Self {
         Self {
             dispatcher: Dispatcher::new(limits),
@@ -38,15 +38,15 @@ impl Connection {
 
     pub(super) fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) {
         if let Request::Conn(_, ConnRequest::Disconnect) = request {
-            self.dispatcher.outlet.is_closed = true;
+            self.dispatcher.flow.is_closed = true;
         } else {
             self.held.push_back(request);
             self.advance(cx);
         }
     }
 
-    pub(super) fn following(&self) -> impl Iterator<Item = &AttachedConsumer> {
-        self.dispatcher.pipeline.following()
+    pub(super) fn migrating(&self) -> impl Iterator<Item = &AttachedConsumer> {
+        self.dispatcher.pipeline.migrating()
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -56,9 +56,9 @@ impl Connection {
     /// Disconnects a closed connection from its groups once all its requests have been sent.
     /// Returns whether it did.
     pub(super) fn finish_closing(&mut self, cx: &mut Cx<'_>) -> bool {
-        let is_done = self.dispatcher.outlet.is_closed && self.is_idle();
+        let is_done = self.dispatcher.flow.is_closed && self.is_idle();
         if is_done {
-            self.dispatcher.outlet.disconnect(cx);
+            self.dispatcher.flow.disconnect(cx);
         }
         is_done
     }
@@ -96,7 +96,8 @@ impl Connection {
         match request {
             Request::Conn(_, request) => self.accept_conn(cx, request),
             Request::Queue(reply, request) => {
-                let Some((batch, first)) = Batch::start(request, &self.dispatcher.places) else {
+                let Some((batch, first)) = SplitBatch::start(request, &self.dispatcher.places)
+                else {
                     return;
                 };
                 let (kind, is_waiting) = (batch.kind, batch.is_waiting());
@@ -117,7 +118,7 @@ impl Connection {
             Request::Sub(sub, change) => self.accept_change(cx, sub, change),
             Request::Admin { reply, request } => self.accept_admin(cx, reply, request),
             Request::Kv(..) | Request::Watch(..) | Request::ScriptDone { .. } => {
-                self.dispatcher.outlet.send(cx, GroupId::META, request);
+                self.dispatcher.flow.send(cx, GroupId::META, request);
             }
         }
     }
@@ -125,12 +126,13 @@ impl Connection {
     fn accept_conn(&mut self, cx: &mut Cx<'_>, request: ConnRequest) {
         let conn = cx.conn;
         match request {
-            ConnRequest::Connect(_) => self.dispatcher.outlet.attach(cx, GroupId::META),
-            ConnRequest::Drained(bytes) => self.dispatcher.outlet.on_drained(cx, bytes),
-            ConnRequest::Pool(pool, change) => self.dispatcher.outlet.on_pool(cx, pool, change),
+            ConnRequest::Connect(_) => self.dispatcher.flow.attach(cx, GroupId::META),
+            ConnRequest::Drained(bytes) => self.dispatcher.flow.on_drained(cx, bytes),
+            ConnRequest::Pool(pool, change) => self.dispatcher.flow.on_pool(cx, pool, change),
             ConnRequest::CancelWait(token) => {
-                if let Some(request) = self.follow(cx, token, Request::Conn(conn, request)) {
-                    self.dispatcher.outlet.send(cx, GroupId::META, request);
+                if let Some(request) = self.send_dependent(cx, token, Request::Conn(conn, request))
+                {
+                    self.dispatcher.flow.send(cx, GroupId::META, request);
                 }
             }
             // Only the group that has the queue acts on it.
@@ -138,7 +140,7 @@ impl Connection {
                 let found = self.dispatcher.places.of_id(batch.queue_id);
                 let group = found.map_or(GroupId::META, |it| it.1);
                 self.dispatcher
-                    .outlet
+                    .flow
                     .send(cx, group, Request::Conn(conn, request));
             }
             ConnRequest::Disconnect
@@ -172,14 +174,14 @@ impl Connection {
 
     fn accept_change(&mut self, cx: &mut Cx<'_>, sub: SubId, change: SubRequest) {
         let is_end = matches!(change, SubRequest::Unsubscribe(_));
-        let request = self.follow(cx, sub.token, Request::Sub(sub, change));
+        let request = self.send_dependent(cx, sub.token, Request::Sub(sub, change));
         let (Some(Request::Sub(_, change)), Some(it)) =
             (request, self.dispatcher.subscriptions.get(sub.token))
         else {
             return;
         };
         if let Some(pool) = it.pool.filter(|_| is_end) {
-            self.dispatcher.outlet.release(cx, pool, Some(sub.token));
+            self.dispatcher.flow.release(cx, pool, Some(sub.token));
         }
         if it.group == Some(GroupId::META) {
             self.dispatcher.send_change(cx, sub.token, change);
@@ -194,7 +196,7 @@ impl Connection {
 
     /// Attaches a request to the unanswered get or subscribe with this token, so that both reach
     /// the same group. Returns the request if there is no such operation.
-    fn follow(&mut self, cx: &mut Cx<'_>, token: u32, request: Request) -> Option<Request> {
+    fn send_dependent(&mut self, cx: &mut Cx<'_>, token: u32, request: Request) -> Option<Request> {
         let number = self.dispatcher.opening.get(&token).copied();
         let operation = number.and_then(|it| self.dispatcher.pipeline.get(it));
         let (Some(number), Some(Work::Single(it))) = (number, operation.map(|it| &mut it.work))
@@ -204,10 +206,10 @@ impl Connection {
         // Unsubscribing cancels a blocked get, which then has no reply.
         let ends =
             it.kind == Kind::Get && matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));
-        it.followers.push(request.clone());
+        it.dependents.push(request.clone());
         let group = it.sent_to;
         if let Some(group) = group {
-            self.dispatcher.outlet.send(cx, group, request);
+            self.dispatcher.flow.send(cx, group, request);
         }
         if ends {
             self.dispatcher.opening.remove(&token);
@@ -233,14 +235,13 @@ impl Connection {
             );
         }
         let Some(needs_all) = gather::needs_all(&request) else {
-            return self.dispatcher.outlet.send(
-                cx,
-                GroupId::META,
-                Request::Admin { reply, request },
-            );
+            return self
+                .dispatcher
+                .flow
+                .send(cx, GroupId::META, Request::Admin { reply, request });
         };
-        let mut groups = cx.links.groups();
-        groups.retain(|it| needs_all || it.is_meta() || cx.links.leader(*it).is_some());
+        let mut groups = cx.forwarders.groups();
+        groups.retain(|it| needs_all || it.is_meta() || cx.forwarders.leader(*it).is_some());
         let work = Work::Gather(Box::new(Gather {
             request: request.clone(),
             needs_all,

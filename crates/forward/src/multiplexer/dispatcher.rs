@@ -8,10 +8,10 @@ use tanda_model::{
     SubscriptionEnd,
 };
 
+use super::flow::ConnectionFlow;
+use super::forwarders::{Cx, Requester};
 use super::gather;
-use super::links::{Cx, Requester};
 use super::operation::{Kind, Work, is_deletion};
-use super::outlet::Outlet;
 use super::pipeline::Pipeline;
 use super::places::Places;
 use super::subscriptions::Subscriptions;
@@ -19,7 +19,7 @@ use crate::undo::batch_of;
 
 #[derive(Debug)]
 pub(super) struct Dispatcher {
-    pub(super) outlet: Outlet,
+    pub(super) flow: ConnectionFlow,
     pub(super) places: Places,
     pub(super) pipeline: Pipeline,
     pub(super) subscriptions: Subscriptions,
@@ -30,7 +30,7 @@ pub(super) struct Dispatcher {
 impl Dispatcher {
     pub(super) fn new(limits: ConnLimits) -> Self {
         Self {
-            outlet: Outlet::new(limits),
+            flow: ConnectionFlow::new(limits),
             places: Places::default(),
             pipeline: Pipeline::default(),
             subscriptions: Subscriptions::default(),
@@ -47,7 +47,7 @@ impl Dispatcher {
     ) {
         let token = request.reply_to().map_or(0, |it| it.token);
         self.pipeline.on_sent(group, (token, kind), number);
-        self.outlet.send(cx, group, request);
+        self.flow.send(cx, group, request);
     }
 
     /// Tries to send the first waiting operation. Returns whether it made progress, or as the error
@@ -73,20 +73,20 @@ impl Dispatcher {
         match &mut operation.work {
             Work::Batch(batch) if batch.is_in_flight() => return Ok(false),
             Work::Batch(batch) => {
-                let (kind, mut parts) = (batch.kind, batch.next_parts(places));
-                if parts.is_err() && is_overdue {
+                let (kind, mut sub_batches) = (batch.kind, batch.next_sub_batches(places));
+                if sub_batches.is_err() && is_overdue {
                     batch.abandon();
-                    parts = Ok(Vec::new());
+                    sub_batches = Ok(Vec::new());
                 }
-                for (group, part) in parts? {
+                for (group, sub_batch) in sub_batches? {
                     self.send(
                         cx,
                         group,
                         (kind, number),
-                        Request::Queue(ReplyTo { conn, token }, part),
+                        Request::Queue(ReplyTo { conn, token }, sub_batch),
                     );
                 }
-                self.follow_batch(cx, number);
+                self.advance_batch(cx, number);
             }
             Work::Single(it) => match resolve(&it.key, it.needs_leader()) {
                 Err(_) if is_overdue => self.answer(cx, number, unavailable(token)),
@@ -98,7 +98,7 @@ impl Dispatcher {
                 // If the queue is not found, the meta group gets the consumer and ends its
                 // subscription.
                 let found = found.or_else(|keys| {
-                    (is_overdue && self.outlet.is_closed)
+                    (is_overdue && self.flow.is_closed)
                         .then_some(None)
                         .ok_or(keys)
                 })?;
@@ -122,13 +122,13 @@ impl Dispatcher {
         let token = operation.token;
         match operation.work {
             Work::Change(change) => self.send_change(cx, token, change),
-            Work::Deleted(_, reply) => self.outlet.emit(cx, group, Event::Admin { token, reply }),
+            Work::Deleted(_, reply) => self.flow.emit(cx, group, Event::Admin { token, reply }),
             Work::Adopt(it) => {
                 if it.state == ConsumerState::Live {
                     self.subscriptions.set_group(token, Some(group));
                 }
                 let conn = cx.conn;
-                self.outlet
+                self.flow
                     .send(cx, group, Request::Conn(conn, ConnRequest::Adopt(it)));
                 self.on_leader_changed(cx, group);
             }
@@ -144,13 +144,13 @@ impl Dispatcher {
             self.end_subscription(cx, token);
         }
         let conn = cx.conn;
-        self.outlet
+        self.flow
             .send(cx, group, Request::Sub(SubId { conn, token }, change));
     }
 
     fn end_subscription(&mut self, cx: &mut Cx<'_>, token: u32) {
         if let Some((pool, _)) = self.subscriptions.pool(token) {
-            self.outlet.release(cx, pool, Some(token));
+            self.flow.release(cx, pool, Some(token));
         }
         self.subscriptions.remove(token);
     }
@@ -164,7 +164,7 @@ impl Dispatcher {
         };
         match group
             .filter(|_| it.needs_leader())
-            .map(|it| cx.links.leader(it))
+            .map(|it| cx.forwarders.leader(it))
         {
             Some(Some(leader)) if !leader.is_local => {
                 let error = SubscribeError::NotLeader(leader.id);
@@ -174,16 +174,16 @@ impl Dispatcher {
                     Event::Queue(token, QueueEvent::SubscribeFailed(error)),
                 );
             }
-            // Without a leader, the request waits in the router. The check is repeated when the
+            // Without a leader, the request waits in the forwarder. The check is repeated when the
             // reply arrives.
             Some(_) | None => {}
         }
         let group = *it.sent_to.insert(group.unwrap_or(GroupId::META));
-        let (kind, request, followers) = (it.kind, it.request.clone(), it.followers.clone());
+        let (kind, request, dependents) = (it.kind, it.request.clone(), it.dependents.clone());
         self.pipeline.set_waiting(number, false);
         self.send(cx, group, (kind, number), request);
-        for request in followers {
-            self.outlet.send(cx, group, request);
+        for request in dependents {
+            self.flow.send(cx, group, request);
         }
     }
 
@@ -193,11 +193,11 @@ impl Dispatcher {
                 .extract_if(operation.token..=operation.token, |_, it| *it == number)
                 .next();
         }
-        self.outlet.emit(cx, GroupId::META, event);
+        self.flow.emit(cx, GroupId::META, event);
     }
 
     /// Replies to the client if the batch is complete, and otherwise updates whether it waits.
-    fn follow_batch(&mut self, cx: &mut Cx<'_>, number: u64) {
+    fn advance_batch(&mut self, cx: &mut Cx<'_>, number: u64) {
         let Some(Work::Batch(batch)) = self.pipeline.get(number).map(|it| &it.work) else {
             return;
         };
@@ -210,7 +210,7 @@ impl Dispatcher {
         {
             batch
                 .finish(token)
-                .for_each(|event| self.outlet.emit(cx, GroupId::META, event));
+                .for_each(|event| self.flow.emit(cx, GroupId::META, event));
         }
     }
 
@@ -220,7 +220,7 @@ impl Dispatcher {
         }
         if self.places.is_full() {
             return cx
-                .links
+                .forwarders
                 .groups()
                 .into_iter()
                 .for_each(|it| self.forget_group(cx, it));
@@ -234,7 +234,7 @@ impl Dispatcher {
         });
         keys.extend(singles.cloned());
         let request = GroupRequest::Locate(self.places.ask(keys));
-        cx.links.ask(
+        cx.forwarders.ask(
             cx.now,
             GroupId::META,
             request,
@@ -250,13 +250,13 @@ impl Dispatcher {
 
     /// If another node now leads the group, ends the subscriptions that require a local leader.
     pub(super) fn on_leader_changed(&mut self, cx: &mut Cx<'_>, group: GroupId) {
-        let Some(leader) = cx.links.leader(group).filter(|it| !it.is_local) else {
+        let Some(leader) = cx.forwarders.leader(group).filter(|it| !it.is_local) else {
             return;
         };
         for token in self.subscriptions.bound_to(group) {
             self.send_change(cx, token, SubRequest::Unsubscribe(Held::Requeue));
             let ended = QueueEvent::SubscriptionEnded(SubscriptionEnd::NotLeader(leader.id));
-            self.outlet.emit(cx, group, Event::Queue(token, ended));
+            self.flow.emit(cx, group, Event::Queue(token, ended));
         }
     }
 
@@ -281,22 +281,22 @@ impl Dispatcher {
                     ..
                 },
             ) => {}
-            (None, event) => self.outlet.emit(cx, group, event),
+            (None, event) => self.flow.emit(cx, group, event),
         }
     }
 
     fn on_queue_event(&mut self, cx: &mut Cx<'_>, group: GroupId, token: u32, event: QueueEvent) {
         if let QueueEvent::Delivery(batch) = event {
             let pool = self.subscriptions.pool(token);
-            self.outlet.on_delivery(cx, (group, token, batch), pool);
+            self.flow.on_delivery(cx, (group, token, batch), pool);
             // Unsubscribe, or the group would keep redelivering the messages that a closed
             // connection returns.
-            if self.outlet.is_closed {
+            if self.flow.is_closed {
                 self.send_change(cx, token, SubRequest::Unsubscribe(Held::Keep));
             }
         } else if let QueueEvent::Left(consumer) = event {
-            let router = cx.links.existing(group);
-            let taken = router.and_then(|it| it.take_consumer(cx.conn, consumer));
+            let forwarder = cx.forwarders.existing(group);
+            let taken = forwarder.and_then(|it| it.take_consumer(cx.conn, consumer));
             self.forget_group(cx, group);
             if let Some(queue) = taken.as_ref().and_then(|it| it.queue) {
                 self.pipeline.on_left(group, queue);
@@ -316,7 +316,7 @@ impl Dispatcher {
             if let QueueEvent::SubscriptionEnded(_) = event {
                 self.end_subscription(cx, token);
             }
-            self.outlet.emit(cx, group, Event::Queue(token, event));
+            self.flow.emit(cx, group, Event::Queue(token, event));
         }
     }
 
@@ -336,7 +336,7 @@ impl Dispatcher {
                 if batch.on_reply(group, event) {
                     self.forget_group(cx, group);
                 }
-                self.follow_batch(cx, number);
+                self.advance_batch(cx, number);
             }
             Some(Work::Single(it))
                 if matches!(
@@ -360,11 +360,11 @@ impl Dispatcher {
             Some(Work::Slice) => {
                 if let Event::Admin { reply, .. } = &mut event {
                     // A list leaves out the groups that have no leader.
-                    let mut later = cx.links.groups().into_iter().filter(|it| *it > group);
+                    let mut later = cx.forwarders.groups().into_iter().filter(|it| *it > group);
                     gather::continue_list(
                         reply,
                         group,
-                        later.find(|it| cx.links.leader(*it).is_some()),
+                        later.find(|it| cx.forwarders.leader(*it).is_some()),
                     );
                 }
                 self.answer(cx, number, event);
@@ -385,7 +385,7 @@ impl Dispatcher {
             && let Event::Queue(_, QueueEvent::Subscribed(..)) = event
         {
             self.subscriptions.add(token, group, spec);
-            if it.followers.iter().any(is_ended) {
+            if it.dependents.iter().any(is_ended) {
                 self.subscriptions.remove(token);
             }
         } else if is_deletion(&it.request)
@@ -400,7 +400,7 @@ impl Dispatcher {
         self.opening
             .extract_if(token..=token, |_, it| *it == number)
             .next();
-        self.outlet.emit(cx, group, event);
+        self.flow.emit(cx, group, event);
         self.on_leader_changed(cx, group);
     }
 }

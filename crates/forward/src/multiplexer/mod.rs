@@ -8,17 +8,17 @@
 mod batch;
 mod connection;
 mod dispatcher;
+mod flow;
+mod forwarders;
 mod gather;
 mod item_queues;
-mod links;
 mod operation;
-mod outlet;
-mod part;
 mod pipeline;
 mod places;
 mod pools;
 mod receipts;
 mod renewal;
+mod sub_batch;
 mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,33 +28,33 @@ use tanda_model::{
     NodeId, QueueRequest, Request, Return, SettleQueue, Settlement,
 };
 
-use self::connection::Connection;
-use self::links::{Cx, Links, OWN, Requester};
+use self::connection::MultiplexedConnection;
+use self::forwarders::{Cx, Forwarders, OWN, Requester};
 use self::receipts::Receipts;
 use self::renewal::Renewal;
 use crate::{Downstream, Leader, Upstream};
 
-/// The routers of one node, one for each group.
+/// The forwarders of one node, one for each group.
 #[derive(Debug)]
 pub struct Multiplexer {
-    links: Links,
+    forwarders: Forwarders,
     /// Without data groups, every request goes straight to the meta group.
     has_groups: bool,
     cluster_version: u16,
     receipts: Receipts,
     renewal: Renewal,
-    connections: BTreeMap<ConnId, Connection>,
+    connections: BTreeMap<ConnId, MultiplexedConnection>,
     /// Connections that must retry a lookup, by due time.
     retries: BTreeSet<(Millis, ConnId)>,
     events: Vec<(ConnId, Event)>,
-    returns: Vec<(Caller, Option<Return>)>,
-    /// The events of one router; empty between calls.
+    returns: Vec<(CallOrigin, Option<Return>)>,
+    /// The events of one forwarder; empty between calls.
     received: Vec<(ConnId, Event)>,
 }
 
 /// Identifies a call from an engine on this node to another group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Caller {
+pub struct CallOrigin {
     /// The engine's group.
     pub group: GroupId,
     /// The engine's term.
@@ -67,7 +67,7 @@ impl Multiplexer {
     /// `incarnation` is random, and differs at each start of the process.
     pub fn new(incarnation: u64, has_groups: bool) -> Self {
         Self {
-            links: Links::new(incarnation),
+            forwarders: Forwarders::new(incarnation),
             has_groups,
             cluster_version: 1,
             receipts: Receipts::new(incarnation),
@@ -87,7 +87,7 @@ impl Multiplexer {
 
     /// Sets a group's leader; `None` if there is none, or if this node may not forward.
     pub fn set_leader(&mut self, now: Millis, group: GroupId, leader: Option<Leader>) {
-        if self.links.set_leader(now, group, leader) {
+        if self.forwarders.set_leader(now, group, leader) {
             self.each_connection(now, |it, cx| it.on_leader_changed(cx, group));
         }
     }
@@ -99,88 +99,96 @@ impl Multiplexer {
             downgrade(&mut request);
         }
         let Some(conn) = request.conn().filter(|_| self.has_groups) else {
-            return self.links.send(now, GroupId::META, request);
+            return self.forwarders.send(now, GroupId::META, request);
         };
         if let Request::Conn(_, ConnRequest::Connect(limits)) = request {
             self.connections
                 .entry(conn)
-                .or_insert_with(|| Connection::new(limits));
+                .or_insert_with(|| MultiplexedConnection::new(limits));
         }
         match self.connections.contains_key(&conn) {
             true => self.with_connection(now, conn, |it, cx| it.on_request(cx, request)),
-            false => self.links.send(now, GroupId::META, request),
+            false => self.forwarders.send(now, GroupId::META, request),
         }
     }
 
     /// Sends a local engine's call to the group `to`. [`Self::take_returns`] returns the result.
-    pub fn call(&mut self, now: Millis, caller: Caller, to: GroupId, call: Call) {
-        self.links
+    pub fn call(&mut self, now: Millis, caller: CallOrigin, to: GroupId, call: Call) {
+        self.forwarders
             .ask(now, to, GroupRequest::Call(call), Requester::Engine(caller));
     }
 
     /// The results of calls; `None` if the outcome is unknown.
-    pub fn take_returns(&mut self) -> Vec<(Caller, Option<Return>)> {
+    pub fn take_returns(&mut self) -> Vec<(CallOrigin, Option<Return>)> {
         core::mem::take(&mut self.returns)
     }
 
     /// Answers all unsent requests with `Unavailable`.
     pub fn refuse_waiting(&mut self, now: Millis) {
-        self.links
-            .routers()
+        self.forwarders
+            .iter_mut()
             .for_each(|(_, it)| it.refuse_waiting(now));
     }
 
     /// Handles a packet from a group's gateway on node `from`.
     pub fn on_downstream(&mut self, now: Millis, (group, from): (GroupId, NodeId), it: Downstream) {
-        if let Some(router) = self.links.existing(group) {
-            router.on_downstream(now, from, it);
+        if let Some(forwarder) = self.forwarders.existing(group) {
+            forwarder.on_downstream(now, from, it);
         }
     }
 
     /// Runs the timers. Call [`Self::drain_events`] and [`Self::take_upstream`] afterwards.
     pub fn run(&mut self, now: Millis) {
-        self.links.routers().for_each(|(_, it)| it.run(now));
+        self.forwarders.iter_mut().for_each(|(_, it)| it.run(now));
         while let Some((at, conn)) = self.retries.first().copied().filter(|it| it.0 <= now) {
             self.retries.remove(&(at, conn));
-            self.with_connection(now, conn, Connection::advance);
+            self.with_connection(now, conn, MultiplexedConnection::advance);
         }
         if self.has_groups && self.cluster_version >= 2 {
-            let following = self.connections.values().flat_map(Connection::following);
-            self.renewal.run(now, &mut self.links, following);
+            let migrating = self
+                .connections
+                .values()
+                .flat_map(MultiplexedConnection::migrating);
+            self.renewal.run(now, &mut self.forwarders, migrating);
         }
     }
 
     /// When [`Self::run`] must next be called, besides at each tick of the node.
     pub fn next_deadline(&self) -> Option<Millis> {
         let retry = self.retries.first().map(|it| it.0);
-        self.links.next_deadline().into_iter().chain(retry).min()
+        self.forwarders
+            .next_deadline()
+            .into_iter()
+            .chain(retry)
+            .min()
     }
 
     /// The next packet and its destination. Call it until it returns `None`.
     pub fn take_upstream(&mut self) -> Option<(GroupId, NodeId, Upstream)> {
-        let mut routers = self.links.routers();
-        routers.find_map(|(group, it)| it.take_upstream().map(|(to, packet)| (group, to, packet)))
+        let mut forwarders = self.forwarders.iter_mut();
+        forwarders
+            .find_map(|(group, it)| it.take_upstream().map(|(to, packet)| (group, to, packet)))
     }
 
     /// Moves the events for local connections to `out`.
     pub fn drain_events(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
         let start = out.len();
-        self.drain_routers(now, out);
+        self.drain_forwarders(now, out);
         for (conn, event) in out.iter().skip(start) {
             self.receipts.on_event(*conn, event);
         }
     }
 
-    fn drain_routers(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
+    fn drain_forwarders(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
         if !self.has_groups {
             return self
-                .links
-                .routers()
+                .forwarders
+                .iter_mut()
                 .for_each(|(_, it)| it.drain_events(out));
         }
         let mut received = core::mem::take(&mut self.received);
-        // An event may cause a request that a router refuses at once.
-        while let Some(group) = self.links.next_events(&mut received) {
+        // An event may cause a request that a forwarder refuses at once.
+        while let Some(group) = self.forwarders.next_events(&mut received) {
             for (conn, event) in received.drain(..) {
                 self.on_event(now, group, conn, event);
             }
@@ -203,7 +211,7 @@ impl Multiplexer {
         } else {
             None
         };
-        match self.links.take_requester(token) {
+        match self.forwarders.take_requester(token) {
             Some(Requester::Engine(caller)) => {
                 let result = if let Some(GroupReply::Return(it)) = reply {
                     Some(it)
@@ -214,7 +222,7 @@ impl Multiplexer {
             }
             Some(Requester::Renewal) => {
                 if let Some(GroupReply::Served(queues)) = reply {
-                    Renewal::on_served(&mut self.links, group, queues);
+                    Renewal::on_served(&mut self.forwarders, group, queues);
                 }
             }
             Some(Requester::Connection(conn)) => {
@@ -233,7 +241,7 @@ impl Multiplexer {
         &mut self,
         now: Millis,
         conn: ConnId,
-        act: impl FnOnce(&mut Connection, &mut Cx<'_>),
+        act: impl FnOnce(&mut MultiplexedConnection, &mut Cx<'_>),
     ) {
         let Some(connection) = self.connections.get_mut(&conn) else {
             return;
@@ -241,7 +249,7 @@ impl Multiplexer {
         let cx = &mut Cx {
             now,
             conn,
-            links: &mut self.links,
+            forwarders: &mut self.forwarders,
             events: &mut self.events,
             retries: &mut self.retries,
         };
@@ -251,7 +259,11 @@ impl Multiplexer {
         }
     }
 
-    fn each_connection(&mut self, now: Millis, act: impl Fn(&mut Connection, &mut Cx<'_>)) {
+    fn each_connection(
+        &mut self,
+        now: Millis,
+        act: impl Fn(&mut MultiplexedConnection, &mut Cx<'_>),
+    ) {
         for conn in self.connections.keys().copied().collect::<Vec<_>>() {
             self.with_connection(now, conn, &act);
         }
@@ -259,12 +271,16 @@ impl Multiplexer {
 
     /// Whether the caller must stop taking requests from connections.
     pub fn is_congested(&self) -> bool {
-        self.links.is_congested()
+        self.forwarders.is_congested()
     }
 
     /// Whether no request is unsent or unacknowledged.
     pub fn is_idle(&self) -> bool {
-        self.links.is_idle() && self.connections.values().all(Connection::is_idle)
+        self.forwarders.is_idle()
+            && self
+                .connections
+                .values()
+                .all(MultiplexedConnection::is_idle)
     }
 }
 

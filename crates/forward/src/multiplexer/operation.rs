@@ -7,7 +7,7 @@ use tanda_model::{
     Request, SubRequest,
 };
 
-use super::batch::Batch;
+use super::batch::SplitBatch;
 
 /// The kind of a request that has a reply. Tokens of different kinds are independent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,7 +30,7 @@ pub(super) struct Operation {
 
 #[derive(Debug)]
 pub(super) enum Work {
-    Batch(Box<Batch>),
+    Batch(Box<SplitBatch>),
     Single(Box<Single>),
     Gather(Box<Gather>),
     /// One page of a list that visits the groups in turn.
@@ -50,7 +50,7 @@ pub(super) struct Single {
     pub(super) key: QueueKey,
     pub(super) request: Request,
     /// Later requests that refer to this one, and must be sent to the same group.
-    pub(super) followers: Vec<Request>,
+    pub(super) dependents: Vec<Request>,
     pub(super) sent_to: Option<GroupId>,
 }
 
@@ -136,7 +136,7 @@ impl Single {
             kind,
             key,
             request,
-            followers: Vec::new(),
+            dependents: Vec::new(),
             sent_to: None,
         }
     }

@@ -31,7 +31,7 @@ impl Pipeline {
     pub(super) fn add(&mut self, now: Millis, token: u32, mut work: Work) -> u64 {
         if let Work::Batch(batch) = &mut work {
             // The meta group's sub-batch is sent at once, before these consumers are adopted.
-            let queues = self.following().filter_map(|it| it.queue);
+            let queues = self.migrating().filter_map(|it| it.queue);
             queues.for_each(|queue| batch.on_left(GroupId::META, queue));
         }
         self.count += 1;
@@ -75,7 +75,7 @@ impl Pipeline {
     }
 
     /// The consumers that one group has released and that have not been sent to the next.
-    pub(super) fn following(&self) -> impl Iterator<Item = &AttachedConsumer> {
+    pub(super) fn migrating(&self) -> impl Iterator<Item = &AttachedConsumer> {
         self.all.range(..FIRST_NUMBER).filter_map(|(_, it)| {
             let Work::Adopt(consumer) = &it.work else {
                 return None;
@@ -90,7 +90,7 @@ impl Pipeline {
             .filter_map(|number| self.all.get(number))
     }
 
-    /// See [`super::batch::Batch::on_left`].
+    /// See [`super::batch::SplitBatch::on_left`].
     pub(super) fn on_left(&mut self, group: GroupId, queue: QueueId) {
         for operation in self.all.values_mut() {
             if let Work::Batch(batch) = &mut operation.work {

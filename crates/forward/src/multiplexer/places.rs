@@ -14,7 +14,7 @@ const ENTRIES_MAX: usize = 32 << 10;
 const KEYS_MAX: usize = 4096;
 
 /// A queue and its group; `None` if the queue does not exist.
-pub(super) type Found = Option<(QueueId, GroupId)>;
+pub(super) type FoundQueue = Option<(QueueId, GroupId)>;
 
 #[derive(Debug, Default)]
 pub(super) struct Places {
@@ -24,7 +24,7 @@ pub(super) struct Places {
     /// For each group, the [`Located::as_of`] of the oldest lookup that its entries rely on.
     as_of: BTreeMap<GroupId, u64>,
     /// The answers of the last lookup, also for missing queues and those of the meta group.
-    fresh: BTreeMap<QueueKey, Found>,
+    fresh: BTreeMap<QueueKey, FoundQueue>,
     /// The keys of the lookup in flight, and whether a group has refused a request since.
     asked: Option<(Vec<QueueKey>, bool)>,
     /// The group that last refused a request.
@@ -32,16 +32,16 @@ pub(super) struct Places {
 }
 
 impl Places {
-    pub(super) fn of_name(&self, vhost: VhostId, name: &str) -> Found {
+    pub(super) fn of_name(&self, vhost: VhostId, name: &str) -> FoundQueue {
         self.of_id(*self.by_name.get(&vhost)?.get(name)?)
     }
 
-    pub(super) fn of_id(&self, id: QueueId) -> Found {
+    pub(super) fn of_id(&self, id: QueueId) -> FoundQueue {
         Some((id, *self.by_id.get(&id)?))
     }
 
     /// The cached ID and group of a queue. Queues of the meta group are not cached.
-    pub(super) fn of_key(&self, key: &QueueKey) -> Found {
+    pub(super) fn of_key(&self, key: &QueueKey) -> FoundQueue {
         match key {
             QueueKey::Name(vhost, name) => self.of_name(*vhost, name),
             QueueKey::Id(id) => self.of_id(*id),
@@ -49,12 +49,12 @@ impl Places {
     }
 
     /// The answer of the last lookup, if it included this key.
-    pub(super) fn fresh(&self, key: &QueueKey) -> Option<Found> {
+    pub(super) fn fresh(&self, key: &QueueKey) -> Option<FoundQueue> {
         self.fresh.get(key).copied()
     }
 
     /// `None` if the key must be looked up.
-    pub(super) fn resolve(&self, key: &QueueKey) -> Option<Found> {
+    pub(super) fn resolve(&self, key: &QueueKey) -> Option<FoundQueue> {
         self.of_key(key).map(Some).or_else(|| self.fresh(key))
     }
 

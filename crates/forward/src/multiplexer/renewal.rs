@@ -4,9 +4,9 @@
 
 use tanda_model::{AttachedConsumer, GroupId, GroupRequest, Millis, QueueId};
 
-use super::links::{Links, Requester};
+use super::forwarders::{Forwarders, Requester};
 
-/// Well below the grace period minus the time that a router needs to detect a silent leader.
+/// Well below the grace period minus the time that a forwarder needs to detect a silent leader.
 const EVERY_MS: u64 = 1_000;
 const REQUEST_CONSUMERS_MAX: usize = 256;
 
@@ -16,26 +16,30 @@ pub(super) struct Renewal {
 }
 
 impl Renewal {
-    /// `following` are the consumers that one group has released and the next has not adopted.
+    /// `migrating` are the consumers that one group has released and the next has not adopted.
     pub(super) fn run<'a>(
         &mut self,
         now: Millis,
-        links: &mut Links,
-        following: impl Iterator<Item = &'a AttachedConsumer>,
+        forwarders: &mut Forwarders,
+        migrating: impl Iterator<Item = &'a AttachedConsumer>,
     ) {
         if now < self.due_at {
             return;
         }
         self.due_at = now.after_ms(EVERY_MS);
-        let mut consumers: Vec<_> = following.cloned().collect();
-        consumers.extend(links.routers().flat_map(|it| it.1.detached_consumers()));
-        for group in links.groups() {
+        let mut consumers: Vec<_> = migrating.cloned().collect();
+        consumers.extend(
+            forwarders
+                .iter_mut()
+                .flat_map(|it| it.1.detached_consumers()),
+        );
+        for group in forwarders.groups() {
             for some in consumers.chunks(REQUEST_CONSUMERS_MAX) {
-                if links
+                if forwarders
                     .existing(group)
                     .is_some_and(|it| it.has_session() && !it.is_congested())
                 {
-                    links.ask(
+                    forwarders.ask(
                         now,
                         group,
                         GroupRequest::RenewGraces(some.to_vec()),
@@ -46,11 +50,11 @@ impl Renewal {
         }
     }
 
-    pub(super) fn on_served(links: &mut Links, group: GroupId, queues: Vec<QueueId>) {
+    pub(super) fn on_served(forwarders: &mut Forwarders, group: GroupId, queues: Vec<QueueId>) {
         if !queues.is_empty() {
             let queues = queues.into_iter().collect();
-            links
-                .routers()
+            forwarders
+                .iter_mut()
                 .filter(|it| it.0 != group)
                 .for_each(|it| it.1.on_moved(&queues));
         }

@@ -3,21 +3,21 @@
 use tanda_server::config::OPTIONS;
 
 use super::{Seed, byte_of, seed, short};
-use crate::config_load::{Part, VALUES};
+use crate::config_load::{ConfigPart, VALUES};
 
 const TARGET: &str = "config_load";
 
 pub(super) fn all() -> Vec<Seed> {
-    let part = |part: Part| byte_of(&Part::ALL, &part);
+    let part = |part: ConfigPart| byte_of(&ConfigPart::ALL, &part);
     let mut seeds = Vec::new();
     let mut whole = Vec::new();
     for (at, spec) in (0_u8..).zip(OPTIONS) {
         // The default in the file, and the bounds in the environment and as a flag.
-        whole.extend([part(Part::Line), at, 0, 0]);
+        whole.extend([part(ConfigPart::Line), at, 0, 0]);
         let input = [
-            [part(Part::Line), at, 0, 0],
-            [part(Part::Env), at, 1, 0],
-            [part(Part::Flag), at, 2, 0],
+            [part(ConfigPart::Line), at, 0, 0],
+            [part(ConfigPart::Env), at, 1, 0],
+            [part(ConfigPart::Flag), at, 2, 0],
         ];
         seeds.push(seed(
             TARGET,
@@ -28,7 +28,7 @@ pub(super) fn all() -> Vec<Seed> {
     seeds.push(seed(TARGET, "defaults", whole));
     for (at, value) in (3_u8..).zip(VALUES) {
         let all = (0_u8..).zip(OPTIONS);
-        let lines = all.flat_map(|(option, _)| [part(Part::Line), option, option % 2, at]);
+        let lines = all.flat_map(|(option, _)| [part(ConfigPart::Line), option, option % 2, at]);
         seeds.push(seed(TARGET, &format!("value-{value}"), lines.collect()));
     }
     let texts: [&str; 12] = [
@@ -46,13 +46,18 @@ pub(super) fn all() -> Vec<Seed> {
         "[queue.visibility_timeout]\nof = \"30s\"\n",
     ];
     for (n, text) in texts.into_iter().enumerate() {
-        let input = [&[part(Part::Rest)], text.as_bytes()].concat();
+        let input = [&[part(ConfigPart::Rest)], text.as_bytes()].concat();
         seeds.push(seed(TARGET, &format!("text-{n:02}"), input));
     }
     for place in 0..3 {
         for len in [4, 31, 34] {
-            let other = [&[part(Part::AnyEnv)], &short(b"FLIA")[..], &short(b"x")].concat();
-            let input = [&other[..], &[part(Part::Secret), place, len]].concat();
+            let other = [
+                &[part(ConfigPart::AnyEnv)],
+                &short(b"FLIA")[..],
+                &short(b"x"),
+            ]
+            .concat();
+            let input = [&other[..], &[part(ConfigPart::Secret), place, len]].concat();
             seeds.push(seed(TARGET, &format!("secret-{place}-{len}"), input));
         }
     }

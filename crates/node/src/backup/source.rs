@@ -165,8 +165,8 @@ impl<D: Disk> BackupSource<D> {
         let Some(record) = snapshot.next_record().map_err(BackupError::Snapshot)? else {
             return Ok(false);
         };
-        if let Some((header, roster)) = Header::decode(record) {
-            self.base = Base::of(header, roster);
+        if let Some((header, configuration)) = Header::decode(record) {
+            self.base = Base::of(header, configuration);
             return Ok(true);
         }
         let expand = if self.is_for_replica {

@@ -10,7 +10,7 @@ fn open(disk: &MemDisk) -> (DeliveryJournal<MemDisk>, Vec<Vec<u8>>) {
     (entries, records(&found))
 }
 
-fn records(found: &Found) -> Vec<Vec<u8>> {
+fn records(found: &RecoveredDeliveries) -> Vec<Vec<u8>> {
     let mut records = Vec::new();
     for entry in &found.entries {
         let mut rest = entry.as_slice();

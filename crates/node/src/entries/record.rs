@@ -12,7 +12,7 @@ pub(crate) enum Kind {
     /// An entry with an engine record, or with nothing.
     Entry = 64,
     /// An entry with the cluster's members.
-    Roster = 65,
+    Configuration = 65,
     /// The vote; `index` is the candidate.
     Vote = 66,
     /// The state is complete as of an entry.
@@ -44,12 +44,12 @@ impl Header {
 
     /// The header and the rest; `None` for any other record, which the engine then judges.
     pub(crate) fn decode(record: &[u8]) -> Option<(Self, &[u8])> {
-        use Kind::{Base, Entry, Part, Reset, Roster, Vote};
+        use Kind::{Base, Configuration, Entry, Part, Reset, Vote};
 
         let ([kind, VERSION, 0, 0, 0, 0], rest) = record.split_first_chunk()? else {
             return None;
         };
-        let mut kinds = [Entry, Roster, Vote, Base, Reset, Part].into_iter();
+        let mut kinds = [Entry, Configuration, Vote, Base, Reset, Part].into_iter();
         let kind = kinds.find(|it| *it as u8 == *kind)?;
         let (term, rest) = rest.split_first_chunk()?;
         let (index, rest) = rest.split_first_chunk()?;
@@ -74,16 +74,16 @@ pub struct Base {
     /// Parts of a snapshot are newer than its entry. The state is exact again from this entry on.
     pub stable_from: u64,
     /// The cluster's members as of the entry, which the node does not interpret.
-    pub roster: Bytes,
+    pub configuration: Bytes,
 }
 
 impl Base {
-    pub(crate) fn of(header: Header, roster: &[u8]) -> Self {
+    pub(crate) fn of(header: Header, configuration: &[u8]) -> Self {
         Self {
             term: header.term,
             index: header.index,
             stable_from: header.commit,
-            roster: Bytes::copy_from_slice(roster),
+            configuration: Bytes::copy_from_slice(configuration),
         }
     }
 
@@ -94,6 +94,6 @@ impl Base {
             index: self.index,
             commit: self.stable_from,
         };
-        [&header.encode(), &*self.roster].concat()
+        [&header.encode(), &*self.configuration].concat()
     }
 }

@@ -10,13 +10,13 @@ use crate::entries::record::{HEADER_BYTES, Header, Kind};
 #[derive(Default)]
 pub(super) struct LenientEntries {
     /// Entries that a later one may still replace.
-    pending: VecDeque<Pending>,
+    pending: VecDeque<PendingEntry>,
     commit: u64,
     /// A snapshot from the leader has begun and not ended.
     pub(super) is_incomplete: bool,
 }
 
-pub(super) struct Pending {
+pub(super) struct PendingEntry {
     pub(super) index: u64,
     pub(super) at: Lsn,
     pub(super) record: Vec<u8>,
@@ -56,11 +56,11 @@ impl LenientEntries {
                 (self.commit, self.is_incomplete) = (index, is_reset);
                 return Unwrapped::Base { index, is_reset };
             }
-            Kind::Entry | Kind::Roster => {
+            Kind::Entry | Kind::Configuration => {
                 while self.pending.pop_back_if(|it| it.index >= index).is_some() {}
                 if kind == Kind::Entry && !rest.is_empty() {
                     let record = rest.to_vec();
-                    self.pending.push_back(Pending { index, at, record });
+                    self.pending.push_back(PendingEntry { index, at, record });
                 }
             }
             Kind::Vote => {}
@@ -74,7 +74,7 @@ impl LenientEntries {
         self.commit = u64::MAX;
     }
 
-    pub(super) fn next_committed(&mut self) -> Option<Pending> {
+    pub(super) fn next_committed(&mut self) -> Option<PendingEntry> {
         self.pending.pop_front_if(|it| it.index <= self.commit)
     }
 }

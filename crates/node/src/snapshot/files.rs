@@ -28,14 +28,14 @@ const UNSYNCED_BYTES_MAX: u64 = 1 << 20;
 const ALIGNMENT: usize = 4096;
 
 /// The snapshot that recovery uses.
-pub(crate) struct Found<D: Disk> {
+pub(crate) struct StoredSnapshot<D: Disk> {
     /// Index into [`SNAPSHOT_FILES`].
     pub(crate) index: usize,
     pub(crate) header: StreamHeader,
     file: Arc<D::File>,
 }
 
-impl<D: Disk> Found<D> {
+impl<D: Disk> StoredSnapshot<D> {
     pub(crate) fn name(&self) -> &'static str {
         name_of(self.index)
     }
@@ -77,7 +77,7 @@ impl<D: Disk> Opener<D> {
 /// The contents of the two files.
 pub(crate) struct Scan<D: Disk> {
     /// The newest valid snapshot.
-    pub(crate) found: Option<Found<D>>,
+    pub(crate) found: Option<StoredSnapshot<D>>,
     /// The invalid files and their errors. One may be half written after a crash.
     pub(crate) invalid: Vec<(&'static str, StreamError)>,
 }
@@ -126,7 +126,7 @@ pub(crate) fn scan<D: Disk>(disk: &D, log_id: u128) -> Result<Scan<D>, DiskError
             Ok(header) => {
                 let newest = scan.found.as_ref().map(|found| found.header.sequence);
                 if newest.is_none_or(|newest| newest < header.sequence) {
-                    scan.found = Some(Found {
+                    scan.found = Some(StoredSnapshot {
                         index,
                         header,
                         file,
@@ -199,7 +199,7 @@ impl<F: DiskFile> Read for FileReader<F> {
 }
 
 /// The snapshot file being written. It moves with the background job.
-pub(crate) struct Target<D: Disk> {
+pub(crate) struct SnapshotFile<D: Disk> {
     disk: Arc<D>,
     pub(crate) index: usize,
     file: Option<Arc<D::File>>,
@@ -211,7 +211,7 @@ pub(crate) struct Target<D: Disk> {
     aligned: Vec<u8>,
 }
 
-impl<D: Disk> Target<D> {
+impl<D: Disk> SnapshotFile<D> {
     pub(crate) const fn new(disk: Arc<D>, index: usize) -> Self {
         Self {
             disk,

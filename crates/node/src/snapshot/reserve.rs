@@ -9,7 +9,7 @@ use tanda_engine::Millis;
 use tanda_wal::{Disk, DiskError};
 
 use super::RETRY_MS;
-use super::files::{SNAPSHOT_FILES, Target, file_bytes_for};
+use super::files::{SNAPSHOT_FILES, SnapshotFile, file_bytes_for};
 
 /// Upper bound of what a stored message adds to a snapshot, apart from its keys.
 const MESSAGE_BYTES: u64 = 96;
@@ -98,7 +98,7 @@ impl<D: Disk> ReserveWork<D> {
     /// Returns the length that both files have now.
     pub(crate) fn run(self) -> Result<u64, DiskError> {
         for index in 0..SNAPSHOT_FILES.len() {
-            Target::new(Arc::clone(&self.disk), index).reserve(self.bytes)?;
+            SnapshotFile::new(Arc::clone(&self.disk), index).reserve(self.bytes)?;
         }
         Ok(self.bytes)
     }

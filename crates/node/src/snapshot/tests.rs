@@ -16,7 +16,7 @@ fn snapshots(disk: &MemDisk) -> Snapshots<MemDisk> {
     let disk = Arc::new(disk.clone());
     let scan = scan(&*disk, LOG).unwrap();
     let found = scan.found.map(|found| {
-        let published = Published {
+        let published = PublishedSnapshot {
             sequence: found.header.sequence,
             at: found.header.at,
             taken_at: Millis(found.header.taken_at_ms),
@@ -36,7 +36,7 @@ fn records(at: u64) -> Vec<Vec<u8>> {
 }
 
 /// Takes a snapshot, or stops at the first disk error.
-fn take(snapshots: &mut Snapshots<MemDisk>, at: u64) -> Option<Published> {
+fn take(snapshots: &mut Snapshots<MemDisk>, at: u64) -> Option<PublishedSnapshot> {
     snapshots.begin(NOW, LOG, Lsn(at), 0);
     let records = records(at);
     let mut published = None;

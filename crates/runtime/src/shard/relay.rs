@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tanda_cluster::{Packet, Routes};
+use tanda_cluster::{Packet, RelayRoutes};
 use tanda_engine::ClusterView;
 
 pub(super) struct Relay {
@@ -39,12 +39,15 @@ impl Relay {
     /// A function that queues one of this node's own packets.
     pub(super) fn sender(self: &Arc<Self>) -> Arc<dyn Fn(Packet) + Send + Sync> {
         let it = Arc::clone(self);
-        Arc::new(move |packet| (it.send)(Routes(&it.view()).apply(packet)))
+        Arc::new(move |packet| (it.send)(RelayRoutes(&it.view()).apply(packet)))
     }
 
     /// Returns whether the packet was for another node.
     pub(super) fn pass_on(&self, bytes: &Bytes) -> bool {
-        Routes(&self.view()).relay(bytes).map(&*self.send).is_some()
+        RelayRoutes(&self.view())
+            .relay(bytes)
+            .map(&*self.send)
+            .is_some()
     }
 
     fn view(&self) -> Arc<ClusterView> {

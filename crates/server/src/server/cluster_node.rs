@@ -41,7 +41,7 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a removed node keeps its listeners, so that it can confirm its removal.
 const REMOVED_GRACE: Duration = Duration::from_secs(1);
 
-/// The address in the roster of a node without a cluster listener.
+/// The address in the cluster configuration of a node without a cluster listener.
 const NO_LISTENER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 #[derive(Debug)]

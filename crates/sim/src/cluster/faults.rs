@@ -1,6 +1,6 @@
 //! The faults and operations that only a cluster has, and their rates.
 
-use tanda_cluster::Lane;
+use tanda_cluster::TrafficClass;
 
 use super::links::{Cut, Links, Noise};
 use crate::random::Random;
@@ -11,7 +11,7 @@ pub(crate) enum ClusterFault {
     Isolation,
     /// Two groups of nodes cannot reach each other.
     Split,
-    /// One direction of one link fails, possibly on a single lane.
+    /// One direction of one link fails, possibly on a single traffic class.
     BrokenLink,
     /// All links lose, repeat and delay packets.
     Noise,
@@ -144,8 +144,8 @@ impl ClusterPlan {
         }
         let other = (target + 1 + random.index(count - 1)) % count;
         let is_link = fault == ClusterFault::BrokenLink;
-        let lane = random.pick(&Lane::ALL).copied();
-        let lane = lane.filter(|_| is_link && random.one_in(2));
+        let class = random.pick(&TrafficClass::ALL).copied();
+        let class = class.filter(|_| is_link && random.one_in(2));
         let inside = |it: usize| it == target || fault == ClusterFault::Split && it == other;
         let (outward, inward) = match random.below(if is_link { 2 } else { 4 }) {
             0 => (true, false),
@@ -159,7 +159,7 @@ impl ClusterPlan {
                         links.cut(Cut {
                             from,
                             to,
-                            lane,
+                            class,
                             until_ms,
                         });
                     }

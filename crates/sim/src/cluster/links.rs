@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_cluster::{Lane, Packet};
+use tanda_cluster::{Packet, TrafficClass};
 
 use crate::random::Random;
 
@@ -13,19 +13,19 @@ type Receiver = (usize, bool);
 /// Times are those of [`super::Cluster::elapsed_ms`].
 pub(crate) struct Links {
     /// Packets in flight by receiver, arrival time and sequence number.
-    packets: BTreeMap<(Receiver, u64, u64), (Lane, Bytes)>,
+    packets: BTreeMap<(Receiver, u64, u64), (TrafficClass, Bytes)>,
     sent: u64,
     cuts: Vec<Cut>,
     noise: Noise,
     random: Random,
 }
 
-/// One direction of a link that drops everything, on one lane or on all.
+/// One direction of a link that drops everything, on one traffic class or on all.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cut {
     pub(crate) from: usize,
     pub(crate) to: usize,
-    pub(crate) lane: Option<Lane>,
+    pub(crate) class: Option<TrafficClass>,
     pub(crate) until_ms: u64,
 }
 
@@ -69,10 +69,15 @@ impl Links {
         self.packets.retain(|(to, ..), _| to.0 != host);
     }
 
-    pub(crate) fn send(&mut self, now_ms: u64, (from, to): (usize, usize), packet: (Lane, Bytes)) {
+    pub(crate) fn send(
+        &mut self,
+        now_ms: u64,
+        (from, to): (usize, usize),
+        packet: (TrafficClass, Bytes),
+    ) {
         self.cuts.retain(|cut| cut.until_ms > now_ms);
         let drops = |cut: &Cut| {
-            (cut.from, cut.to) == (from, to) && cut.lane.is_none_or(|lane| lane == packet.0)
+            (cut.from, cut.to) == (from, to) && cut.class.is_none_or(|class| class == packet.0)
         };
         if self.noise.until_ms <= now_ms {
             self.noise = Noise::default();
@@ -100,13 +105,17 @@ impl Links {
     }
 
     /// The next packet that has arrived for a host's member of the meta group.
-    pub(crate) fn receive(&mut self, now_ms: u64, to: usize) -> Option<(Lane, Bytes)> {
+    pub(crate) fn receive(&mut self, now_ms: u64, to: usize) -> Option<(TrafficClass, Bytes)> {
         self.packets
             .remove(&self.first_arrived(now_ms, (to, false))?)
     }
 
     /// The next packet that has arrived for one of a host's data groups.
-    pub(crate) fn receive_for_groups(&mut self, now_ms: u64, to: usize) -> Option<(Lane, Bytes)> {
+    pub(crate) fn receive_for_groups(
+        &mut self,
+        now_ms: u64,
+        to: usize,
+    ) -> Option<(TrafficClass, Bytes)> {
         self.packets
             .remove(&self.first_arrived(now_ms, (to, true))?)
     }

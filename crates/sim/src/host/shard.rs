@@ -41,7 +41,7 @@ impl Host {
         self.wakes_at = member.map_or(Millis(0), |it| it.next_deadline().unwrap_or(Millis::NEVER));
     }
 
-    /// Passes up to `most` requests from the channel to the node, or to the member's router.
+    /// Passes up to `most` requests from the channel to the node, or to the member's forwarder.
     pub(crate) fn handle(&mut self, most: usize, now: Millis) -> usize {
         let now = self.clock.local(now);
         if self.process.is_none() || self.is_backlogged() {
@@ -82,7 +82,7 @@ impl Host {
         }
     }
 
-    /// The next request that a router has sent to a group's engine on this host.
+    /// The next request that a forwarder has sent to a group's engine on this host.
     pub(crate) fn next_forwarded(&mut self, group: GroupId) -> Option<Request> {
         if let Some(replica) = self.replicas.get_mut(&group) {
             return replica.next_forwarded();

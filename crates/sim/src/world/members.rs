@@ -1,6 +1,6 @@
 //! Runs the members of a cluster, and carries their packets.
 
-use tanda_cluster::{Lane, Member, Packet, Routes};
+use tanda_cluster::{Member, Packet, RelayRoutes, TrafficClass};
 use tanda_engine::{Event, GroupId, GroupView, OwnState};
 
 use super::World;
@@ -170,17 +170,19 @@ impl World {
         let local = self.hosts[index].clock.local(self.now);
         let mut count = 0;
         while count < most
-            && let Some((lane, mut bytes)) = self.cluster.links.receive(now_ms, index)
+            && let Some((class, mut bytes)) = self.cluster.links.receive(now_ms, index)
         {
             count += 1;
-            if self.canary == Canary::AlteredRecords && (index, lane) == (1, Lane::Replication) {
+            if self.canary == Canary::AlteredRecords
+                && (index, class) == (1, TrafficClass::Replication)
+            {
                 bytes = altered(&bytes).into();
             }
-            self.trace.packet(self.now, index, lane, &bytes);
+            self.trace.packet(self.now, index, class, &bytes);
             if let Some(member) = self.hosts[index].member_mut() {
                 member.on_packet(local, bytes);
             }
-            if lane == Lane::Snapshot && self.cluster.plan.interrupts_transfer() {
+            if class == TrafficClass::Snapshot && self.cluster.plan.interrupts_transfer() {
                 self.interrupt_transfer(index)?;
             }
         }
@@ -203,7 +205,7 @@ impl World {
         let count = packets.len();
         for mut it in packets {
             if let Some(member) = self.hosts[index].member() {
-                it = Routes(member.view()).apply(it);
+                it = RelayRoutes(member.view()).apply(it);
             }
             self.send_packet(index, it)?;
         }
@@ -211,7 +213,7 @@ impl World {
     }
 
     pub(super) fn send_packet(&mut self, from: usize, it: Packet) -> Check {
-        let to = host_of(&it.to).filter(|_| it.bytes.len() <= it.lane.packet_bytes_max());
+        let to = host_of(&it.to).filter(|_| it.bytes.len() <= it.class.packet_bytes_max());
         let to = to.ok_or_else(|| {
             let (to, bytes) = (&it.to, it.bytes.len());
             recovers::stuck(&format!("no link takes {bytes} bytes to {to:?}"))
@@ -220,7 +222,7 @@ impl World {
             let now_ms = self.cluster.elapsed_ms(self.now);
             self.cluster
                 .links
-                .send(now_ms, (from, to), (it.lane, it.bytes));
+                .send(now_ms, (from, to), (it.class, it.bytes));
         }
         Ok(())
     }

@@ -1,6 +1,8 @@
 //! Runs the replicas of data groups.
 
-use tanda_cluster::{Lane, Member, OpenError, Packet, REMOVED, ReplicaCommand, Routes};
+use tanda_cluster::{
+    Member, OpenError, Packet, REMOVED, RelayRoutes, ReplicaCommand, TrafficClass,
+};
 use tanda_engine::GroupId;
 
 use super::World;
@@ -14,14 +16,16 @@ impl World {
     /// Moves the packets for a host's data groups to their channels.
     pub(super) fn dispatch_packets(&mut self, index: usize) -> Result<usize, Violation> {
         let (now_ms, mut count) = (self.cluster.elapsed_ms(self.now), 0);
-        while let Some((lane, mut bytes)) = self.cluster.links.receive_for_groups(now_ms, index) {
+        while let Some((class, mut bytes)) = self.cluster.links.receive_for_groups(now_ms, index) {
             count += 1;
-            if self.canary == Canary::AlteredRecords && (index, lane) == (1, Lane::Replication) {
+            if self.canary == Canary::AlteredRecords
+                && (index, class) == (1, TrafficClass::Replication)
+            {
                 bytes = altered(&bytes).into();
             }
-            self.trace.packet(self.now, index, lane, &bytes);
+            self.trace.packet(self.now, index, class, &bytes);
             let member = self.hosts[index].member();
-            if let Some(packet) = member.and_then(|it| Routes(it.view()).relay(&bytes)) {
+            if let Some(packet) = member.and_then(|it| RelayRoutes(it.view()).relay(&bytes)) {
                 self.cluster.counts.relayed_packets += 1;
                 self.send_packet(index, packet)?;
             }
@@ -31,7 +35,7 @@ impl World {
             {
                 replica.send(Input::Packet(bytes));
             }
-            if lane == Lane::Snapshot && self.cluster.plan.interrupts_transfer() {
+            if class == TrafficClass::Snapshot && self.cluster.plan.interrupts_transfer() {
                 self.interrupt_transfer(index)?;
             }
         }

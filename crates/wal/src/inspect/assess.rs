@@ -1,6 +1,6 @@
 //! Classifies the surveyed segments and decides which gaps in them are data loss.
 
-use super::chain::{self, Link, Part};
+use super::chain::{self, ChainRole, Link};
 use super::file::Content;
 use super::report::{Fault, FileState, SegmentReport};
 use crate::format::BLOCK_BYTES;
@@ -53,13 +53,13 @@ pub(super) fn assess(
     let start = start_of(&own);
     let links: Vec<Link> = own.iter().map(|it| it.link(geometry)).collect();
     let names: Vec<String> = own.iter().map(|it| it.name.clone()).collect();
-    let parts = chain::walk(&links, &names, start, faults);
+    let roles = chain::walk(&links, &names, start, faults);
     let count = own.len();
-    for (ordinal, (mut it, part)) in own.into_iter().zip(parts).enumerate() {
+    for (ordinal, (mut it, role)) in own.into_iter().zip(roles).enumerate() {
         let is_kept = it.report.base < start;
-        let state = match part {
-            Part::PassedOver => FileState::PassedOver,
-            Part::In(end) => {
+        let state = match role {
+            ChainRole::PassedOver => FileState::PassedOver,
+            ChainRole::In(end) => {
                 it.report.end = if ordinal + 1 == count {
                     it.tail(faults)
                 } else {

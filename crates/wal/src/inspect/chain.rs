@@ -13,7 +13,7 @@ pub(super) struct Link {
 
 /// A segment's role in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Part {
+pub(super) enum ChainRole {
     /// Part of the chain, up to this position if known.
     In(Option<u64>),
     PassedOver,
@@ -26,25 +26,25 @@ pub(super) fn walk(
     names: &[String],
     start: u64,
     faults: &mut Vec<Fault>,
-) -> Vec<Part> {
-    let mut parts = vec![Part::In(None); links.len()];
+) -> Vec<ChainRole> {
+    let mut roles = vec![ChainRole::In(None); links.len()];
     let Some((newest, older)) = links.split_last() else {
-        return parts;
+        return roles;
     };
     let mut before = newest.previous_end;
     let mut named_by = names.last();
-    for ((link, part), name) in older.iter().zip(&mut parts).zip(names).rev() {
+    for ((link, role), name) in older.iter().zip(&mut roles).zip(names).rev() {
         match before {
             Some(end) if link.base >= end => {
-                *part = Part::PassedOver;
+                *role = ChainRole::PassedOver;
                 continue;
             }
-            Some(end) if end <= link.window_end => *part = Part::In(Some(end)),
+            Some(end) if end <= link.window_end => *role = ChainRole::In(Some(end)),
             Some(end) => {
                 missing(end, start, named_by, faults);
-                *part = Part::In(None);
+                *role = ChainRole::In(None);
             }
-            None => *part = Part::In(None),
+            None => *role = ChainRole::In(None),
         }
         before = link.previous_end;
         named_by = Some(name);
@@ -52,7 +52,7 @@ pub(super) fn walk(
     if let Some(end) = before {
         missing(end, start, named_by, faults);
     }
-    parts
+    roles
 }
 
 fn missing(end: u64, start: u64, named_by: Option<&String>, faults: &mut Vec<Fault>) {
@@ -78,7 +78,7 @@ mod tests {
         }
     }
 
-    fn walked(links: &[Link], start: u64) -> (Vec<Part>, usize) {
+    fn walked(links: &[Link], start: u64) -> (Vec<ChainRole>, usize) {
         let names: Vec<String> = links.iter().map(|link| link.base.to_string()).collect();
         let mut faults = Vec::new();
         (walk(links, &names, start, &mut faults), faults.len())
@@ -87,18 +87,26 @@ mod tests {
     #[test]
     fn each_segment_names_the_end_of_the_one_before() {
         let links = [link(1, Some(0)), link(2, Some(180)), link(4, Some(260))];
-        let parts = vec![Part::In(Some(180)), Part::In(Some(260)), Part::In(None)];
-        assert_eq!(walked(&links, 0), (parts, 0));
+        let roles = vec![
+            ChainRole::In(Some(180)),
+            ChainRole::In(Some(260)),
+            ChainRole::In(None),
+        ];
+        assert_eq!(walked(&links, 0), (roles, 0));
     }
 
     #[test]
     fn skipped_segments_are_distinguished_from_missing_ones() {
         let links = [link(1, Some(0)), link(2, Some(180)), link(3, Some(180))];
-        let parts = vec![Part::In(Some(180)), Part::PassedOver, Part::In(None)];
-        assert_eq!(walked(&links, 0), (parts, 0));
+        let roles = vec![
+            ChainRole::In(Some(180)),
+            ChainRole::PassedOver,
+            ChainRole::In(None),
+        ];
+        assert_eq!(walked(&links, 0), (roles, 0));
         let links = [link(1, Some(0)), link(3, Some(250))];
-        assert_eq!(walked(&links, 0), (vec![Part::In(None); 2], 1));
-        assert_eq!(walked(&links, 300), (vec![Part::In(None); 2], 0));
+        assert_eq!(walked(&links, 0), (vec![ChainRole::In(None); 2], 1));
+        assert_eq!(walked(&links, 300), (vec![ChainRole::In(None); 2], 0));
         assert_eq!(walked(&[], 0), (Vec::new(), 0));
     }
 
@@ -110,12 +118,12 @@ mod tests {
             link(3, None),
             link(4, Some(350)),
         ];
-        let parts = vec![
-            Part::In(Some(190)),
-            Part::In(None),
-            Part::In(Some(350)),
-            Part::In(None),
+        let roles = vec![
+            ChainRole::In(Some(190)),
+            ChainRole::In(None),
+            ChainRole::In(Some(350)),
+            ChainRole::In(None),
         ];
-        assert_eq!(walked(&links, 0), (parts, 0));
+        assert_eq!(walked(&links, 0), (roles, 0));
     }
 }

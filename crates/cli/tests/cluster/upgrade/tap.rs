@@ -38,8 +38,8 @@ async fn relay(
     let mut dialer = tls::acceptor()?.accept(dialer).await?;
     let mut greeting: Greeting = [0; _];
     dialer.read_exact(&mut greeting).await?;
-    let (reply, lane) = handshake(dialer.get_ref().1).on_hello(&greeting);
-    let hello = handshake(node.get_ref().1).hello(lane?);
+    let (reply, class) = handshake(dialer.get_ref().1).on_hello(&greeting);
+    let hello = handshake(node.get_ref().1).hello(class?);
     node.write_all(&hello).await?;
     node.read_exact(&mut greeting).await?;
     dialer.write_all(&reply).await?;
@@ -47,7 +47,7 @@ async fn relay(
     let (mut from_dialer, mut to_dialer) = io::split(dialer);
     let (mut from_node, mut to_node) = io::split(node);
     tokio::spawn(async move { io::copy(&mut from_node, &mut to_dialer).await });
-    let mut decoder = Decoder::new(lane?.packet_bytes_max());
+    let mut decoder = Decoder::new(class?.packet_bytes_max());
     let mut buffer = vec![0; 64 << 10];
     while let Ok(count @ 1..) = from_dialer.read(&mut buffer).await {
         decoder.buffer().extend_from_slice(&buffer[..count]);

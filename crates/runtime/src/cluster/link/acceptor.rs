@@ -3,7 +3,7 @@
 use std::{fmt, io, sync::Arc, time::Instant};
 
 use bytes::Bytes;
-use tanda_cluster::Lane;
+use tanda_cluster::TrafficClass;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
     sync::watch,
@@ -22,7 +22,7 @@ use crate::{
     listen::{ConnectionSlot, Service, Socket, stop_requested},
 };
 
-/// Authenticated connections: four lanes from each of many more nodes than a cluster has.
+/// Authenticated connections: four traffic classes from each of many more nodes than a cluster has.
 const LINKS_MAX: usize = 256;
 /// TLS reads 4 KiB at a time, which would cost a system call each.
 const READ_BYTES: usize = 128 << 10;
@@ -56,7 +56,7 @@ impl<R: Receiver> Acceptor<R> {
     }
 
     async fn run(&self, socket: Socket, slot: &ConnectionSlot) -> Result<(), Failure> {
-        let (stream, lane) = Box::pin(self.authenticate(socket)).await?;
+        let (stream, class) = Box::pin(self.authenticate(socket)).await?;
         // The connection now counts as a link, which no unauthenticated peer can evict.
         let _permit = self.links.try_acquire().ok_or_else(|| {
             Failure::Connect(io::Error::other(format!("{LINKS_MAX} links are open")))
@@ -64,35 +64,39 @@ impl<R: Receiver> Acceptor<R> {
         drop(slot.take_permit());
         let (reader, writer) = tokio::io::split(stream);
         tokio::select! {
-            read = self.read(reader, lane) => read,
+            read = self.read(reader, class) => read,
             () = self.keep_alive(writer) => Ok(()),
         }
     }
 
-    async fn authenticate(&self, socket: Socket) -> Result<(LinkStream, Lane), Failure> {
+    async fn authenticate(&self, socket: Socket) -> Result<(LinkStream, TrafficClass), Failure> {
         let greet = async {
             let socket = BufReader::with_capacity(READ_BYTES, socket);
             let mut stream = self.tls.accept(socket).await?;
             let mut hello: Greeting = [0; _];
             stream.read_exact(&mut hello).await?;
-            let (mut reply, mut lane): (Greeting, _) = ([0; _], Err(Refusal::Secret));
+            let (mut reply, mut class): (Greeting, _) = ([0; _], Err(Refusal::Secret));
             for secret in &self.settings.secrets {
-                if lane == Err(Refusal::Secret) {
+                if class == Err(Refusal::Secret) {
                     let handshake = self.settings.handshake(secret, stream.get_ref().1)?;
-                    (reply, lane) = handshake.on_hello(&hello);
+                    (reply, class) = handshake.on_hello(&hello);
                 }
             }
             stream.write_all(&reply).await?;
             stream.flush().await?;
-            Ok((stream, lane))
+            Ok((stream, class))
         };
         let greeted = within(self.settings.handshake_timeout, greet).await;
-        let (stream, lane) = greeted.map_err(Failure::in_handshake)?;
-        Ok((stream, lane?))
+        let (stream, class) = greeted.map_err(Failure::in_handshake)?;
+        Ok((stream, class?))
     }
 
-    async fn read(&self, mut reader: impl AsyncRead + Unpin, lane: Lane) -> Result<(), Failure> {
-        let mut decoder = Decoder::new(lane.packet_bytes_max());
+    async fn read(
+        &self,
+        mut reader: impl AsyncRead + Unpin,
+        class: TrafficClass,
+    ) -> Result<(), Failure> {
+        let mut decoder = Decoder::new(class.packet_bytes_max());
         loop {
             let reading = reader.read_buf(decoder.buffer());
             let read = within(self.settings.stall_timeout, reading).await;
@@ -102,7 +106,7 @@ impl<R: Receiver> Acceptor<R> {
             while let Some(packet) = decoder.next_packet()? {
                 self.receiver.on_packet(packet).await;
             }
-            // Reads from the buffer do not yield, and the other lanes share this thread.
+            // Reads from the buffer do not yield, and the other traffic classes share this thread.
             tokio::task::coop::consume_budget().await;
         }
     }

@@ -2,10 +2,10 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use ring::hmac;
-use tanda_cluster::Lane;
+use tanda_cluster::TrafficClass;
 
-/// Protocol version (2 bytes), lane (1) and proof (32). Every version keeps this layout, so that
-/// nodes of different versions can report the difference.
+/// Protocol version (2 bytes), traffic class (1) and proof (32). Every version keeps this layout,
+/// so that nodes of different versions can report the difference.
 pub type Greeting = [u8; 35];
 
 /// A frame without a packet, which shows that the sender is alive.
@@ -47,15 +47,15 @@ pub enum Refusal {
         /// The peer's version.
         peer: u16,
     },
-    /// The peer named a lane that does not exist.
-    #[error("the peer named the unknown lane {0}; run the same release on all nodes")]
-    Lane(u8),
+    /// The peer named a traffic class that does not exist.
+    #[error("the peer named the unknown traffic class {0}; run the same release on all nodes")]
+    TrafficClass(u8),
     /// The peer announced a packet that is too large.
     #[error("the peer announced a packet of {bytes} bytes, and the limit is {max}")]
     TooLarge {
         /// The announced size.
         bytes: usize,
-        /// The lane's limit.
+        /// The traffic class's limit.
         max: usize,
     },
 }
@@ -73,21 +73,23 @@ impl Handshake {
 
     /// The dialer's greeting.
     #[must_use]
-    pub fn hello(&self, lane: Lane) -> Greeting {
-        self.greeting(DIALER, number_of(lane))
+    pub fn hello(&self, class: TrafficClass) -> Greeting {
+        self.greeting(DIALER, number_of(class))
     }
 
     /// Checks the dialer's greeting, and returns the listener's. That is all zeros unless the
     /// dialer knows the secret, so other peers get nothing to test guesses against.
-    pub fn on_hello(&self, hello: &Greeting) -> (Greeting, Result<Lane, Refusal>) {
+    pub fn on_hello(&self, hello: &Greeting) -> (Greeting, Result<TrafficClass, Refusal>) {
         let [_, _, number, ..] = *hello;
         let checked = self.check(DIALER, hello);
         if checked == Err(Refusal::Secret) {
             return ([0; _], Err(Refusal::Secret));
         }
-        let lane = Lane::ALL.into_iter().find(|it| number_of(*it) == number);
-        let lane = checked.and_then(|()| lane.ok_or(Refusal::Lane(number)));
-        (self.greeting(LISTENER, number), lane)
+        let class = TrafficClass::ALL
+            .into_iter()
+            .find(|it| number_of(*it) == number);
+        let class = checked.and_then(|()| class.ok_or(Refusal::TrafficClass(number)));
+        (self.greeting(LISTENER, number), class)
     }
 
     /// Checks the listener's greeting.
@@ -98,17 +100,17 @@ impl Handshake {
         self.check(LISTENER, reply)
     }
 
-    fn greeting(&self, label: &[u8], lane: u8) -> Greeting {
+    fn greeting(&self, label: &[u8], class: u8) -> Greeting {
         let [high, low] = self.version.to_be_bytes();
-        let head = [high, low, lane];
+        let head = [high, low, class];
         let proof = hmac::sign(&self.key, &[label, &self.binding, &head].concat());
         let mut bytes = head.iter().chain(proof.as_ref());
         [0; _].map(|zero| bytes.next().copied().unwrap_or(zero))
     }
 
     fn check(&self, label: &[u8], greeting: &Greeting) -> Result<(), Refusal> {
-        let [high, low, lane, proof @ ..] = *greeting;
-        let signed = [label, &self.binding, &[high, low, lane]].concat();
+        let [high, low, class, proof @ ..] = *greeting;
+        let signed = [label, &self.binding, &[high, low, class]].concat();
         hmac::verify(&self.key, &signed, &proof).map_err(|_wrong| Refusal::Secret)?;
         let (own, peer) = (self.version, u16::from_be_bytes([high, low]));
         if own != peer {
@@ -118,12 +120,12 @@ impl Handshake {
     }
 }
 
-const fn number_of(lane: Lane) -> u8 {
-    match lane {
-        Lane::Control => 0,
-        Lane::Replication => 1,
-        Lane::Forwarding => 2,
-        Lane::Snapshot => 3,
+const fn number_of(class: TrafficClass) -> u8 {
+    match class {
+        TrafficClass::Control => 0,
+        TrafficClass::Replication => 1,
+        TrafficClass::Forwarding => 2,
+        TrafficClass::Snapshot => 3,
     }
 }
 

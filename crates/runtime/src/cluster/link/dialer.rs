@@ -80,7 +80,7 @@ impl Dialer {
             let name = socket.peer_addr()?.ip().into();
             let mut stream = self.tls.connect(name, socket).await?;
             let handshake = self.settings.handshake(secret, stream.get_ref().1)?;
-            stream.write_all(&handshake.hello(to.lane)).await?;
+            stream.write_all(&handshake.hello(to.class)).await?;
             stream.flush().await?;
             let mut reply: codec::Greeting = [0; _];
             stream.read_exact(&mut reply).await?;

@@ -50,7 +50,7 @@ impl Failure {
     }
 }
 
-/// Limits the log lines about failures: all lanes redial several times a second.
+/// Limits the log lines about failures: all traffic classes redial several times a second.
 #[derive(Debug, Default)]
 pub(super) struct FailureLog(Mutex<HashMap<Discriminant<Failure>, Peers>>);
 

@@ -2,7 +2,7 @@
 //! them.
 //!
 //! ```text
-//!  shard ─► Outbox ─► Outgoing ══ TLS, one connection per lane ══► Acceptor ─► the peer's shard
+//!  shard ─► Outbox ─► Outgoing ══ TLS, one connection per class ══► Acceptor ─► the peer's shard
 //! ```
 //!
 //! Links have their own threads, so that busy clients cannot delay heartbeats.

@@ -1,20 +1,20 @@
-//! The packets that wait to be sent, in one bounded queue per peer and lane.
+//! The packets that wait to be sent, in one bounded queue per peer and traffic class.
 
 use std::{collections::BTreeMap, mem, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tanda_cluster::{Lane, Packet};
+use tanda_cluster::{Packet, TrafficClass};
 use tokio::sync::Notify;
 
 /// What a queued packet costs besides its bytes.
 const OVERHEAD_BYTES: usize = 64;
 
-/// A peer's address and a lane: one outgoing connection.
+/// A peer's address and a traffic class: one outgoing connection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Destination {
     pub(super) address: Arc<str>,
-    pub(super) lane: Lane,
+    pub(super) class: TrafficClass,
 }
 
 #[derive(Debug, Default)]
@@ -38,18 +38,18 @@ impl Outbox {
     /// Queues a packet, or drops it if its queue is full. If the queue is new, returns what its
     /// task needs.
     pub(super) fn push(&self, packet: Packet) -> Option<(Destination, Arc<Notify>)> {
-        let Packet { to, lane, bytes } = packet;
-        let destination = Destination { address: to, lane };
+        let Packet { to, class, bytes } = packet;
+        let destination = Destination { address: to, class };
         let mut state = self.0.lock();
         if state.is_closed {
             return None;
         }
         if let Some(queue) = state.queues.get_mut(&destination) {
-            queue.push(lane, bytes);
+            queue.push(class, bytes);
             return None;
         }
         let queue = state.queues.entry(destination.clone()).or_default();
-        queue.push(lane, bytes);
+        queue.push(class, bytes);
         Some((destination, Arc::clone(&queue.filled)))
     }
 
@@ -88,8 +88,8 @@ impl Outbox {
 
 impl PacketQueue {
     /// The last packet may exceed the budget; otherwise small packets could keep a large one out.
-    fn push(&mut self, lane: Lane, packet: Bytes) {
-        if self.bytes >= budget_bytes(lane) {
+    fn push(&mut self, class: TrafficClass, packet: Bytes) {
+        if self.bytes >= budget_bytes(class) {
             return;
         }
         if self.packets.is_empty() {
@@ -101,11 +101,11 @@ impl PacketQueue {
 }
 
 /// Above what the senders' own windows allow, so that only repeated packets are dropped.
-const fn budget_bytes(lane: Lane) -> usize {
-    match lane {
-        Lane::Control => 1 << 20,
-        Lane::Replication | Lane::Forwarding => 64 << 20,
-        Lane::Snapshot => 32 << 20,
+const fn budget_bytes(class: TrafficClass) -> usize {
+    match class {
+        TrafficClass::Control => 1 << 20,
+        TrafficClass::Replication | TrafficClass::Forwarding => 64 << 20,
+        TrafficClass::Snapshot => 32 << 20,
     }
 }
 
@@ -115,23 +115,27 @@ mod tests {
 
     #[test]
     fn a_queue_admits_packets_of_any_size_until_its_budget_is_used() {
-        let (outbox, lane) = (Outbox::default(), Lane::Control);
+        let (outbox, class) = (Outbox::default(), TrafficClass::Control);
         let packet = |to: &str, size| Packet {
             to: to.into(),
-            lane,
+            class,
             bytes: vec![0; size].into(),
         };
         let (destination, _) = outbox.push(packet("a:1", 1)).unwrap();
-        assert!(outbox.push(packet("a:1", budget_bytes(lane) * 2)).is_none());
+        assert!(
+            outbox
+                .push(packet("a:1", budget_bytes(class) * 2))
+                .is_none()
+        );
         outbox.push(packet("a:1", 1));
         let (other, _) = outbox.push(packet("b:1", 1)).unwrap();
         assert!(!outbox.remove_if_empty(&destination));
         assert_eq!(outbox.take(&destination).unwrap().len(), 2);
-        for _ in 0..budget_bytes(lane) {
+        for _ in 0..budget_bytes(class) {
             outbox.push(packet("a:1", 1));
         }
         let queued = outbox.take(&destination).unwrap().len();
-        assert_eq!(queued, budget_bytes(lane).div_ceil(OVERHEAD_BYTES + 1));
+        assert_eq!(queued, budget_bytes(class).div_ceil(OVERHEAD_BYTES + 1));
         outbox.close();
         assert_eq!(outbox.take(&other).unwrap().len(), 1);
         assert_eq!(outbox.take(&other), None);

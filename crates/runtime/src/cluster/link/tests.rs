@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use tanda_cluster::Lane;
+use tanda_cluster::TrafficClass;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -68,7 +68,7 @@ impl Peer {
         let addr = self.addr;
         let sending = async {
             loop {
-                send(packet(addr, Lane::Control, b"again"));
+                send(packet(addr, TrafficClass::Control, b"again"));
                 sleep(Duration::from_millis(10)).await;
             }
         };
@@ -83,10 +83,10 @@ async fn bind() -> TcpListener {
     TcpListener::bind("127.0.0.1:0").await.unwrap()
 }
 
-fn packet(to: SocketAddr, lane: Lane, bytes: &[u8]) -> Packet {
+fn packet(to: SocketAddr, class: TrafficClass, bytes: &[u8]) -> Packet {
     Packet {
         to: to.to_string().into(),
-        lane,
+        class,
         bytes: Bytes::copy_from_slice(bytes),
     }
 }
@@ -97,7 +97,7 @@ async fn dial(
 ) -> Result<tokio_rustls::client::TlsStream<TcpStream>, Failure> {
     let to = Destination {
         address: to.to_string().into(),
-        lane: Lane::Control,
+        class: TrafficClass::Control,
     };
     Dialer::new(settings).unwrap().dial(&to).await
 }
@@ -120,7 +120,7 @@ async fn packets_arrive_whole_and_in_order_also_at_shutdown() {
     let bodies = sizes.map(|size| (0..=250).cycle().take(size).collect::<Vec<u8>>());
     let by_name = format!("localhost:{}", peer.addr.port());
     for body in &bodies {
-        let mut packet = packet(peer.addr, Lane::Replication, body);
+        let mut packet = packet(peer.addr, TrafficClass::Replication, body);
         packet.to = by_name.as_str().into();
         links.sender()(packet);
     }
@@ -191,7 +191,11 @@ async fn a_proof_from_another_connection_admits_no_packet() {
     let handshake = settings()
         .handshake(&secret('s'), first.get_ref().1)
         .unwrap();
-    let bytes = [&handshake.hello(Lane::Control)[..], &[0, 0, 0, 1, 7]].concat();
+    let bytes = [
+        &handshake.hello(TrafficClass::Control)[..],
+        &[0, 0, 0, 1, 7],
+    ]
+    .concat();
     second.write_all(&bytes).await.unwrap();
     let mut reply = [1; 35];
     second.read_exact(&mut reply).await.unwrap();
@@ -248,7 +252,7 @@ async fn a_silent_unauthenticated_peer_is_disconnected() {
 async fn an_oversized_packet_or_a_stall_closes_the_link() {
     let peer = Peer::start(settings()).await;
     let mut stream = dial(settings(), peer.addr).await.unwrap();
-    let size = u32::try_from(Lane::Control.packet_bytes_max() + 1).unwrap();
+    let size = u32::try_from(TrafficClass::Control.packet_bytes_max() + 1).unwrap();
     stream.write_all(&size.to_be_bytes()).await.unwrap();
     closed(stream).await;
     let stall_timeout = Duration::from_millis(10);
@@ -304,7 +308,7 @@ async fn a_peer_that_is_silent_or_reads_nothing_is_dialed_again() {
         let addr = listener.local_addr().unwrap();
         let sending = async {
             for _ in 0..5000 {
-                links.sender()(packet(addr, Lane::Replication, &vec![0; size]));
+                links.sender()(packet(addr, TrafficClass::Replication, &vec![0; size]));
                 sleep(Duration::from_millis(5)).await;
             }
         };
@@ -325,7 +329,7 @@ async fn a_peer_that_is_silent_or_reads_nothing_is_dialed_again() {
 async fn a_stalled_lane_delays_no_other() {
     let (listener, links) = (bind().await, Links::start(settings()).unwrap());
     let addr = listener.local_addr().unwrap();
-    links.sender()(packet(addr, Lane::Replication, &vec![0; 32 << 20]));
+    links.sender()(packet(addr, TrafficClass::Replication, &vec![0; 32 << 20]));
     let _stalled = accept_silently(&listener).await;
     Peer::on(listener, settings()).hear(links.sender()).await;
 }
@@ -340,7 +344,7 @@ async fn an_unused_link_is_closed_and_dialed_again_on_demand() {
     })
     .unwrap();
     for _ in 0..2 {
-        links.sender()(packet(peer.addr, Lane::Control, b"once"));
+        links.sender()(packet(peer.addr, TrafficClass::Control, b"once"));
         assert_eq!(peer.next().await, "once");
         timeout(PATIENCE, links.dialer.ended.notified())
             .await

@@ -36,7 +36,7 @@ use crate::random;
 const VERSION_MIN: u16 = 2;
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 const REPLY_BYTES_MAX: usize = 64 << 20;
-/// As large as a fragment of the clients' requests, which share the lane.
+/// As large as a fragment of the clients' requests, which share the traffic class.
 const PART_BYTES: usize = 256 << 10;
 /// The memory for replies of several parts.
 const KEPT_BYTES_MAX: usize = 2 * REPLY_BYTES_MAX;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tanda_cluster::{Lane, Packet};
+use tanda_cluster::{Packet, TrafficClass};
 use tanda_engine::NodeId;
 
 /// The first byte, which is the number of no group.
@@ -60,7 +60,7 @@ impl RpcPacket {
         let bytes = postcard::to_extend(self, vec![TAG]).unwrap_or_else(|_| vec![TAG]);
         Packet {
             to,
-            lane: Lane::Forwarding,
+            class: TrafficClass::Forwarding,
             bytes: bytes.into(),
         }
     }

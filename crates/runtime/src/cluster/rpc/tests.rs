@@ -51,7 +51,7 @@ impl Pair {
         tokio::spawn(async move {
             let mut number = 0;
             while let Some(packet) = packets.recv().await {
-                assert!(packet.bytes.len() <= packet.lane.packet_bytes_max());
+                assert!(packet.bytes.len() <= packet.class.packet_bytes_max());
                 for _ in 0..copies(number) {
                     let packet = RpcPacket::decode(&packet.bytes).unwrap();
                     recipients[usize::from(packet.from == NodeId(1))].on_packet(packet);

@@ -1,4 +1,4 @@
-//! The router of each group, and the requests that the node sends on its own behalf.
+//! The forwarder of each group, and the requests that the node sends on its own behalf.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,8 +6,8 @@ use tanda_model::{
     ConnId, ConnLimits, ConnRequest, Event, GroupId, GroupRequest, Millis, ReplyTo, Request,
 };
 
-use super::Caller;
-use crate::{Leader, Router};
+use super::CallOrigin;
+use crate::{Forwarder, Leader};
 
 /// The node's own connection to every group. No client's connection has this ID.
 pub(super) const OWN: ConnId = ConnId(u64::MAX - 2);
@@ -15,15 +15,15 @@ pub(super) const OWN: ConnId = ConnId(u64::MAX - 2);
 /// The recipient of the reply to one of the node's own requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Requester {
-    Engine(Caller),
+    Engine(CallOrigin),
     Connection(ConnId),
     Renewal,
 }
 
 #[derive(Debug)]
-pub(super) struct Links {
+pub(super) struct Forwarders {
     incarnation: u64,
-    routers: BTreeMap<GroupId, (Router, Option<Leader>)>,
+    by_group: BTreeMap<GroupId, (Forwarder, Option<Leader>)>,
     /// The groups to which [`OWN`] is connected.
     connected: BTreeSet<GroupId>,
     requesters: BTreeMap<u32, Requester>,
@@ -34,44 +34,44 @@ pub(super) struct Links {
 pub(super) struct Cx<'a> {
     pub(super) now: Millis,
     pub(super) conn: ConnId,
-    pub(super) links: &'a mut Links,
+    pub(super) forwarders: &'a mut Forwarders,
     pub(super) events: &'a mut Vec<(ConnId, Event)>,
     pub(super) retries: &'a mut BTreeSet<(Millis, ConnId)>,
 }
 
-impl Links {
+impl Forwarders {
     pub(super) fn new(incarnation: u64) -> Self {
         Self {
             incarnation,
-            routers: [(GroupId::META, (Router::new(incarnation), None))].into(),
+            by_group: [(GroupId::META, (Forwarder::new(incarnation), None))].into(),
             connected: BTreeSet::new(),
             requesters: BTreeMap::new(),
             next_token: 0,
         }
     }
 
-    fn entry(&mut self, group: GroupId) -> &mut (Router, Option<Leader>) {
-        let new = || (Router::new(self.incarnation), None);
-        self.routers.entry(group).or_insert_with(new)
+    fn entry(&mut self, group: GroupId) -> &mut (Forwarder, Option<Leader>) {
+        let new = || (Forwarder::new(self.incarnation), None);
+        self.by_group.entry(group).or_insert_with(new)
     }
 
-    pub(super) fn existing(&mut self, group: GroupId) -> Option<&mut Router> {
-        self.routers.get_mut(&group).map(|it| &mut it.0)
+    pub(super) fn existing(&mut self, group: GroupId) -> Option<&mut Forwarder> {
+        self.by_group.get_mut(&group).map(|it| &mut it.0)
     }
 
-    pub(super) fn routers(&mut self) -> impl Iterator<Item = (GroupId, &mut Router)> {
-        self.routers
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (GroupId, &mut Forwarder)> {
+        self.by_group
             .iter_mut()
             .map(|(group, it)| (*group, &mut it.0))
     }
 
     /// All groups, starting with the meta group.
     pub(super) fn groups(&self) -> Vec<GroupId> {
-        self.routers.keys().copied().collect()
+        self.by_group.keys().copied().collect()
     }
 
     pub(super) fn leader(&self, group: GroupId) -> Option<Leader> {
-        self.routers.get(&group)?.1
+        self.by_group.get(&group)?.1
     }
 
     /// Returns whether the leader has changed.
@@ -81,17 +81,17 @@ impl Links {
         group: GroupId,
         leader: Option<Leader>,
     ) -> bool {
-        let (router, known) = self.entry(group);
-        router.set_leader(now, leader);
+        let (forwarder, known) = self.entry(group);
+        forwarder.set_leader(now, leader);
         core::mem::replace(known, leader) != leader
     }
 
     pub(super) fn send(&mut self, now: Millis, group: GroupId, request: Request) {
-        let router = &mut self.entry(group).0;
-        router.on_request(now, request);
+        let forwarder = &mut self.entry(group).0;
+        forwarder.on_request(now, request);
         // The requests for a group without a leader must not hold up those for the others.
-        if router.is_congested() && !router.has_session() && !group.is_meta() {
-            router.refuse_waiting(now);
+        if forwarder.is_congested() && !forwarder.has_session() && !group.is_meta() {
+            forwarder.refuse_waiting(now);
         }
     }
 
@@ -120,26 +120,27 @@ impl Links {
         self.requesters.remove(&token)
     }
 
-    /// Moves the events of one router to `out`, and returns its group; `None` if no router has any.
+    /// Moves the events of one forwarder to `out`, and returns its group; `None` if no forwarder
+    /// has any.
     pub(super) fn next_events(&mut self, out: &mut Vec<(ConnId, Event)>) -> Option<GroupId> {
-        self.routers().find_map(|(group, router)| {
-            router.drain_events(out);
+        self.iter_mut().find_map(|(group, forwarder)| {
+            forwarder.drain_events(out);
             (!out.is_empty()).then_some(group)
         })
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
-        self.routers
+        self.by_group
             .values()
             .filter_map(|it| it.0.next_deadline())
             .min()
     }
 
     pub(super) fn is_congested(&self) -> bool {
-        self.routers.values().any(|it| it.0.is_congested())
+        self.by_group.values().any(|it| it.0.is_congested())
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.routers.values().all(|it| it.0.is_idle())
+        self.by_group.values().all(|it| it.0.is_idle())
     }
 }

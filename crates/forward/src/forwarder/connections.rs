@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use tanda_model::{ConnId, ConnRequest, Event, Millis, Outcome, Request};
 
 use super::backlog::{Backlog, Unsent};
-use super::connection::Connection;
-use super::pending::Aftermath;
+use super::connection::ConnectionMirror;
+use super::pending::Unanswered;
 use super::retry::Ending;
 use crate::undo::{is_undo, undo_request};
 use tanda_model::{AttachedConsumer, QueueEvent, QueueId, SubId};
@@ -14,7 +14,7 @@ use tanda_model::{AttachedConsumer, QueueEvent, QueueId, SubId};
 #[derive(Debug, Default)]
 pub(super) struct Connections {
     /// The connections that are open, or that have an unanswered request.
-    all: BTreeMap<ConnId, Connection>,
+    all: BTreeMap<ConnId, ConnectionMirror>,
     /// The connections that the current session has not attached yet.
     unattached: Vec<ConnId>,
     /// Undo requests that were kept when the backlog was refused. Dropping one could lose a list
@@ -44,7 +44,7 @@ impl Connections {
     /// The next request of the current session.
     pub(super) fn next_request(&mut self, now: Millis) -> Option<Request> {
         while let Some(conn) = self.unattached.pop() {
-            if let Some(attach) = self.all.get_mut(&conn).and_then(Connection::attach) {
+            if let Some(attach) = self.all.get_mut(&conn).and_then(ConnectionMirror::attach) {
                 return Some(Request::Conn(conn, attach));
             }
         }
@@ -130,19 +130,19 @@ impl Connections {
 
     /// Returns the unanswered requests to the backlog, or reports their outcome as unknown.
     pub(super) fn on_session_ended(&mut self, ending: Ending) {
-        let mut aftermath = Aftermath::default();
+        let mut unanswered = Unanswered::default();
         self.all.retain(|conn, connection| {
-            connection.on_session_ended(*conn, ending, &mut aftermath);
+            connection.on_session_ended(*conn, ending, &mut unanswered);
             !connection.is_unused()
         });
-        aftermath.unknown.sort_unstable();
+        unanswered.unknown.sort_unstable();
         self.events
-            .extend(aftermath.unknown.iter().map(|(_, reply)| {
+            .extend(unanswered.unknown.iter().map(|(_, reply)| {
                 let (token, outcome) = (reply.token, Outcome::Unknown);
                 (reply.conn, Event::Unavailable { token, outcome })
             }));
-        aftermath.resent.sort_unstable_by_key(|(order, _)| *order);
-        for (_, unsent) in aftermath.resent.into_iter().rev() {
+        unanswered.resent.sort_unstable_by_key(|(order, _)| *order);
+        for (_, unsent) in unanswered.resent.into_iter().rev() {
             self.backlog.push_front(unsent);
         }
     }
@@ -181,7 +181,7 @@ impl Connections {
 
     /// Whether every unanswered request is a blocking one.
     pub(super) fn only_blocks(&self) -> bool {
-        self.all.values().all(Connection::only_blocks)
+        self.all.values().all(ConnectionMirror::only_blocks)
     }
 
     pub(super) fn drain_events(&mut self, out: &mut Vec<(ConnId, Event)>) {

@@ -7,7 +7,7 @@ use tanda_model::{
 
 /// The publishes and settlements for one group, as indexes into the whole batch.
 #[derive(Debug, Default)]
-pub(super) struct Part {
+pub(super) struct SubBatch {
     /// The index of each published item in the whole batch.
     pub(super) items: Vec<u32>,
     /// For each item, the range of its queues in `routes`. Empty if the meta group routes the
@@ -17,13 +17,13 @@ pub(super) struct Part {
     pub(super) settlements: Vec<u32>,
     /// For each copy that the group routed to another group, its position in `items`. Sorted.
     pub(super) routed: Vec<u32>,
-    /// The queues whose consumers the group has released while the part was in flight.
+    /// The queues whose consumers the group has released while the sub-batch was in flight.
     pub(super) left: Vec<QueueId>,
-    /// The part only asks whether the leases of `settlements` still exist.
+    /// The sub-batch only asks whether the leases of `settlements` still exist.
     pub(super) is_check: bool,
 }
 
-/// Why a part has failed.
+/// Why a sub-batch has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
     /// A group has rolled back its sub-batch of a transaction.
@@ -32,7 +32,7 @@ pub(super) enum Failure {
     Storage,
 }
 
-impl Part {
+impl SubBatch {
     /// Creates a sub-batch that only checks leases. Requeues are omitted, since they need none.
     pub(super) fn check(mut settlements: Vec<u32>, all: &SettleBatch) -> Self {
         let item = |at: &u32| all.items.get(*at as usize);

@@ -8,7 +8,7 @@ use tanda_model::{
 };
 
 use super::backlog::Unsent;
-use super::retry::{Ending, Retry};
+use super::retry::{Ending, RetrySafety};
 
 /// The kind of a request that has a reply. Tokens of different kinds are independent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,19 +24,19 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug)]
-pub(super) struct Pending {
+pub(super) struct PendingRequest {
     /// A copy of the request, if it may be resent.
     pub(super) copy: Option<Unsent>,
     /// The settlements of a transaction.
     pub(super) settlements: Vec<SettleItem>,
     /// Later requests that refer to this one, with their sequence numbers. They are resent with it.
-    pub(super) followers: Vec<(u64, Request)>,
-    retry: Retry,
+    pub(super) dependents: Vec<(u64, Request)>,
+    retry: RetrySafety,
 }
 
 /// The requests that were unanswered when a session ended, each with its sequence number.
 #[derive(Debug, Default)]
-pub(super) struct Aftermath {
+pub(super) struct Unanswered {
     pub(super) resent: Vec<(u64, Unsent)>,
     pub(super) unknown: Vec<(u64, ReplyTo)>,
 }
@@ -45,7 +45,7 @@ pub(super) struct Aftermath {
 pub(super) struct PendingRequests {
     /// By token, kind and sequence number. Tokens are not unique: a connection uses one token for
     /// all requests whose replies it ignores.
-    all: BTreeMap<(u32, Kind, u64), Pending>,
+    all: BTreeMap<(u32, Kind, u64), PendingRequest>,
     /// The sequence number of the newest key-value write.
     last_kv_write: u64,
 }
@@ -57,7 +57,7 @@ impl PendingRequests {
         let Some((reply, kind)) = request.reply_to().zip(Kind::of_request(request)) else {
             return;
         };
-        let retry = Retry::of(request);
+        let retry = RetrySafety::of(request);
         if kind == Kind::Kv && !retry.is_harmless {
             self.last_kv_write = order;
         }
@@ -65,32 +65,38 @@ impl PendingRequests {
         if let Request::Queue(_, QueueRequest::Transaction(_, settle)) = request {
             settlements.clone_from(&settle.items);
         }
-        let pending = Pending {
+        let pending = PendingRequest {
             copy: (retry.is_harmless || retry.is_blocking).then(|| Unsent {
                 request: request.clone(),
                 ..*unsent
             }),
             settlements,
-            followers: Vec::new(),
+            dependents: Vec::new(),
             retry,
         };
         self.all.insert((reply.token, kind, order), pending);
     }
 
     /// Links a request to the newest pending one with this token and kind. False if there is none.
-    pub(super) fn follow(&mut self, token: u32, kind: Kind, order: u64, request: &Request) -> bool {
+    pub(super) fn add_dependent(
+        &mut self,
+        token: u32,
+        kind: Kind,
+        order: u64,
+        request: &Request,
+    ) -> bool {
         let mut found = (self.all).range_mut((token, kind, 0)..=(token, kind, u64::MAX));
         let newest = found.next_back();
-        (newest.map(|(_, it)| it.followers.push((order, request.clone())))).is_some()
+        (newest.map(|(_, it)| it.dependents.push((order, request.clone())))).is_some()
     }
 
     /// Removes the oldest request with this token and kind.
-    pub(super) fn remove(&mut self, token: u32, kind: Kind) -> Option<Pending> {
+    pub(super) fn remove(&mut self, token: u32, kind: Kind) -> Option<PendingRequest> {
         self.remove_first(token, kind, kind)
     }
 
     /// Removes the request that the event answers.
-    pub(super) fn remove_answered(&mut self, event: &Event) -> Option<Pending> {
+    pub(super) fn remove_answered(&mut self, event: &Event) -> Option<PendingRequest> {
         let (token, kind) = match event {
             Event::Queue(token, event) => (token, Kind::of_reply(event)?),
             Event::Watch(token, WatchEvent::Started(_)) => (token, Kind::Watch),
@@ -104,28 +110,28 @@ impl PendingRequests {
         self.remove(*token, kind)
     }
 
-    fn remove_first(&mut self, token: u32, first: Kind, last: Kind) -> Option<Pending> {
+    fn remove_first(&mut self, token: u32, first: Kind, last: Kind) -> Option<PendingRequest> {
         let range = (token, first, 0)..=(token, last, u64::MAX);
         let (_, pending) = self.all.extract_if(range, |_, _| true).next()?;
         Some(pending)
     }
 
     /// Removes all requests, and decides which of them the next session resends.
-    pub(super) fn end(&mut self, conn: ConnId, ending: Ending, aftermath: &mut Aftermath) {
+    pub(super) fn end(&mut self, conn: ConnId, ending: Ending, unanswered: &mut Unanswered) {
         for ((token, kind, order), pending) in core::mem::take(&mut self.all) {
             let is_unexecuted = ending == Ending::Handover && pending.retry.is_blocking;
             // A read must not see a write that the connection sent after it.
             let is_overtaken = kind == Kind::Kv && order < self.last_kv_write;
             let is_resent = is_unexecuted || pending.retry.is_harmless && !is_overtaken;
             let Some(mut copy) = pending.copy.filter(|_| is_resent) else {
-                aftermath.unknown.push((order, ReplyTo { conn, token }));
+                unanswered.unknown.push((order, ReplyTo { conn, token }));
                 continue;
             };
             copy.is_uncertain |= !is_unexecuted || kind == Kind::Admin;
-            aftermath.resent.push((order, copy));
-            let followers = pending.followers.into_iter();
-            (aftermath.resent)
-                .extend(followers.map(|(order, it)| (order, Unsent::new(Millis(0), it))));
+            unanswered.resent.push((order, copy));
+            let dependents = pending.dependents.into_iter();
+            (unanswered.resent)
+                .extend(dependents.map(|(order, it)| (order, Unsent::new(Millis(0), it))));
         }
     }
 

@@ -13,10 +13,10 @@ use tanda_model::{ConnId, Event, Millis, NodeId, QueueId, Request};
 
 use self::connections::Connections;
 use self::retry::Ending;
-use crate::channel::Channel;
 use crate::packet::{
-    Downstream, DownstreamBody, GatewayMessage, RouterMessage, SessionId, Upstream, UpstreamBody,
+    Downstream, DownstreamBody, ForwarderMessage, GatewayMessage, SessionId, Upstream, UpstreamBody,
 };
+use crate::stream::SessionStream;
 use tanda_model::AttachedConsumer;
 
 /// How long requests wait for a leader.
@@ -41,21 +41,21 @@ pub struct Leader {
 /// Sends the requests of a node's connections to the leader, and attaches the connections again
 /// after a leader change or a lost link.
 #[derive(Debug)]
-pub struct Router {
+pub struct Forwarder {
     incarnation: u64,
     now: Millis,
     leader: Option<Leader>,
-    session: Option<Session>,
+    session: Option<ForwarderSession>,
     sessions_opened: u64,
     availability: Availability,
     connections: Connections,
 }
 
 #[derive(Debug)]
-struct Session {
+struct ForwarderSession {
     leader: Leader,
     id: SessionId,
-    channel: Channel<RouterMessage, GatewayMessage>,
+    stream: SessionStream<ForwarderMessage, GatewayMessage>,
     phase: Phase,
 }
 
@@ -84,7 +84,7 @@ enum Availability {
     Refusing,
 }
 
-impl Router {
+impl Forwarder {
     /// `incarnation` is random, and differs at each start of the process.
     #[must_use]
     pub fn new(incarnation: u64) -> Self {
@@ -133,21 +133,22 @@ impl Router {
     /// Handles a packet from the gateway of node `from`.
     pub fn on_downstream(&mut self, now: Millis, from: NodeId, downstream: Downstream) {
         self.advance(now);
-        let is_current = |it: &&mut Session| (it.leader.id, it.id) == (from, downstream.session);
+        let is_current =
+            |it: &&mut ForwarderSession| (it.leader.id, it.id) == (from, downstream.session);
         let Some(session) = self.session.as_mut().filter(is_current) else {
             return;
         };
         let DownstreamBody::Data(packet) = downstream.body else {
             return self.restart(Ending::Lost);
         };
-        if session.channel.on_packet(now, packet).is_err() {
+        if session.stream.on_packet(now, packet).is_err() {
             return self.restart(Ending::Lost);
         }
         if let Phase::Opening { .. } = session.phase {
             (session.phase, self.availability) = (Phase::Open, Availability::Available);
             self.connections.on_session_opened();
         }
-        while let Some(message) = session.channel.next_message() {
+        while let Some(message) = session.stream.next_message() {
             match message {
                 GatewayMessage::Event(conn, event) => self.connections.on_event(now, conn, event),
                 GatewayMessage::Pause if session.phase == Phase::Open => {
@@ -169,9 +170,9 @@ impl Router {
         let is_overdue = matches!(self.availability, Availability::Waiting(end) if end <= now);
         let has_ended = self.session.as_ref().is_some_and(|it| match it.phase {
             Phase::Opening { .. } => false,
-            Phase::Open => it.channel.is_silent(now),
+            Phase::Open => it.stream.is_silent(now),
             Phase::Paused { ends_at, .. } => {
-                is_overdue || it.channel.is_silent(now) || ends_at.is_some_and(|at| at <= now)
+                is_overdue || it.stream.is_silent(now) || ends_at.is_some_and(|at| at <= now)
             }
         });
         if has_ended {
@@ -192,8 +193,8 @@ impl Router {
         };
         let of_session = self.session.as_ref().map(|it| match it.phase {
             Phase::Opening { open_at } => [Some(open_at), None],
-            Phase::Open => [it.channel.next_deadline(), None],
-            Phase::Paused { ends_at, .. } => [it.channel.next_deadline(), ends_at],
+            Phase::Open => [it.stream.next_deadline(), None],
+            Phase::Paused { ends_at, .. } => [it.stream.next_deadline(), ends_at],
         });
         (of_session.into_iter().flatten().flatten().chain(refusal)).min()
     }
@@ -209,13 +210,13 @@ impl Router {
                 let is_local = it.leader.is_local;
                 return Some(it.upstream(UpstreamBody::Open { is_local }));
             }
-            Phase::Open => (it.channel).take_packet(now, || {
-                connections.next_request(now).map(RouterMessage::Request)
+            Phase::Open => (it.stream).take_packet(now, || {
+                connections.next_request(now).map(ForwarderMessage::Request)
             }),
-            Phase::Paused { is_quiet, .. } => it.channel.take_packet(now, || {
+            Phase::Paused { is_quiet, .. } => it.stream.take_packet(now, || {
                 let becomes_quiet = !*is_quiet && connections.only_blocks();
                 *is_quiet |= becomes_quiet;
-                becomes_quiet.then_some(RouterMessage::Quiet)
+                becomes_quiet.then_some(ForwarderMessage::Quiet)
             }),
         };
         match packet {
@@ -273,7 +274,7 @@ impl Router {
     /// Whether no request is unsent or unacknowledged.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        !self.connections.has_backlog() && self.session.iter().all(|it| it.channel.is_idle())
+        !self.connections.has_backlog() && self.session.iter().all(|it| it.stream.is_idle())
     }
 
     fn advance(&mut self, now: Millis) {
@@ -293,20 +294,20 @@ impl Router {
             self.availability = Availability::Waiting(self.now.after_ms(WAIT_MS));
         }
         self.sessions_opened += 1;
-        self.session = self.leader.map(|leader| Session {
+        self.session = self.leader.map(|leader| ForwarderSession {
             leader,
             id: SessionId {
                 term: leader.term,
                 incarnation: self.incarnation,
                 number: self.sessions_opened,
             },
-            channel: Channel::new(self.now, leader.is_local),
+            stream: SessionStream::new(self.now, leader.is_local),
             phase: Phase::Opening { open_at: self.now },
         });
     }
 }
 
-impl Session {
+impl ForwarderSession {
     const fn upstream(&self, body: UpstreamBody) -> (NodeId, Upstream) {
         let session = self.id;
         (self.leader.id, Upstream { session, body })

@@ -7,12 +7,12 @@ use tanda_model::{
     ConnLimits, ConnRequest, Event, GroupId, Millis, PoolChange, QueueEvent, Request, WatchEvent,
 };
 
-use super::links::Cx;
+use super::forwarders::Cx;
 use super::pools::{Charges, Delivery, Pool};
 use crate::undo::{batch_of, undo_request};
 
 #[derive(Debug)]
-pub(super) struct Outlet {
+pub(super) struct ConnectionFlow {
     limits: ConnLimits,
     attached: BTreeSet<GroupId>,
     pools: BTreeMap<u32, Pool>,
@@ -22,7 +22,7 @@ pub(super) struct Outlet {
     pub(super) is_closed: bool,
 }
 
-impl Outlet {
+impl ConnectionFlow {
     pub(super) fn new(limits: ConnLimits) -> Self {
         Self {
             limits,
@@ -46,7 +46,7 @@ impl Outlet {
 
     pub(super) fn send(&mut self, cx: &mut Cx<'_>, group: GroupId, request: Request) {
         self.attach(cx, group);
-        cx.links.send(cx.now, group, request);
+        cx.forwarders.send(cx.now, group, request);
     }
 
     pub(super) fn tell_all(&self, cx: &mut Cx<'_>, request: &ConnRequest) {
@@ -122,7 +122,7 @@ impl Outlet {
     pub(super) fn emit(&mut self, cx: &mut Cx<'_>, group: GroupId, event: Event) {
         if self.is_closed {
             if let Some(request) = undo_request(cx.conn, &event) {
-                cx.links.send(cx.now, group, request);
+                cx.forwarders.send(cx.now, group, request);
             }
             return;
         }
@@ -155,6 +155,6 @@ impl Outlet {
 }
 
 fn tell(cx: &mut Cx<'_>, group: GroupId, request: ConnRequest) {
-    cx.links
+    cx.forwarders
         .send(cx.now, group, Request::Conn(cx.conn, request));
 }

@@ -18,14 +18,14 @@ pub(super) enum Ending {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Retry {
+pub(super) struct RetrySafety {
     /// Executing the request twice does no harm.
     pub(super) is_harmless: bool,
     /// The request may stay unanswered for long, so a handover does not wait for it.
     pub(super) is_blocking: bool,
 }
 
-impl Retry {
+impl RetrySafety {
     pub(super) fn of(request: &Request) -> Self {
         let (is_harmless, is_blocking) = match request {
             Request::Queue(_, QueueRequest::Publish(_) | QueueRequest::Transaction(..)) => {

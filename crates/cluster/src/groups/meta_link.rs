@@ -5,12 +5,12 @@ use std::sync::Arc;
 use tanda_engine::{ClusterView, GroupId, NodeId, NodeView, OwnState, ReplicaView};
 use tanda_forward::Downstream;
 
-use super::{Assignment, Body, Handoff, Led, Report};
+use super::{Assignment, Handoff, HandoffBody, LedGroup, ReplicaReport};
 use crate::packet::{self, Envelope, Outbox};
 use crate::{PeerAlarms, REMOVED};
 
 #[derive(Debug)]
-pub(crate) struct Replica {
+pub(crate) struct MetaLink {
     pub(crate) group: GroupId,
     /// This node's ID in the meta group.
     pub(crate) host: NodeId,
@@ -19,7 +19,7 @@ pub(crate) struct Replica {
     reported: Option<(Arc<ClusterView>, PeerAlarms)>,
 }
 
-impl Replica {
+impl MetaLink {
     pub(crate) const fn new(group: GroupId, host: NodeId) -> Self {
         Self {
             group,
@@ -42,10 +42,10 @@ impl Replica {
             .is_none_or(|it| it.addresses.contains_key(&id))
     }
 
-    /// Sends a packet of the gateway to the router on node `to`.
+    /// Sends a packet of the gateway to the forwarder on node `to`.
     pub(crate) fn answer(&self, to: NodeId, downstream: Downstream, out: &mut Outbox) {
         if to == self.host {
-            return out.hand_to_meta(Body::Downstream(self.group, downstream));
+            return out.hand_to_meta(HandoffBody::Downstream(self.group, downstream));
         }
         if let Some(it) = &self.assignment
             && let Some(address) = it.addresses.get(&to)
@@ -79,8 +79,8 @@ impl Replica {
             is_up: it.is_caught_up && !it.is_damaged,
             lag_entries: it.lag_entries,
         };
-        let report = Report {
-            led: view.is_leader().then(|| Led {
+        let report = ReplicaReport {
+            led: view.is_leader().then(|| LedGroup {
                 group: self.group,
                 term: u32::try_from(view.term).unwrap_or(u32::MAX),
                 replicas: view.nodes.iter().map(describe).collect(),
@@ -91,7 +91,7 @@ impl Replica {
         };
         Some(Handoff {
             to: GroupId::META,
-            body: Body::Report(self.group, Box::new(report)),
+            body: HandoffBody::Report(self.group, Box::new(report)),
         })
     }
 }

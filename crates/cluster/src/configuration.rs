@@ -12,19 +12,19 @@ use tanda_engine::{Membership, NodeId, NodeInfo};
 pub(crate) const NODES_MAX: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Roster {
-    /// The first field, so that a release can refuse a roster that it cannot decode.
+pub(crate) struct ClusterConfiguration {
+    /// The first field, so that a release can refuse a configuration that it cannot decode.
     pub(crate) version: u16,
     pub(crate) cluster_id: u128,
     /// IDs are never reused, so a lower ID that is not in `nodes` belongs to a removed node.
     pub(crate) next_id: u64,
-    pub(crate) nodes: BTreeMap<NodeId, Node>,
+    pub(crate) nodes: BTreeMap<NodeId, ConfiguredNode>,
     /// In the meta group, the data groups from number 1 on.
     pub(crate) groups: Vec<GroupPlan>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Node {
+pub(crate) struct ConfiguredNode {
     /// The ID of the node's log.
     pub(crate) instance: u128,
     pub(crate) info: NodeInfo,
@@ -34,29 +34,30 @@ pub(crate) struct Node {
     pub(crate) is_retiring: bool,
 }
 
-impl Roster {
-    /// Decodes the log's applied roster. Fails if the node `info` does not support its version.
+impl ClusterConfiguration {
+    /// Decodes the log's applied configuration. Fails if the node `info` does not support its
+    /// version.
     pub(crate) fn of(entries: &tanda_node::Entries, info: &NodeInfo) -> Result<Self, String> {
-        let (index, bytes) = entries.roster();
+        let (index, bytes) = entries.configuration();
         Self::version_of(bytes).map_or(Ok(()), |it| check_version(info, it))?;
         Self::decode(bytes)
             .ok_or_else(|| format!("the list of members in entry {index} is invalid"))
     }
 
     pub(crate) fn of_founder(instance: u128, info: NodeInfo) -> Self {
-        let mut roster = Self {
+        let mut configuration = Self {
             version: info.version,
             cluster_id: instance.max(1),
             next_id: 1,
             nodes: BTreeMap::new(),
             groups: Vec::new(),
         };
-        roster.add(instance, info, Membership::Voter);
-        roster
+        configuration.add(instance, info, Membership::Voter);
+        configuration
     }
 
     pub(crate) fn add(&mut self, instance: u128, info: NodeInfo, membership: Membership) {
-        let node = Node {
+        let node = ConfiguredNode {
             instance,
             info,
             membership,
@@ -71,7 +72,7 @@ impl Roster {
         postcard::from_bytes(bytes).ok().filter(Self::is_valid)
     }
 
-    /// The cluster version of an encoded roster.
+    /// The cluster version of an encoded configuration.
     pub(crate) fn version_of(bytes: &[u8]) -> Option<u16> {
         Some(postcard::take_from_bytes(bytes).ok()?.0)
     }

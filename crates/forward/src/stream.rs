@@ -21,13 +21,13 @@ const FRAGMENT_BYTES: usize = 256 << 10;
 /// Exceeds the largest request or event, which is limited to the size of one log record.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
-pub(crate) trait Message: Serialize + DeserializeOwned {
+pub(crate) trait StreamMessage: Serialize + DeserializeOwned {
     /// Approximate memory usage; above zero.
     fn weight_bytes(&self) -> usize;
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Packet<M> {
+pub(crate) struct DataPacket<M> {
     sequence: u64,
     /// How many bytes the sender of this packet has consumed from the opposite direction.
     consumed: u64,
@@ -54,11 +54,11 @@ pub(crate) struct Broken;
 
 /// Sends messages of type `S` and receives messages of type `R`.
 #[derive(Debug)]
-pub(crate) struct Channel<S, R> {
+pub(crate) struct SessionStream<S, R> {
     is_local: bool,
     sender: Sender<S>,
     receiver: Receiver<R>,
-    /// The last value of [`Packet::consumed`] that was sent.
+    /// The last value of [`DataPacket::consumed`] that was sent.
     reported: u64,
     /// `None` until the first packet, which is due at once.
     sent_at: Option<Millis>,
@@ -89,7 +89,7 @@ struct Receiver<M> {
     batches: VecDeque<(std::vec::IntoIter<M>, u64)>,
 }
 
-impl<S: Message, R: Message> Channel<S, R> {
+impl<S: StreamMessage, R: StreamMessage> SessionStream<S, R> {
     pub(crate) const fn new(now: Millis, is_local: bool) -> Self {
         Self {
             is_local,
@@ -119,7 +119,7 @@ impl<S: Message, R: Message> Channel<S, R> {
     }
 
     /// Handles a packet from the peer. A duplicate is ignored.
-    pub(crate) fn on_packet(&mut self, now: Millis, packet: Packet<R>) -> Result<(), Broken> {
+    pub(crate) fn on_packet(&mut self, now: Millis, packet: DataPacket<R>) -> Result<(), Broken> {
         if packet.sequence < self.receiver.sequence {
             return Ok(());
         }
@@ -145,7 +145,7 @@ impl<S: Message, R: Message> Channel<S, R> {
         &mut self,
         now: Millis,
         next: impl FnMut() -> Option<S>,
-    ) -> Result<Option<Packet<S>>, Broken> {
+    ) -> Result<Option<DataPacket<S>>, Broken> {
         let payload = match self.is_local {
             _ if self.sender.sent - self.sender.consumed >= self.sender.window => None,
             true => self.sender.values(next),
@@ -157,7 +157,7 @@ impl<S: Message, R: Message> Channel<S, R> {
         };
         (self.reported, self.sent_at) = (self.receiver.consumed, Some(now));
         self.sender.sequence += 1;
-        Ok(Some(Packet {
+        Ok(Some(DataPacket {
             sequence: self.sender.sequence - 1,
             consumed: self.reported,
             payload,
@@ -194,7 +194,7 @@ impl<S: Message, R: Message> Channel<S, R> {
     }
 }
 
-impl<M: Message> Sender<M> {
+impl<M: StreamMessage> Sender<M> {
     fn values(&mut self, mut next: impl FnMut() -> Option<M>) -> Option<Payload<M>> {
         let (mut values, mut weight) = (Vec::new(), 0);
         while weight < FRAGMENT_BYTES
@@ -228,7 +228,7 @@ impl<M: Message> Sender<M> {
     }
 }
 
-impl<M: Message> Receiver<M> {
+impl<M: StreamMessage> Receiver<M> {
     fn on_payload(&mut self, payload: Payload<M>) -> Result<(), Broken> {
         self.sequence += 1;
         let messages = match payload {
@@ -281,7 +281,7 @@ impl<M: Message> Receiver<M> {
     }
 }
 
-fn decode<M: Message>(mut bytes: &[u8]) -> Result<Vec<M>, Broken> {
+fn decode<M: StreamMessage>(mut bytes: &[u8]) -> Result<Vec<M>, Broken> {
     let mut messages = Vec::new();
     while !bytes.is_empty() {
         let (message, rest) = postcard::take_from_bytes(bytes).map_err(|_malformed| Broken)?;

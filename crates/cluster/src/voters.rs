@@ -7,7 +7,7 @@ use tanda_engine::NodeId;
 
 /// A member as the leader sees it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seat<'a> {
+pub(crate) struct MemberSummary<'a> {
     pub(crate) id: NodeId,
     pub(crate) zone: &'a str,
     pub(crate) is_voter: bool,
@@ -26,13 +26,13 @@ pub(crate) enum Health {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Move {
+pub(crate) enum VoterChange {
     Promote(NodeId),
     Demote(NodeId),
 }
 
-pub(crate) struct Placement<'a> {
-    pub(crate) seats: Vec<Seat<'a>>,
+pub(crate) struct VoterSelection<'a> {
+    pub(crate) members: Vec<MemberSummary<'a>>,
     pub(crate) leader: NodeId,
     /// The target number of voters.
     pub(crate) replication: usize,
@@ -40,23 +40,24 @@ pub(crate) struct Placement<'a> {
     pub(crate) is_rebalancing: bool,
 }
 
-impl Placement<'_> {
-    pub(crate) fn next(&self) -> Option<Move> {
+impl VoterSelection<'_> {
+    pub(crate) fn next(&self) -> Option<VoterChange> {
         let count = self.voters().count();
         if count > self.replication {
-            return self.least_useful().map(Move::Demote);
+            return self.least_useful().map(VoterChange::Demote);
         }
-        let learners = self.seats.iter().filter(|it| !it.is_voter);
+        let learners = self.members.iter().filter(|it| !it.is_voter);
         let best = learners
             .filter(|it| it.health == Health::Up)
             .min_by_key(|it| (self.votes_in(it.zone), it.is_draining, it.id))?;
         let is_due = count < self.replication || self.is_rebalancing && self.gains_from(best);
-        is_due.then_some(Move::Promote(best.id))
+        is_due.then_some(VoterChange::Promote(best.id))
     }
 
     /// Whether a learner should replace a voter.
-    fn gains_from(&self, learner: &Seat<'_>) -> bool {
-        let is_crowded = |it: &Seat<'_>| self.votes_in(it.zone) > self.votes_in(learner.zone) + 1;
+    fn gains_from(&self, learner: &MemberSummary<'_>) -> bool {
+        let is_crowded =
+            |it: &MemberSummary<'_>| self.votes_in(it.zone) > self.votes_in(learner.zone) + 1;
         // Balance zones only while all voters are up, or a voter that is merely restarting would be
         // demoted.
         self.voters().any(|it| it.health == Health::Lost)
@@ -83,8 +84,8 @@ impl Placement<'_> {
         kept.filter(|it| it.zone == zone).count()
     }
 
-    fn voters(&self) -> impl Iterator<Item = &Seat<'_>> {
-        self.seats.iter().filter(|it| it.is_voter)
+    fn voters(&self) -> impl Iterator<Item = &MemberSummary<'_>> {
+        self.members.iter().filter(|it| it.is_voter)
     }
 }
 
@@ -97,7 +98,7 @@ mod tests {
     fn settle(nodes: &str, replication: usize, is_rebalancing: bool) -> String {
         let zones = nodes.to_lowercase();
         let words = nodes.split(' ').zip(zones.split(' '));
-        let seats = (1..).zip(words).map(|(id, (word, zone))| Seat {
+        let members = (1..).zip(words).map(|(id, (word, zone))| MemberSummary {
             id: NodeId(id),
             zone: &zone[..1],
             is_voter: word != zone,
@@ -108,21 +109,23 @@ mod tests {
                 _ => Health::Up,
             },
         });
-        let mut placement = Placement {
-            seats: seats.collect(),
+        let mut selection = VoterSelection {
+            members: members.collect(),
             leader: NodeId(1),
             replication,
             is_rebalancing,
         };
         for moves in 0.. {
-            let Some(step @ (Move::Promote(id) | Move::Demote(id))) = placement.next() else {
+            let Some(step @ (VoterChange::Promote(id) | VoterChange::Demote(id))) =
+                selection.next()
+            else {
                 break;
             };
             assert!(moves < 10, "{nodes} does not settle");
-            let seat = placement.seats.iter_mut().find(|it| it.id == id).unwrap();
-            seat.is_voter = step == Move::Promote(id);
+            let member = selection.members.iter_mut().find(|it| it.id == id).unwrap();
+            member.is_voter = step == VoterChange::Promote(id);
         }
-        let words = placement.seats.iter().zip(zones.split(' '));
+        let words = selection.members.iter().zip(zones.split(' '));
         let words = words.map(|(it, word)| {
             if it.is_voter {
                 word.to_uppercase()

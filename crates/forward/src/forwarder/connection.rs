@@ -1,4 +1,4 @@
-//! The router's copy of the engine's state for one connection.
+//! The forwarder's copy of the engine's state for one connection.
 //!
 //! The copy is updated when a request is sent and when an event arrives. A request that has no
 //! reply is therefore never resent: the next attachment includes its effect.
@@ -13,12 +13,12 @@ use tanda_model::{
 
 use super::backlog::Unsent;
 use super::consumers::Consumers;
-use super::pending::{Aftermath, Kind, Pending, PendingRequests};
+use super::pending::{Kind, PendingRequest, PendingRequests, Unanswered};
 use super::retry::{self, Ending};
 use crate::undo::batch_of;
 
 #[derive(Debug, Default)]
-pub(super) struct Connection {
+pub(super) struct ConnectionMirror {
     /// `None` before `Connect`.
     limits: Option<ConnLimits>,
     /// `Disconnect` is in the backlog.
@@ -33,7 +33,7 @@ pub(super) struct Connection {
     pending: PendingRequests,
 }
 
-impl Connection {
+impl ConnectionMirror {
     /// The request that restores the connection in an engine; `None` before `Connect`.
     pub(super) fn attach(&mut self) -> Option<ConnRequest> {
         let limits = self.limits?;
@@ -79,8 +79,12 @@ impl Connection {
             }
             Request::Conn(_, ConnRequest::Adopt(consumer)) => self.consumers.adopt(consumer),
             Request::Conn(_, ConnRequest::CancelWait(token)) => {
-                let _is_waiting = self.pending.follow(*token, Kind::Kv, order, &request)
-                    || self.pending.follow(*token, Kind::Get, order, &request);
+                let _is_waiting = self
+                    .pending
+                    .add_dependent(*token, Kind::Kv, order, &request)
+                    || self
+                        .pending
+                        .add_dependent(*token, Kind::Get, order, &request);
             }
             Request::Queue(
                 _,
@@ -92,7 +96,7 @@ impl Connection {
                 let is_known = self.consumers.on_change(sub.token, change)
                     || self
                         .pending
-                        .follow(sub.token, Kind::Subscribe, order, &request);
+                        .add_dependent(sub.token, Kind::Subscribe, order, &request);
                 if !is_known && matches!(change, SubRequest::Unsubscribe(_)) {
                     // Unsubscribing cancels a blocked get, which then has no reply.
                     self.pending.remove(sub.token, Kind::Get);
@@ -106,7 +110,8 @@ impl Connection {
             Request::Watch(sub, change) => {
                 self.watches.remove(&sub.token);
                 if let WatchRequest::Stop = change {
-                    self.pending.follow(sub.token, Kind::Watch, order, &request);
+                    self.pending
+                        .add_dependent(sub.token, Kind::Watch, order, &request);
                 }
             }
             Request::Conn(..)
@@ -167,7 +172,7 @@ impl Connection {
         }
     }
 
-    fn on_reply(&mut self, pending: Pending, event: &mut Event) {
+    fn on_reply(&mut self, pending: PendingRequest, event: &mut Event) {
         if let Event::Queue(_, QueueEvent::Committed(published, settled)) = event
             && (settled.iter().any(Result::is_err)
                 || (published.iter()).any(|it| matches!(it, PublishResult::Refused(_))))
@@ -178,7 +183,7 @@ impl Connection {
         let Some(copy) = pending.copy else {
             return;
         };
-        let mut followers = pending.followers.into_iter().map(|(_, it)| it);
+        let mut dependents = pending.dependents.into_iter().map(|(_, it)| it);
         match (copy.request, &*event) {
             (Request::Queue(reply, QueueRequest::Settle(batch)), _) => {
                 // Settlements that fail with `Elsewhere` are resent to the queue's new group, so
@@ -215,8 +220,8 @@ impl Connection {
             ) => {
                 self.consumers
                     .on_subscribed(sub.token, *number, *queue, spec);
-                for follower in followers {
-                    if let Request::Sub(_, change) = follower {
+                for dependent in dependents {
+                    if let Request::Sub(_, change) = dependent {
                         self.consumers.on_change(sub.token, &change);
                     }
                 }
@@ -230,7 +235,7 @@ impl Connection {
                     spec: *spec,
                     in_flight: 0,
                 };
-                match followers.next() {
+                match dependents.next() {
                     Some(_stop) => self.watches.remove(&sub.token),
                     None => self.watches.insert(sub.token, watch),
                 };
@@ -239,7 +244,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn on_session_ended(&mut self, conn: ConnId, ending: Ending, out: &mut Aftermath) {
+    pub(super) fn on_session_ended(&mut self, conn: ConnId, ending: Ending, out: &mut Unanswered) {
         // Forget the leases of transactions with an unknown outcome. The leader requeues any that
         // remain after the grace period.
         self.consumers.on_settled(&self.pending.settlements());
