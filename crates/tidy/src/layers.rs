@@ -214,6 +214,18 @@ pub fn order(packages: &[Package]) -> Vec<Finding> {
     findings
 }
 
+/// `test-support` is only a dev-dependency, except in `bench`, whatever [`LAYERS`] allows.
+#[must_use]
+pub fn test_support(packages: &[Package]) -> Vec<Finding> {
+    let what = "uses tanda-test-support outside tests; move it to [dev-dependencies]";
+    packages
+        .iter()
+        .filter(|it| it.name != "tanda-bench")
+        .filter(|it| it.normal.iter().any(|used| used == "tanda-test-support"))
+        .map(|it| Finding::whole(&it.folder, what))
+        .collect()
+}
+
 /// The transitive dependencies (`closure`) of a deterministic crate include no forbidden crate.
 #[must_use]
 pub fn purity(package: &str, closure: &[String]) -> Vec<Finding> {
@@ -340,6 +352,13 @@ mod tests {
         assert_eq!(whats.len(), 2);
         assert!(whats[0].contains("tanda-extra has no place"));
         assert!(whats[1].contains("tanda-tidy is missing"));
+    }
+
+    #[test]
+    fn only_the_benchmarks_may_link_test_support() {
+        let packages = ["tanda-bench", "tanda-cli"].map(|it| package(it, &["tanda-test-support"]));
+        assert_eq!(test_support(&packages[..1]), []);
+        assert_eq!(test_support(&packages).len(), 1);
     }
 
     #[test]

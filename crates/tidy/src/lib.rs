@@ -13,7 +13,9 @@
 
 pub mod advice;
 pub mod conformance;
+pub mod dispatch;
 pub mod docs;
+mod engine_source;
 pub mod folders;
 pub mod layers;
 pub mod manifest;

@@ -31,6 +31,9 @@ pub const WIDE_LIMITS: Limits = Limits {
     hard_max: 200,
 };
 
+/// The most lines in the sources of `server`, including comments and unit tests.
+pub const SERVER_LINES_MAX: usize = 14_999;
+
 /// The line counts of one file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Count {
@@ -68,6 +71,17 @@ pub fn sizes(files: &[SourceFile], ratchet: &Ratchet) -> Vec<Finding> {
     }
     findings.extend(ratchet.stale(&paths));
     findings
+}
+
+/// The sources of `server` have at most [`SERVER_LINES_MAX`] lines.
+#[must_use]
+pub fn server_size(files: &[SourceFile]) -> Option<Finding> {
+    let folder = "crates/server/src/";
+    let sources = files.iter().filter(|it| it.path.starts_with(folder));
+    let texts = sources.filter_map(|it| it.text_of(&[".rs"]));
+    let lines = texts.flat_map(str::lines).count();
+    let what = format!("{lines} lines, over {SERVER_LINES_MAX}; move code to a lower crate");
+    (lines > SERVER_LINES_MAX).then(|| Finding::whole(folder, what))
 }
 
 /// Checks line widths and reports the first wide line.
@@ -236,5 +250,16 @@ mod tests {
     #[test]
     fn an_entry_for_a_file_that_is_gone_is_found() {
         assert_eq!(found("src/a.rs", "", "code src/gone.rs 500").len(), 1);
+    }
+
+    #[test]
+    fn only_sources_count_towards_the_size_of_the_server() {
+        let files = [
+            SourceFile::new("crates/server/src/lib.rs", &"\n".repeat(SERVER_LINES_MAX)),
+            SourceFile::new("crates/server/tests/main.rs", "\n"),
+            SourceFile::new("crates/server/src/tls/mod.rs", "\n"),
+        ];
+        assert_eq!(server_size(&files[..2]), None);
+        assert!(server_size(&files).is_some());
     }
 }

@@ -11,7 +11,7 @@ pub struct Package {
     pub name: String,
     /// Folder from the root of the repository, `crates/engine`.
     pub folder: String,
-    /// Names of its direct normal dependencies: not those of tests and build scripts.
+    /// Names of its direct normal and build dependencies: not those of tests.
     pub normal: Vec<String>,
     /// Source files that cargo compiles as the root of a target, from the root of the repository.
     pub roots: Vec<String>,
@@ -95,8 +95,7 @@ fn parse_package(package: &Value, root: &str) -> Result<Package, Error> {
         .to_owned();
     let mut normal = Vec::new();
     for dependency in list(package, "dependencies")? {
-        // Normal dependencies have the kind null.
-        if dependency.get("kind").is_some_and(Value::is_null) {
+        if dependency.get("kind").is_some_and(|kind| kind != "dev") {
             normal.push(text(dependency, "name")?.to_owned());
         }
     }

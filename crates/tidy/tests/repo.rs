@@ -51,7 +51,17 @@ fn crates_follow_the_order_of_the_layers() {
 
 #[test]
 fn folders_of_the_engine_import_only_downwards() {
-    assert_none(&folders::order(&files()));
+    assert_none(&folders::ENGINE.check(&files()));
+}
+
+#[test]
+fn only_tests_and_benchmarks_use_test_support() {
+    assert_none(&layers::test_support(&packages()));
+}
+
+#[test]
+fn the_server_stays_small() {
+    assert_none(sizes::server_size(&files()).as_slice());
 }
 
 #[test]
