@@ -11,7 +11,6 @@ use tanda_engine::{ClusterChange, ClusterChangeError, Millis, ReplyTo};
 
 pub(crate) use self::steps::{Action, LeaderView};
 use crate::MemberConfig;
-use crate::configuration::ClusterConfiguration;
 use crate::packet::{Applicant, Outbox};
 
 /// A change that has not taken effect after this time is refused.
@@ -84,10 +83,7 @@ impl Changes {
             .implied_version
             .filter(|it| *it > cluster.configuration.version)
         {
-            return Some(Action::Commit(ClusterConfiguration {
-                version,
-                ..cluster.configuration.clone()
-            }));
+            return Some(Action::Commit(cluster.configuration.with_version(version)));
         }
         if let Some(configuration) =
             cluster.with_next_plans(config, self.pinned_until <= cluster.now)

@@ -56,6 +56,13 @@ impl ClusterConfiguration {
         configuration
     }
 
+    pub(crate) fn with_version(&self, version: u16) -> Self {
+        Self {
+            version,
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn add(&mut self, instance: u128, info: NodeInfo, membership: Membership) {
         let node = ConfiguredNode {
             instance,
@@ -117,6 +124,19 @@ impl ClusterConfiguration {
 
     pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.with(Membership::Voter)
+    }
+
+    /// In a data group, the voter on the node whose ID in the meta group is `host`.
+    pub(crate) fn voter_on(&self, host: NodeId) -> Option<NodeId> {
+        self.voters()
+            .find(|id| self.nodes.get(id).is_some_and(|it| it.info.host == host))
+    }
+
+    /// The target number of voters. It is the highest setting of any node, so that one
+    /// misconfigured node cannot lower it.
+    pub(crate) fn replication(&self) -> usize {
+        let settings = self.nodes.values().map(|it| it.info.replication as usize);
+        settings.max().unwrap_or(1)
     }
 
     pub(crate) fn with(&self, membership: Membership) -> impl Iterator<Item = NodeId> {

@@ -47,15 +47,12 @@ pub fn force_recover<D: Disk>(
     let instance = config.log.log_id;
     let mut follower = Follower::open(disk, config, now, &mut |_| ())?;
     let entries = follower.store().entries();
-    let last = entries
-        .ok_or_else(|| refused("it belongs to no cluster"))?
-        .last();
-    let entries = follower
-        .store()
-        .entries()
-        .filter(|it| it.is_stable_at(last));
-    let entries = entries
-        .ok_or_else(|| refused("it has only a part of its cluster's state; use another node"))?;
+    let entries = entries.ok_or_else(|| refused("it belongs to no cluster"))?;
+    let last = entries.last();
+    if !entries.is_stable_at(last) {
+        let problem = "it has only a part of its cluster's state; use another node";
+        return Err(refused(problem));
+    }
     let term = entries.last_term();
     let found = ClusterConfiguration::decode(entries.newest_configuration())
         .and_then(|it| alone(it, instance));

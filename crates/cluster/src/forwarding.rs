@@ -118,12 +118,9 @@ impl Forwarding {
                     self.multiplexer
                         .on_downstream(now, (GroupId::META, to), downstream);
                 } else {
-                    membership.peers.send(
-                        out,
-                        to,
-                        Body::Downstream(GroupId::META, downstream),
-                        &[],
-                    );
+                    membership
+                        .peers
+                        .send(out, to, Body::Downstream(GroupId::META, downstream));
                 }
             }
         }

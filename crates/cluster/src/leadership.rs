@@ -374,7 +374,7 @@ impl<D: Disk> Leadership<D> {
             if members.configuration.version >= 2 && !graces.is_empty() && fits {
                 members
                     .peers
-                    .send(out, it.to, Body::Graces(self.term, graces), &[]);
+                    .send(out, it.to, Body::Graces(self.term, graces));
             }
         } else if !it.is_committing || now < it.step_ends_at {
             return None;

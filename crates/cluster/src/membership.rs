@@ -112,7 +112,7 @@ impl<D: Disk> GroupMembership<D> {
     /// Rebuilds the group from a log that was reopened or replaced.
     pub(crate) fn restart(&mut self, cx: &Cx<'_, D>) -> Result<(), String> {
         let entries = cx.role.entries().ok_or("the log has lost its entries")?;
-        self.set_configuration(cx.now, entries, cx.config)?;
+        self.set_configuration(cx, entries)?;
         self.sender = SnapshotSender::new(cx.config.transfer_bytes_per_second);
         self.reporter.earlier_elections += self.group().elections();
         let seed = cx.config.seed ^ cx.now.0;
@@ -126,24 +126,14 @@ impl<D: Disk> GroupMembership<D> {
         Ok(())
     }
 
-    fn set_configuration(
-        &mut self,
-        now: Millis,
-        entries: &Entries,
-        config: &MemberConfig,
-    ) -> Result<(), String> {
-        (self.configuration, self.configuration_index) = (
-            ClusterConfiguration::of(entries, &config.info)?,
-            entries.configuration().0,
-        );
+    fn set_configuration(&mut self, cx: &Cx<'_, D>, entries: &Entries) -> Result<(), String> {
+        self.configuration = ClusterConfiguration::of(entries, &cx.config.info)?;
+        self.configuration_index = entries.configuration().0;
         self.peers
-            .on_configuration(now, &self.configuration, self.id);
+            .on_configuration(cx.now, &self.configuration, self.id);
         self.is_view_outdated = true;
-        self.configuration
-            .nodes
-            .get(&self.id)
-            .map(drop)
-            .ok_or_else(|| REMOVED.to_owned())
+        self.configuration.nodes.get(&self.id).ok_or(REMOVED)?;
+        Ok(())
     }
 
     fn with_group(&mut self, cx: &mut Cx<'_, D>, change: impl FnOnce(&mut Group)) {
@@ -169,7 +159,7 @@ impl<D: Disk> GroupMembership<D> {
             peer.asked_at = Some(cx.now);
             if cx.role.leadership().is_some() {
                 let digest = Body::Digest(id, cx.published.digest());
-                self.peers.send(cx.out, from, digest, &[]);
+                self.peers.send(cx.out, from, digest);
             }
         }
         let is_deposed = cx.role.is_deposed();
@@ -232,7 +222,7 @@ impl<D: Disk> GroupMembership<D> {
         if let (Some(mut io), Transfer::Fetch { id, number }) = (cx.io(&self.peers), &transfer) {
             let may_begin = may_send && !is_deposed && self.replication.group.can_propose();
             self.sender
-                .on_fetch(io.now, &mut io, from, (*id, *number), may_begin);
+                .on_fetch(&mut io, from, (*id, *number), may_begin);
         }
         let (group, Some(follower)) = (&self.replication.group, cx.role.follower_mut()) else {
             return Ok(());
@@ -278,7 +268,7 @@ impl<D: Disk> GroupMembership<D> {
         let applied = entries.applied();
         let (is_stable, mut changed) = (entries.is_stable() && !cx.role.is_deposed(), Ok(()));
         if entries.configuration().0 != self.configuration_index {
-            self.set_configuration(cx.now, entries, cx.config)?;
+            self.set_configuration(cx, entries)?;
             let members = self.configuration.members();
             self.with_group(cx, |group| changed = group.on_members(&members));
             if let Some(it) = cx.role.leadership_mut() {
@@ -317,8 +307,7 @@ impl<D: Disk> GroupMembership<D> {
         has_work |= self.follow(cx)?;
         self.lead(cx);
         if let Some(mut io) = cx.io(&self.peers) {
-            self.sender
-                .run(io.now, &mut io, self.replication.group.commit());
+            self.sender.run(&mut io, self.replication.group.commit());
         }
         if self.reporter.on_leader(&self.replication.group) {
             self.lease.ask_at(cx.now);
@@ -370,7 +359,7 @@ impl<D: Disk> GroupMembership<D> {
         };
         let group = &self.replication.group;
         if let Some((to, fetch)) = self.catch_up.take_fetch(cx.now, group, follower) {
-            self.peers.send(cx.out, to, Body::Transfer(fetch), &[]);
+            self.peers.send(cx.out, to, Body::Transfer(fetch));
         }
         // An elected member starts its engine only after it has applied its whole log, including
         // all entries of earlier leaders.

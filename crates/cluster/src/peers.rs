@@ -72,7 +72,7 @@ impl Status {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Peer {
     address: Arc<str>,
     pub(crate) heard_at: Option<Millis>,
@@ -108,7 +108,7 @@ impl Peers {
             self.removed_at = Some(now);
         }
         for (id, node) in configuration.nodes.iter().filter(|(id, _)| **id != own_id) {
-            let peer = self.all.entry(*id).or_insert_with(Peer::new);
+            let peer = self.all.entry(*id).or_default();
             // The address in a node's status is newer than the one in the log.
             if peer.status.is_none() {
                 peer.address = node.info.address.as_str().into();
@@ -127,7 +127,7 @@ impl Peers {
         if self.all.len() >= 2 * NODES_MAX && !self.all.contains_key(&id) {
             return false;
         }
-        let peer = self.all.entry(id).or_insert_with(Peer::new);
+        let peer = self.all.entry(id).or_default();
         let is_newer =
             |it: &Status| it.incarnation == status.incarnation && it.sequence >= status.sequence;
         if peer.status.as_ref().is_some_and(is_newer) {
@@ -176,14 +176,8 @@ impl Peers {
 
     /// The alarms of the reachable nodes.
     pub(crate) fn alarms(&self, now: Millis) -> PeerAlarms {
-        let all = || {
-            self.ids()
-                .filter_map(|id| Some(self.live_status(now, id)?.alarms))
-        };
-        PeerAlarms {
-            memory: all().any(|it| it.memory),
-            disk: all().any(|it| it.disk),
-        }
+        let statuses = self.ids().filter_map(|id| self.live_status(now, id));
+        statuses.fold(PeerAlarms::default(), |all, it| all.or(it.alarms))
     }
 
     pub(crate) fn has_heard_any(&self) -> bool {
@@ -223,22 +217,14 @@ impl Peers {
     }
 
     /// Sends a packet, unless the node's address is unknown.
-    pub(crate) fn send(&self, out: &mut Outbox, to: NodeId, body: Body, records: &[Bytes]) {
+    pub(crate) fn send(&self, out: &mut Outbox, to: NodeId, body: Body) {
+        self.send_records(out, to, body, &[]);
+    }
+
+    /// Like [`Self::send`], with records after the envelope.
+    pub(crate) fn send_records(&self, out: &mut Outbox, to: NodeId, body: Body, records: &[Bytes]) {
         if let Some(peer) = self.all.get(&to) {
             out.send((to, Arc::clone(&peer.address)), body, records);
-        }
-    }
-}
-
-impl Peer {
-    fn new() -> Self {
-        Self {
-            address: "".into(),
-            heard_at: None,
-            status: None,
-            clock_skew_ms: 0,
-            engine_offset_ms: None,
-            asked_at: None,
         }
     }
 }

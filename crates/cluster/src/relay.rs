@@ -56,12 +56,7 @@ impl Reachability {
         if self.report_at <= now {
             self.report_at = Millis((now.0 + 1).next_multiple_of(REPORT_MS));
             for id in peers.ids() {
-                peers.send(
-                    out,
-                    id,
-                    Body::Heard(self.reports.keys().copied().collect()),
-                    &[],
-                );
+                peers.send(out, id, Body::Heard(self.reports.keys().copied().collect()));
             }
         }
     }

@@ -82,7 +82,7 @@ impl Replication {
         }
         change(&mut self.group);
         while let Some((to, message)) = self.group.take_message() {
-            peers.send(out, NodeId(to), Body::Raft(message), &[]);
+            peers.send(out, NodeId(to), Body::Raft(message));
         }
     }
 
@@ -169,9 +169,10 @@ impl Replication {
                 continue;
             }
             match records_of(io.store, &message) {
-                Ok(records) => io
-                    .peers
-                    .send(io.out, NodeId(to), Body::Raft(message), &records),
+                Ok(records) => {
+                    io.peers
+                        .send_records(io.out, NodeId(to), Body::Raft(message), &records)
+                }
                 Err((index, error)) => on_unreadable(io, index, error.as_ref()),
             }
         }

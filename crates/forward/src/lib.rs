@@ -13,10 +13,12 @@
 //!
 //! The crate performs no I/O and reads no clock. Every `now` is the node's own monotonic time.
 
+mod event;
 mod forwarder;
 mod gateway;
 mod multiplexer;
 mod packet;
+mod request_kind;
 mod stream;
 mod undo;
 

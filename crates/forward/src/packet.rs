@@ -99,7 +99,7 @@ fn heap_bytes(event: &Event) -> usize {
         }
         Event::Queue(_, QueueEvent::Settled(results)) => size_of_val(results.as_slice()),
         Event::Queue(..) => {
-            crate::undo::batch_of(event).map_or(0, |it| of_budget(it.budget_bytes()))
+            crate::event::batch_of(event).map_or(0, |it| of_budget(it.budget_bytes()))
         }
         Event::Kv { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
         Event::Watch(_, WatchEvent::Message(message)) => of_budget(message.budget_bytes()),

@@ -1,8 +1,8 @@
 //! Undoes an event that cannot reach its client, so that the data in it is not lost.
 
-use tanda_model::{
-    ConnId, ConnRequest, DeliveryBatch, Event, KvInput, QueueEvent, ReplyTo, Request,
-};
+use tanda_model::{ConnId, ConnRequest, DeliveryBatch, Event, KvInput, ReplyTo, Request};
+
+use crate::event::batch_of;
 
 /// The request that returns an event's list item, lock or leased messages, if it has any.
 pub(crate) fn undo_request(conn: ConnId, event: &Event) -> Option<Request> {
@@ -29,15 +29,4 @@ pub(crate) const fn is_undo(request: &Request) -> bool {
         request,
         Request::Kv(_, KvInput::Undelivered(..)) | Request::Conn(_, ConnRequest::GotUndelivered(_))
     )
-}
-
-/// The messages of a delivery, or of the reply to a get.
-pub(crate) const fn batch_of(event: &Event) -> Option<&DeliveryBatch> {
-    if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
-        Some(batch)
-    } else if let Event::Queue(_, QueueEvent::Got(Ok(got))) = event {
-        got.batch.as_ref()
-    } else {
-        None
-    }
 }

@@ -91,10 +91,8 @@ impl LeaderView<'_> {
     }
 
     fn is_caught_up(&self, id: NodeId) -> bool {
-        let (status, matched) = (
-            self.peers.live_status(self.now, id),
-            self.group.matched(id.0),
-        );
+        let status = self.peers.live_status(self.now, id);
+        let matched = self.group.matched(id.0);
         status.is_some_and(|it| it.role == NodeRole::Follower)
             && matched >= self.entries.base().1
             && self.entries.bytes_from(matched + 1) <= LAG_BYTES_MAX
@@ -249,7 +247,7 @@ impl LeaderView<'_> {
             hosts: hosts.collect(),
             plans: self.configuration.groups.clone(),
             seen: self.groups,
-            replication: self.replication(),
+            replication: self.configuration.replication(),
             is_rebalancing: self.is_rebalancing,
             may_balance: may_balance && self.is_rebalancing,
         });
@@ -266,11 +264,7 @@ impl LeaderView<'_> {
     /// plan.
     pub(super) fn toward_plan(&self) -> Option<Action> {
         let (plan, nodes) = (self.plan?, &self.configuration.nodes);
-        let voter_on = |host: NodeId| {
-            self.configuration
-                .voters()
-                .find(|id| nodes.get(id).is_some_and(|it| it.info.host == host))
-        };
+        let voter_on = |host| self.configuration.voter_on(host);
 
         if let Some(id) =
             voter_on(plan.leader).filter(|id| *id != self.own_id && self.would_keep_leading(*id))
@@ -289,17 +283,6 @@ impl LeaderView<'_> {
     /// False for a node on which this data group should have no replica.
     fn is_planned(&self, info: &NodeInfo) -> bool {
         self.plan.is_none_or(|it| it.replicas.contains(&info.host))
-    }
-
-    /// The target number of voters. It is the highest setting of any node, so that one
-    /// misconfigured node cannot lower it.
-    fn replication(&self) -> usize {
-        let asked = self
-            .configuration
-            .nodes
-            .values()
-            .map(|it| it.info.replication as usize);
-        asked.max().unwrap_or(1)
     }
 
     /// The configuration raised to the newest cluster version; `None` if it has that version.
@@ -322,10 +305,7 @@ impl LeaderView<'_> {
                 ));
             }
         }
-        Ok(Some(ClusterConfiguration {
-            version,
-            ..self.configuration.clone()
-        }))
+        Ok(Some(self.configuration.with_version(version)))
     }
 
     /// The configuration without a node, unless the rest would have no quorum.
@@ -333,10 +313,8 @@ impl LeaderView<'_> {
         let mut configuration = self.configuration.clone();
         configuration.nodes.remove(&id);
         let is_up = |id: &NodeId| *id == self.own_id || self.is_caught_up(*id);
-        let (up, voters) = (
-            configuration.voters().filter(is_up).count(),
-            configuration.voters().count(),
-        );
+        let up = configuration.voters().filter(is_up).count();
+        let voters = configuration.voters().count();
         if 2 * up <= voters {
             return Err(format!(
                 "without node {id}, {up} of {voters} voters would be up, which is no majority; \
@@ -357,8 +335,9 @@ impl LeaderView<'_> {
         let id = self.configuration.nodes.keys().copied().find(is_damaged)?;
         // Removing the node also stops its replicas of data groups, so each group must be able to
         // spare one. With fewer than three replicas it never can, and waiting would not help.
-        let can_spare =
-            |it: &GroupView| it.leader.is_some() && (self.replication() < 3 || it.can_spare(id));
+        let can_spare = |it: &GroupView| {
+            it.leader.is_some() && (self.configuration.replication() < 3 || it.can_spare(id))
+        };
         if !self.has_intact_majority() || !self.groups.iter().all(can_spare) {
             return None;
         }
@@ -445,7 +424,7 @@ impl LeaderView<'_> {
         let selection = VoterSelection {
             members: members.collect(),
             leader: self.own_id,
-            replication: self.replication(),
+            replication: self.configuration.replication(),
             is_rebalancing: self.is_rebalancing,
         };
         let (id, membership) = match selection.next()? {

@@ -55,7 +55,7 @@ impl<D: Disk> Cx<'_, D> {
 
     pub(super) fn send_status(&mut self, peers: &Peers, status: &Status) {
         for id in peers.ids() {
-            peers.send(self.out, id, Body::Status(Box::new(status.clone())), &[]);
+            peers.send(self.out, id, Body::Status(Box::new(status.clone())));
         }
         // Also try the join addresses: an unreachable node may have moved to one, or they may
         // belong to another cluster.

@@ -85,32 +85,31 @@ impl<D: Disk> SnapshotSender<D> {
     /// Handles a request for a part. A new transfer starts only if `may_begin`.
     pub(crate) fn on_fetch(
         &mut self,
-        now: Millis,
         io: &mut Io<'_, D>,
         from: NodeId,
         (id, number): (u64, u64),
         may_begin: bool,
     ) {
-        self.asked_at = (number == 0).then_some(now);
+        self.asked_at = (number == 0).then_some(io.now);
         if let Some(it) = self
             .current
             .as_mut()
             .filter(|it| (it.to, it.id) == (from, id))
         {
-            it.fetched_at = now;
+            it.fetched_at = io.now;
             if number == it.read {
                 it.wanted = number + 1;
             } else if number == it.read.wrapping_sub(1)
-                && it.sent.as_ref().is_some_and(|sent| sent.2 <= now)
+                && it.sent.as_ref().is_some_and(|sent| sent.2 <= io.now)
             {
-                it.send(now, io);
+                it.send(io);
             }
             return;
         }
         if number > 0 {
             return io
                 .peers
-                .send(io.out, from, Body::Transfer(Transfer::Failed { id }), &[]);
+                .send(io.out, from, Body::Transfer(Transfer::Failed { id }));
         }
         // A receiver that starts again has given up its earlier transfer.
         self.current.take_if(|it| match it.source {
@@ -123,12 +122,8 @@ impl<D: Disk> SnapshotSender<D> {
         }
         match io.store.begin_backup() {
             Ok(()) => {
-                self.current = Some(Sending::new(
-                    now,
-                    from,
-                    id,
-                    io.store.entries().map_or(0, tanda_node::Entries::applied),
-                ))
+                let applied = io.store.entries().map_or(0, tanda_node::Entries::applied);
+                self.current = Some(Sending::new(io.now, from, id, applied));
             }
             Err(BackupRefused::Busy) => {}
             Err(refused) => note_failure(io, from, &refused),
@@ -136,23 +131,22 @@ impl<D: Disk> SnapshotSender<D> {
     }
 
     /// Advances the transfer, and ends it after a failure or a timeout.
-    pub(crate) fn run(&mut self, now: Millis, io: &mut Io<'_, D>, commit: u64) {
+    pub(crate) fn run(&mut self, io: &mut Io<'_, D>, commit: u64) {
         let Some(it) = &mut self.current else {
             return;
         };
-        if let Err(problem) = it.advance(now, io, commit, self.bytes_per_second) {
+        if let Err(problem) = it.advance(io, commit, self.bytes_per_second) {
             note_failure(io, it.to, &problem);
             io.peers.send(
                 io.out,
                 it.to,
                 Body::Transfer(Transfer::Failed { id: it.id }),
-                &[],
             );
             self.current = None;
         }
         self.current.take_if(|it| {
             let is_ours = matches!(it.source, Source::Idle(_) | Source::Finished);
-            is_ours && it.fetched_at.after_ms(SILENCE_MS) <= now
+            is_ours && it.fetched_at.after_ms(SILENCE_MS) <= io.now
         });
     }
 }
@@ -173,13 +167,7 @@ impl<D: Disk> Sending<D> {
         }
     }
 
-    fn advance(
-        &mut self,
-        now: Millis,
-        io: &mut Io<'_, D>,
-        commit: u64,
-        rate: u64,
-    ) -> Result<(), String> {
+    fn advance(&mut self, io: &mut Io<'_, D>, commit: u64, rate: u64) -> Result<(), String> {
         if matches!(self.source, Source::Awaited)
             && let Some(source) = io.store.take_backup()
         {
@@ -211,14 +199,14 @@ impl<D: Disk> Sending<D> {
                 is_last,
             };
             self.read += 1;
-            self.sent = Some((head, records.into_iter().map(Bytes::from).collect(), now));
-            let bytes = self.send(now, io);
+            self.sent = Some((head, records.into_iter().map(Bytes::from).collect(), io.now));
+            let bytes = self.send(io);
             self.read_at = self.read_at.after_ms(bytes * 1000 / rate.max(1));
         }
-        if self.wanted > self.read && self.read_at <= now {
+        if self.wanted > self.read && self.read_at <= io.now {
             match core::mem::replace(&mut self.source, Source::Reading) {
                 Source::Idle(source) => {
-                    self.read_at = now;
+                    self.read_at = io.now;
                     io.store.begin_export(source);
                 }
                 other @ (Source::Awaited | Source::Reading | Source::Finished) => {
@@ -230,19 +218,19 @@ impl<D: Disk> Sending<D> {
     }
 
     /// Sends the newest part, and returns its size.
-    fn send(&mut self, now: Millis, io: &mut Io<'_, D>) -> u64 {
+    fn send(&mut self, io: &mut Io<'_, D>) -> u64 {
         let Some((head, records, resend_at)) = &mut self.sent else {
             return 0;
         };
         let bytes: u64 = head.lens.iter().map(|len| u64::from(*len)).sum();
-        *resend_at = now.after_ms(RESEND_MS + bytes / RESEND_BYTES_PER_MS);
+        *resend_at = io.now.after_ms(RESEND_MS + bytes / RESEND_BYTES_PER_MS);
         let part = Transfer::Part {
             id: self.id,
             number: self.read - 1,
             head: head.clone(),
         };
         io.peers
-            .send(io.out, self.to, Body::Transfer(part), records);
+            .send_records(io.out, self.to, Body::Transfer(part), records);
         bytes
     }
 }

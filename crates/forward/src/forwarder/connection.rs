@@ -13,9 +13,10 @@ use tanda_model::{
 
 use super::backlog::Unsent;
 use super::consumers::Consumers;
-use super::pending::{Kind, PendingRequest, PendingRequests, Unanswered};
+use super::pending::{PendingRequest, PendingRequests, Unanswered};
 use super::retry::{self, Ending};
-use crate::undo::batch_of;
+use crate::event::{batch_of, outbound_bytes};
+use crate::request_kind::RequestKind;
 
 #[derive(Debug, Default)]
 pub(super) struct ConnectionMirror {
@@ -79,12 +80,8 @@ impl ConnectionMirror {
             }
             Request::Conn(_, ConnRequest::Adopt(consumer)) => self.consumers.adopt(consumer),
             Request::Conn(_, ConnRequest::CancelWait(token)) => {
-                let _is_waiting = self
-                    .pending
-                    .add_dependent(*token, Kind::Kv, order, &request)
-                    || self
-                        .pending
-                        .add_dependent(*token, Kind::Get, order, &request);
+                let mut add = |kind| self.pending.add_dependent(*token, kind, order, &request);
+                let _is_waiting = add(RequestKind::Kv) || add(RequestKind::Get);
             }
             Request::Queue(
                 _,
@@ -94,12 +91,15 @@ impl ConnectionMirror {
             }
             Request::Sub(sub, change @ (SubRequest::Grant(_) | SubRequest::Unsubscribe(_))) => {
                 let is_known = self.consumers.on_change(sub.token, change)
-                    || self
-                        .pending
-                        .add_dependent(sub.token, Kind::Subscribe, order, &request);
+                    || self.pending.add_dependent(
+                        sub.token,
+                        RequestKind::Subscribe,
+                        order,
+                        &request,
+                    );
                 if !is_known && matches!(change, SubRequest::Unsubscribe(_)) {
                     // Unsubscribing cancels a blocked get, which then has no reply.
-                    self.pending.remove(sub.token, Kind::Get);
+                    self.pending.remove(sub.token, RequestKind::Get);
                 }
             }
             Request::Watch(sub, WatchRequest::Drained(events)) => {
@@ -111,7 +111,7 @@ impl ConnectionMirror {
                 self.watches.remove(&sub.token);
                 if let WatchRequest::Stop = change {
                     self.pending
-                        .add_dependent(sub.token, Kind::Watch, order, &request);
+                        .add_dependent(sub.token, RequestKind::Watch, order, &request);
                 }
             }
             Request::Conn(..)
@@ -140,9 +140,8 @@ impl ConnectionMirror {
 
     /// Updates the copy from an event, and rewrites a reply that would mislead the client.
     pub(super) fn on_event(&mut self, event: &mut Event) {
-        // A peek has no lease expiry, and does not count against the outbound budget.
-        if let Some(batch) = batch_of(event).filter(|it| it.lease_expires_at != Millis(0)) {
-            self.outbound_bytes = self.outbound_bytes.saturating_add(batch.budget_bytes());
+        if let Some(bytes) = outbound_bytes(event) {
+            self.outbound_bytes = self.outbound_bytes.saturating_add(bytes);
         }
         if let Some(pending) = self.pending.remove_answered(event) {
             return self.on_reply(pending, event);
@@ -155,8 +154,7 @@ impl ConnectionMirror {
                 self.consumers.on_ended(*token);
             }
             Event::Queue(_, QueueEvent::Left(number)) => self.consumers.on_left(*number),
-            Event::Watch(token, WatchEvent::Message(message)) => {
-                self.outbound_bytes = self.outbound_bytes.saturating_add(message.budget_bytes());
+            Event::Watch(token, WatchEvent::Message(_)) => {
                 if let Some(watch) = self.watches.get_mut(token) {
                     watch.in_flight = watch.in_flight.saturating_add(1);
                 }

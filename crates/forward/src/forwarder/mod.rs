@@ -233,6 +233,10 @@ impl Forwarder {
         self.connections.drain_events(out);
     }
 
+    pub(crate) const fn leader(&self) -> Option<Leader> {
+        self.leader
+    }
+
     /// Whether a session is open and not paused.
     pub(crate) fn has_session(&self) -> bool {
         self.availability == Availability::Available

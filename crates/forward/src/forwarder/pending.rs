@@ -2,26 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::{
-    ConnId, Event, KvInput, Millis, QueueEvent, QueueRequest, ReplyTo, Request, SettleItem,
-    SubRequest, WatchEvent, WatchRequest,
-};
+use tanda_model::{ConnId, Event, Millis, QueueRequest, ReplyTo, Request, SettleItem};
 
 use super::backlog::Unsent;
 use super::retry::{Ending, RetrySafety};
-
-/// The kind of a request that has a reply. Tokens of different kinds are independent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
-    Publish,
-    Settle,
-    Transaction,
-    Get,
-    Subscribe,
-    Watch,
-    Kv,
-    Admin,
-}
+use crate::request_kind::RequestKind;
 
 #[derive(Debug)]
 pub(super) struct PendingRequest {
@@ -45,7 +30,7 @@ pub(super) struct Unanswered {
 pub(super) struct PendingRequests {
     /// By token, kind and sequence number. Tokens are not unique: a connection uses one token for
     /// all requests whose replies it ignores.
-    all: BTreeMap<(u32, Kind, u64), PendingRequest>,
+    all: BTreeMap<(u32, RequestKind, u64), PendingRequest>,
     /// The sequence number of the newest key-value write.
     last_kv_write: u64,
 }
@@ -54,11 +39,11 @@ impl PendingRequests {
     /// Adds a request, unless it has no reply.
     pub(super) fn insert(&mut self, order: u64, unsent: &Unsent) {
         let request = &unsent.request;
-        let Some((reply, kind)) = request.reply_to().zip(Kind::of_request(request)) else {
+        let Some((reply, kind)) = request.reply_to().zip(RequestKind::of_request(request)) else {
             return;
         };
         let retry = RetrySafety::of(request);
-        if kind == Kind::Kv && !retry.is_harmless {
+        if kind == RequestKind::Kv && !retry.is_harmless {
             self.last_kv_write = order;
         }
         let mut settlements = Vec::new();
@@ -81,7 +66,7 @@ impl PendingRequests {
     pub(super) fn add_dependent(
         &mut self,
         token: u32,
-        kind: Kind,
+        kind: RequestKind,
         order: u64,
         request: &Request,
     ) -> bool {
@@ -91,26 +76,22 @@ impl PendingRequests {
     }
 
     /// Removes the oldest request with this token and kind.
-    pub(super) fn remove(&mut self, token: u32, kind: Kind) -> Option<PendingRequest> {
+    pub(super) fn remove(&mut self, token: u32, kind: RequestKind) -> Option<PendingRequest> {
         self.remove_first(token, kind, kind)
     }
 
     /// Removes the request that the event answers.
     pub(super) fn remove_answered(&mut self, event: &Event) -> Option<PendingRequest> {
-        let (token, kind) = match event {
-            Event::Queue(token, event) => (token, Kind::of_reply(event)?),
-            Event::Watch(token, WatchEvent::Started(_)) => (token, Kind::Watch),
-            Event::Kv { token, .. } => (token, Kind::Kv),
-            Event::Admin { token, .. } => (token, Kind::Admin),
-            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
-                return self.remove_first(*token, Kind::Publish, Kind::Admin);
-            }
-            Event::Watch(..) | Event::Blocked(_) => return None,
-        };
-        self.remove(*token, kind)
+        let (token, first, last) = RequestKind::answered_by(event)?;
+        self.remove_first(token, first, last)
     }
 
-    fn remove_first(&mut self, token: u32, first: Kind, last: Kind) -> Option<PendingRequest> {
+    fn remove_first(
+        &mut self,
+        token: u32,
+        first: RequestKind,
+        last: RequestKind,
+    ) -> Option<PendingRequest> {
         let range = (token, first, 0)..=(token, last, u64::MAX);
         let (_, pending) = self.all.extract_if(range, |_, _| true).next()?;
         Some(pending)
@@ -121,13 +102,13 @@ impl PendingRequests {
         for ((token, kind, order), pending) in core::mem::take(&mut self.all) {
             let is_unexecuted = ending == Ending::Handover && pending.retry.is_blocking;
             // A read must not see a write that the connection sent after it.
-            let is_overtaken = kind == Kind::Kv && order < self.last_kv_write;
+            let is_overtaken = kind == RequestKind::Kv && order < self.last_kv_write;
             let is_resent = is_unexecuted || pending.retry.is_harmless && !is_overtaken;
             let Some(mut copy) = pending.copy.filter(|_| is_resent) else {
                 unanswered.unknown.push((order, ReplyTo { conn, token }));
                 continue;
             };
-            copy.is_uncertain |= !is_unexecuted || kind == Kind::Admin;
+            copy.is_uncertain |= !is_unexecuted || kind == RequestKind::Admin;
             unanswered.resent.push((order, copy));
             let dependents = pending.dependents.into_iter();
             (unanswered.resent)
@@ -147,43 +128,5 @@ impl PendingRequests {
 
     pub(super) fn only_blocks(&self) -> bool {
         self.all.values().all(|it| it.retry.is_blocking)
-    }
-}
-
-impl Kind {
-    const fn of_request(request: &Request) -> Option<Self> {
-        Some(match request {
-            Request::Queue(_, QueueRequest::Publish(_)) => Self::Publish,
-            Request::Queue(_, QueueRequest::Settle(_)) => Self::Settle,
-            Request::Queue(_, QueueRequest::Transaction(..)) => Self::Transaction,
-            Request::Queue(_, QueueRequest::Get(_)) => Self::Get,
-            Request::Sub(_, SubRequest::Subscribe(_)) => Self::Subscribe,
-            Request::Watch(_, WatchRequest::Start(_)) => Self::Watch,
-            Request::Kv(_, KvInput::Command(_)) => Self::Kv,
-            Request::Admin { .. } => Self::Admin,
-            Request::Conn(..)
-            | Request::Sub(..)
-            | Request::Watch(..)
-            | Request::Kv(..)
-            | Request::ScriptDone { .. } => return None,
-        })
-    }
-
-    const fn of_reply(event: &QueueEvent) -> Option<Self> {
-        Some(match event {
-            QueueEvent::Published(_) => Self::Publish,
-            QueueEvent::Settled(_) => Self::Settle,
-            QueueEvent::Committed(..) => Self::Transaction,
-            QueueEvent::Got(_) => Self::Get,
-            QueueEvent::Subscribed(..) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
-            QueueEvent::Reasons(_)
-            | QueueEvent::Routed(_)
-            | QueueEvent::Placed(_)
-            | QueueEvent::Left(_)
-            | QueueEvent::Delivery(_)
-            | QueueEvent::SubscriptionEnded(_) => {
-                return None;
-            }
-        })
     }
 }

@@ -14,16 +14,16 @@ use tanda_model::{
 };
 
 use super::item_queues::{queue_name, settle_key};
-use super::operation::Kind;
 use super::places::Places;
 use super::sub_batch::{Failure, SubBatch, joined};
+use crate::request_kind::RequestKind;
 
 /// The result of an item that no group has stored yet.
 const NOT_STORED: PublishResult = PublishResult::Sent { receivers: 0 };
 
 #[derive(Debug)]
 pub(super) struct SplitBatch {
-    pub(super) kind: Kind,
+    kind: RequestKind,
     publish: PublishBatch,
     settle: SettleBatch,
     published: Vec<PublishResult>,
@@ -54,9 +54,11 @@ impl SplitBatch {
         places: &Places,
     ) -> Option<(Self, Option<QueueRequest>)> {
         let (kind, publish, settle) = match request {
-            QueueRequest::Publish(it) => (Kind::Publish, it, SettleBatch::default()),
-            QueueRequest::Settle(it) => (Kind::Settle, PublishBatch::default(), it),
-            QueueRequest::Transaction(publish, settle) => (Kind::Transaction, publish, settle),
+            QueueRequest::Publish(it) => (RequestKind::Publish, it, SettleBatch::default()),
+            QueueRequest::Settle(it) => (RequestKind::Settle, PublishBatch::default(), it),
+            QueueRequest::Transaction(publish, settle) => {
+                (RequestKind::Transaction, publish, settle)
+            }
             QueueRequest::Get(_) => return None,
         };
         let mut batch = Self {
@@ -71,7 +73,7 @@ impl SplitBatch {
             settlements: Vec::new(),
             sub_batches: BTreeMap::new(),
             has_effect: false,
-            needs_check: kind == Kind::Transaction,
+            needs_check: kind == RequestKind::Transaction,
             failure: None,
             placed: BTreeMap::new(),
         };
@@ -117,7 +119,8 @@ impl SplitBatch {
     /// Whether a sub-batch is unsent, or the meta group's pending reply may require more.
     pub(super) fn is_waiting(&self) -> bool {
         let is_routing = |it: &SubBatch| it.targets.is_empty() && !it.items.is_empty();
-        self.has_unsent() || self.sub_batches.get(&GroupId::META).is_some_and(is_routing)
+        let of_meta = self.sub_batches.get(&GroupId::META);
+        self.has_unsent() || of_meta.is_some_and(is_routing)
     }
 
     fn has_unsent(&self) -> bool {
@@ -139,10 +142,8 @@ impl SplitBatch {
                 items: core::mem::take(&mut self.unrouted),
                 ..SubBatch::default()
             };
-            return Ok(vec![(
-                GroupId::META,
-                self.send(GroupId::META, sub_batch, None),
-            )]);
+            let request = self.send(GroupId::META, sub_batch, None);
+            return Ok(vec![(GroupId::META, request)]);
         }
         let (mut sub_batches, mut unknown) = (BTreeMap::<GroupId, SubBatch>::new(), Vec::new());
         self.add_copies(places, &mut sub_batches, &mut unknown);
@@ -156,10 +157,8 @@ impl SplitBatch {
             && core::mem::take(&mut self.needs_check)
         {
             let check = |(group, all)| {
-                (
-                    group,
-                    self.send(group, SubBatch::check(all, &self.settle), Some(0)),
-                )
+                let check = SubBatch::check(all, &self.settle);
+                (group, self.send(group, check, Some(0)))
             };
             return Ok(settlements.into_iter().map(check).collect());
         }
@@ -170,12 +169,7 @@ impl SplitBatch {
                 sub_batches.entry(group).or_default().settlements = items;
             }
         }
-        let send = |(group, sub_batch)| {
-            (
-                group,
-                self.send(group, sub_batch, Some(places.as_of(group))),
-            )
-        };
+        let send = |(group, it)| (group, self.send(group, it, Some(places.as_of(group))));
         Ok(sub_batches.into_iter().map(send).collect())
     }
 
@@ -218,11 +212,10 @@ impl SplitBatch {
         unknown: &mut Vec<QueueKey>,
     ) -> BTreeMap<GroupId, Vec<u32>> {
         let (mut groups, mut last) = (BTreeMap::<_, Vec<_>>::new(), None);
-        let items = self
-            .settlements
-            .iter()
-            .filter_map(|at| Some((*at, self.settle.items.get(*at as usize)?)));
-        for (at, item) in items {
+        for &at in &self.settlements {
+            let Some(item) = self.settle.items.get(at as usize) else {
+                continue;
+            };
             let group = match last {
                 Some((known, group)) if self.settle.is_same_queue(known, item.queue) => group,
                 _ => {
@@ -242,9 +235,9 @@ impl SplitBatch {
         let publish = sub_batch.publishes(&self.publish, as_of);
         let settle = sub_batch.settlements(&self.settle);
         self.sub_batches.insert(group, sub_batch);
-        if self.kind == Kind::Transaction {
+        if self.kind == RequestKind::Transaction {
             QueueRequest::Transaction(publish, settle)
-        } else if self.kind == Kind::Settle {
+        } else if self.kind == RequestKind::Settle {
             QueueRequest::Settle(settle)
         } else {
             QueueRequest::Publish(publish)
@@ -435,17 +428,14 @@ impl SplitBatch {
                 },
             },
             (Some(Failure::Unavailable(outcome)), _) => Event::Unavailable { token, outcome },
-            (_, Kind::Transaction) => {
+            (_, RequestKind::Transaction) => {
                 Event::Queue(token, QueueEvent::Committed(self.published, self.settled))
             }
-            (_, Kind::Settle) => Event::Queue(token, QueueEvent::Settled(self.settled)),
+            (_, RequestKind::Settle) => Event::Queue(token, QueueEvent::Settled(self.settled)),
             _ => Event::Queue(token, QueueEvent::Published(self.published)),
         };
-        let is_named = self
-            .publish
-            .items
-            .first()
-            .is_some_and(|it| matches!(it.target, PublishTarget::Name(_)));
+        let first = self.publish.items.first();
+        let is_named = first.is_some_and(|it| matches!(it.target, PublishTarget::Name(_)));
         let placed = (is_named && !self.placed.is_empty())
             .then(|| QueueEvent::Placed(self.placed.into_iter().collect()));
         let reasons = (!self.reasons.is_empty()).then_some(QueueEvent::Reasons(self.reasons));

@@ -14,7 +14,8 @@ use super::batch::SplitBatch;
 use super::dispatcher::Dispatcher;
 use super::forwarders::Cx;
 use super::gather;
-use super::operation::{Gather, Kind, Single, Work};
+use super::operation::{Gather, Single, Work};
+use crate::request_kind::RequestKind;
 
 /// The delay before a failed lookup is retried.
 const RETRY_MS: u64 = 100;
@@ -100,19 +101,15 @@ impl MultiplexedConnection {
                 else {
                     return;
                 };
-                let (kind, is_waiting) = (batch.kind, batch.is_waiting());
+                let is_waiting = batch.is_waiting();
                 let number =
                     self.dispatcher
                         .pipeline
                         .add(cx.now, token, Work::Batch(Box::new(batch)));
                 self.dispatcher.pipeline.set_waiting(number, is_waiting);
                 if let Some(request) = first {
-                    self.dispatcher.send(
-                        cx,
-                        GroupId::META,
-                        (kind, number),
-                        Request::Queue(reply, request),
-                    );
+                    let request = Request::Queue(reply, request);
+                    self.dispatcher.send(cx, GroupId::META, number, request);
                 }
             }
             Request::Sub(sub, change) => self.accept_change(cx, sub, change),
@@ -156,7 +153,8 @@ impl MultiplexedConnection {
             .places
             .of_key(&single.key)
             .map_or(GroupId::META, |it| it.1);
-        let (is_barrier, is_admin) = (single.changes_name(group), single.kind == Kind::Admin);
+        let is_barrier = single.changes_name(group);
+        let is_admin = single.kind == RequestKind::Admin;
         let is_direct = group.is_meta() && !single.needs_leader();
         let number = self
             .dispatcher
@@ -204,8 +202,8 @@ impl MultiplexedConnection {
             return Some(request);
         };
         // Unsubscribing cancels a blocked get, which then has no reply.
-        let ends =
-            it.kind == Kind::Get && matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));
+        let ends = it.kind == RequestKind::Get
+            && matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_)));
         it.dependents.push(request.clone());
         let group = it.sent_to;
         if let Some(group) = group {
@@ -217,7 +215,7 @@ impl MultiplexedConnection {
             group.inspect(|it| {
                 self.dispatcher
                     .pipeline
-                    .on_answered(*it, (token, Kind::Get), number)
+                    .on_answered(*it, (token, RequestKind::Get), number)
             });
         }
         None
@@ -227,18 +225,12 @@ impl MultiplexedConnection {
         let token = reply.token;
         if let Some(group) = gather::take_group(&mut request) {
             let number = self.dispatcher.pipeline.add(cx.now, token, Work::Slice);
-            return self.dispatcher.send(
-                cx,
-                group,
-                (Kind::Admin, number),
-                Request::Admin { reply, request },
-            );
+            let request = Request::Admin { reply, request };
+            return self.dispatcher.send(cx, group, number, request);
         }
         let Some(needs_all) = gather::needs_all(&request) else {
-            return self
-                .dispatcher
-                .flow
-                .send(cx, GroupId::META, Request::Admin { reply, request });
+            let request = Request::Admin { reply, request };
+            return self.dispatcher.flow.send(cx, GroupId::META, request);
         };
         let mut groups = cx.forwarders.groups();
         groups.retain(|it| needs_all || it.is_meta() || cx.forwarders.leader(*it).is_some());
@@ -252,12 +244,8 @@ impl MultiplexedConnection {
         let number = self.dispatcher.pipeline.add(cx.now, token, work);
         for group in groups {
             let request = request.clone();
-            self.dispatcher.send(
-                cx,
-                group,
-                (Kind::Admin, number),
-                Request::Admin { reply, request },
-            );
+            let request = Request::Admin { reply, request };
+            self.dispatcher.send(cx, group, number, request);
         }
     }
 

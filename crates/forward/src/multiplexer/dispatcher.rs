@@ -11,11 +11,12 @@ use tanda_model::{
 use super::flow::ConnectionFlow;
 use super::forwarders::{Cx, Requester};
 use super::gather;
-use super::operation::{Kind, Work, is_deletion};
+use super::operation::{Work, is_deletion};
 use super::pipeline::Pipeline;
 use super::places::Places;
 use super::subscriptions::Subscriptions;
-use crate::undo::batch_of;
+use crate::event::batch_of;
+use crate::request_kind::RequestKind;
 
 #[derive(Debug)]
 pub(super) struct Dispatcher {
@@ -38,15 +39,10 @@ impl Dispatcher {
         }
     }
 
-    pub(super) fn send(
-        &mut self,
-        cx: &mut Cx<'_>,
-        group: GroupId,
-        (kind, number): (Kind, u64),
-        request: Request,
-    ) {
-        let token = request.reply_to().map_or(0, |it| it.token);
-        self.pipeline.on_sent(group, (token, kind), number);
+    pub(super) fn send(&mut self, cx: &mut Cx<'_>, group: GroupId, number: u64, request: Request) {
+        if let Some((reply, kind)) = request.reply_to().zip(RequestKind::of_request(&request)) {
+            self.pipeline.on_sent(group, (reply.token, kind), number);
+        }
         self.flow.send(cx, group, request);
     }
 
@@ -73,18 +69,14 @@ impl Dispatcher {
         match &mut operation.work {
             Work::Batch(batch) if batch.is_in_flight() => return Ok(false),
             Work::Batch(batch) => {
-                let (kind, mut sub_batches) = (batch.kind, batch.next_sub_batches(places));
+                let mut sub_batches = batch.next_sub_batches(places);
                 if sub_batches.is_err() && is_overdue {
                     batch.abandon();
                     sub_batches = Ok(Vec::new());
                 }
                 for (group, sub_batch) in sub_batches? {
-                    self.send(
-                        cx,
-                        group,
-                        (kind, number),
-                        Request::Queue(ReplyTo { conn, token }, sub_batch),
-                    );
+                    let request = Request::Queue(ReplyTo { conn, token }, sub_batch);
+                    self.send(cx, group, number, request);
                 }
                 self.advance_batch(cx, number);
             }
@@ -162,38 +154,35 @@ impl Dispatcher {
         else {
             return;
         };
-        match group
-            .filter(|_| it.needs_leader())
-            .map(|it| cx.forwarders.leader(it))
+        // Without a leader, the request waits in the forwarder. The check is repeated when the
+        // reply arrives.
+        if it.needs_leader()
+            && let Some(leader) = group.and_then(|it| cx.forwarders.leader(it))
+            && !leader.is_local
         {
-            Some(Some(leader)) if !leader.is_local => {
-                let error = SubscribeError::NotLeader(leader.id);
-                return self.answer(
-                    cx,
-                    number,
-                    Event::Queue(token, QueueEvent::SubscribeFailed(error)),
-                );
-            }
-            // Without a leader, the request waits in the forwarder. The check is repeated when the
-            // reply arrives.
-            Some(_) | None => {}
+            let event = QueueEvent::SubscribeFailed(SubscribeError::NotLeader(leader.id));
+            return self.answer(cx, number, Event::Queue(token, event));
         }
         let group = *it.sent_to.insert(group.unwrap_or(GroupId::META));
-        let (kind, request, dependents) = (it.kind, it.request.clone(), it.dependents.clone());
+        let (request, dependents) = (it.request.clone(), it.dependents.clone());
         self.pipeline.set_waiting(number, false);
-        self.send(cx, group, (kind, number), request);
+        self.send(cx, group, number, request);
         for request in dependents {
             self.flow.send(cx, group, request);
         }
     }
 
     fn answer(&mut self, cx: &mut Cx<'_>, number: u64, event: Event) {
-        if let Some(operation) = self.pipeline.remove(number) {
-            self.opening
-                .extract_if(operation.token..=operation.token, |_, it| *it == number)
-                .next();
-        }
+        self.remove(number);
         self.flow.emit(cx, GroupId::META, event);
+    }
+
+    fn remove(&mut self, number: u64) {
+        if let Some(operation) = self.pipeline.remove(number)
+            && self.opening.get(&operation.token) == Some(&number)
+        {
+            self.opening.remove(&operation.token);
+        }
     }
 
     /// Replies to the client if the batch is complete, and otherwise updates whether it waits.
@@ -264,24 +253,15 @@ impl Dispatcher {
         if let Some(batch) = batch_of(&event) {
             self.places.on_delivery(batch.queue_id, group);
         }
-        let reply = Kind::of_reply(&event);
-        match (
-            reply.and_then(|it| Some((it.0, self.pipeline.find_sent(group, it)?))),
-            event,
-        ) {
-            (Some((token, (kind, number))), event) => {
-                self.pipeline.on_answered(group, (token, kind), number);
-                self.on_reply(cx, group, number, event);
-            }
-            (None, Event::Queue(token, event)) => self.on_queue_event(cx, group, token, event),
-            (
-                None,
-                Event::Unavailable {
-                    outcome: Outcome::Elsewhere,
-                    ..
-                },
-            ) => {}
-            (None, event) => self.flow.emit(cx, group, event),
+        if let Some(reply) = RequestKind::answered_by(&event)
+            && let Some((kind, number)) = self.pipeline.find_sent(group, reply)
+        {
+            self.pipeline.on_answered(group, (reply.0, kind), number);
+            self.on_reply(cx, group, number, event);
+        } else if let Event::Queue(token, event) = event {
+            self.on_queue_event(cx, group, token, event);
+        } else if !is_misdirected(&event) {
+            self.flow.emit(cx, group, event);
         }
     }
 
@@ -303,9 +283,8 @@ impl Dispatcher {
             }
             taken.into_iter().for_each(|it| self.on_left(cx, it));
         } else if let QueueEvent::Routed(_) | QueueEvent::Reasons(_) = event {
-            let found = self
-                .pipeline
-                .find_sent(group, (token, Kind::Publish, Kind::Transaction));
+            let reply = (token, RequestKind::Publish, RequestKind::Transaction);
+            let found = self.pipeline.find_sent(group, reply);
             if let Some(Work::Batch(batch)) = found
                 .and_then(|it| self.pipeline.get(it.1))
                 .map(|it| &mut it.work)
@@ -338,15 +317,7 @@ impl Dispatcher {
                 }
                 self.advance_batch(cx, number);
             }
-            Some(Work::Single(it))
-                if matches!(
-                    event,
-                    Event::Unavailable {
-                        outcome: Outcome::Elsewhere,
-                        ..
-                    }
-                ) =>
-            {
+            Some(Work::Single(it)) if is_misdirected(&event) => {
                 it.sent_to = None;
                 self.pipeline.set_waiting(number, true);
                 self.forget_group(cx, group);
@@ -396,10 +367,7 @@ impl Dispatcher {
             self.pipeline.set_waiting(number, true);
             return self.forget_group(cx, group);
         }
-        self.pipeline.remove(number);
-        self.opening
-            .extract_if(token..=token, |_, it| *it == number)
-            .next();
+        self.remove(number);
         self.flow.emit(cx, group, event);
         self.on_leader_changed(cx, group);
     }
@@ -410,4 +378,9 @@ const fn unavailable(token: u32) -> Event {
         token,
         outcome: Outcome::NotExecuted,
     }
+}
+
+/// Whether a group has refused a request because it does not serve the queue.
+fn is_misdirected(event: &Event) -> bool {
+    matches!(event, Event::Unavailable { outcome, .. } if *outcome == Outcome::Elsewhere)
 }

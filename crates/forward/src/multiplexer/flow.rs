@@ -3,13 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::{
-    ConnLimits, ConnRequest, Event, GroupId, Millis, PoolChange, QueueEvent, Request, WatchEvent,
-};
+use tanda_model::{ConnLimits, ConnRequest, Event, GroupId, PoolChange, QueueEvent, Request};
 
 use super::forwarders::Cx;
 use super::pools::{Charges, Delivery, Pool};
-use crate::undo::{batch_of, undo_request};
+use crate::event::outbound_bytes;
+use crate::undo::undo_request;
 
 #[derive(Debug)]
 pub(super) struct ConnectionFlow {
@@ -126,11 +125,8 @@ impl ConnectionFlow {
             }
             return;
         }
-        // A peek has no lease expiry, and does not count against the outbound budget.
-        if let Some(batch) = batch_of(&event).filter(|it| it.lease_expires_at != Millis(0)) {
-            self.outbound.add(group, batch.budget_bytes());
-        } else if let Event::Watch(_, WatchEvent::Message(message)) = &event {
-            self.outbound.add(group, message.budget_bytes());
+        if let Some(bytes) = outbound_bytes(&event) {
+            self.outbound.add(group, bytes);
         } else if let Event::Blocked(reason) = &event {
             match reason {
                 Some(_) => self.blocked_by.insert(group),

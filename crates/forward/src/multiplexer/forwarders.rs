@@ -23,7 +23,7 @@ pub(super) enum Requester {
 #[derive(Debug)]
 pub(super) struct Forwarders {
     incarnation: u64,
-    by_group: BTreeMap<GroupId, (Forwarder, Option<Leader>)>,
+    by_group: BTreeMap<GroupId, Forwarder>,
     /// The groups to which [`OWN`] is connected.
     connected: BTreeSet<GroupId>,
     requesters: BTreeMap<u32, Requester>,
@@ -43,26 +43,24 @@ impl Forwarders {
     pub(super) fn new(incarnation: u64) -> Self {
         Self {
             incarnation,
-            by_group: [(GroupId::META, (Forwarder::new(incarnation), None))].into(),
+            by_group: [(GroupId::META, Forwarder::new(incarnation))].into(),
             connected: BTreeSet::new(),
             requesters: BTreeMap::new(),
             next_token: 0,
         }
     }
 
-    fn entry(&mut self, group: GroupId) -> &mut (Forwarder, Option<Leader>) {
-        let new = || (Forwarder::new(self.incarnation), None);
+    fn entry(&mut self, group: GroupId) -> &mut Forwarder {
+        let new = || Forwarder::new(self.incarnation);
         self.by_group.entry(group).or_insert_with(new)
     }
 
     pub(super) fn existing(&mut self, group: GroupId) -> Option<&mut Forwarder> {
-        self.by_group.get_mut(&group).map(|it| &mut it.0)
+        self.by_group.get_mut(&group)
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (GroupId, &mut Forwarder)> {
-        self.by_group
-            .iter_mut()
-            .map(|(group, it)| (*group, &mut it.0))
+        self.by_group.iter_mut().map(|(group, it)| (*group, it))
     }
 
     /// All groups, starting with the meta group.
@@ -71,7 +69,7 @@ impl Forwarders {
     }
 
     pub(super) fn leader(&self, group: GroupId) -> Option<Leader> {
-        self.by_group.get(&group)?.1
+        self.by_group.get(&group)?.leader()
     }
 
     /// Returns whether the leader has changed.
@@ -81,13 +79,13 @@ impl Forwarders {
         group: GroupId,
         leader: Option<Leader>,
     ) -> bool {
-        let (forwarder, known) = self.entry(group);
-        forwarder.set_leader(now, leader);
-        core::mem::replace(known, leader) != leader
+        let previous = self.leader(group);
+        self.entry(group).set_leader(now, leader);
+        previous != leader
     }
 
     pub(super) fn send(&mut self, now: Millis, group: GroupId, request: Request) {
-        let forwarder = &mut self.entry(group).0;
+        let forwarder = self.entry(group);
         forwarder.on_request(now, request);
         // The requests for a group without a leader must not hold up those for the others.
         if forwarder.is_congested() && !forwarder.has_session() && !group.is_meta() {
@@ -132,15 +130,15 @@ impl Forwarders {
     pub(super) fn next_deadline(&self) -> Option<Millis> {
         self.by_group
             .values()
-            .filter_map(|it| it.0.next_deadline())
+            .filter_map(|it| it.next_deadline())
             .min()
     }
 
     pub(super) fn is_congested(&self) -> bool {
-        self.by_group.values().any(|it| it.0.is_congested())
+        self.by_group.values().any(|it| it.is_congested())
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.by_group.values().all(|it| it.0.is_idle())
+        self.by_group.values().all(|it| it.is_idle())
     }
 }

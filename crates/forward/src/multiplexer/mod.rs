@@ -211,29 +211,21 @@ impl Multiplexer {
         } else {
             None
         };
-        match self.forwarders.take_requester(token) {
-            Some(Requester::Engine(caller)) => {
-                let result = if let Some(GroupReply::Return(it)) = reply {
-                    Some(it)
-                } else {
-                    None
-                };
-                self.returns.push((caller, result));
+        match (self.forwarders.take_requester(token), reply) {
+            (Some(Requester::Engine(caller)), Some(GroupReply::Return(it))) => {
+                self.returns.push((caller, Some(it)));
             }
-            Some(Requester::Renewal) => {
-                if let Some(GroupReply::Served(queues)) = reply {
-                    Renewal::on_served(&mut self.forwarders, group, queues);
-                }
+            (Some(Requester::Engine(caller)), _) => self.returns.push((caller, None)),
+            (Some(Requester::Renewal), Some(GroupReply::Served(queues))) => {
+                Renewal::on_served(&mut self.forwarders, group, queues);
             }
-            Some(Requester::Connection(conn)) => {
-                let located = if let Some(GroupReply::Located(it)) = reply {
-                    Some(it)
-                } else {
-                    None
-                };
-                self.with_connection(now, conn, |it, cx| it.on_located(cx, located));
+            (Some(Requester::Connection(conn)), Some(GroupReply::Located(located))) => {
+                self.with_connection(now, conn, |it, cx| it.on_located(cx, Some(located)));
             }
-            None => {}
+            (Some(Requester::Connection(conn)), _) => {
+                self.with_connection(now, conn, |it, cx| it.on_located(cx, None));
+            }
+            (Some(Requester::Renewal) | None, _) => {}
         }
     }
 

@@ -3,22 +3,12 @@
 use std::collections::BTreeMap;
 
 use tanda_model::{
-    AdminReply, AdminRequest, AttachedConsumer, Event, GroupId, Millis, QueueEvent, QueueKey,
-    Request, SubRequest,
+    AdminReply, AdminRequest, AttachedConsumer, Event, GroupId, Millis, QueueKey, Request,
+    SubRequest,
 };
 
 use super::batch::SplitBatch;
-
-/// The kind of a request that has a reply. Tokens of different kinds are independent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
-    Publish,
-    Settle,
-    Transaction,
-    Get,
-    Subscribe,
-    Admin,
-}
+use crate::request_kind::RequestKind;
 
 #[derive(Debug)]
 pub(super) struct Operation {
@@ -46,7 +36,7 @@ pub(super) enum Work {
 /// A request about one queue.
 #[derive(Debug)]
 pub(super) struct Single {
-    pub(super) kind: Kind,
+    pub(super) kind: RequestKind,
     pub(super) key: QueueKey,
     pub(super) request: Request,
     /// Later requests that refer to this one, and must be sent to the same group.
@@ -65,45 +55,10 @@ pub(super) struct Gather {
     pub(super) failure: Option<Event>,
 }
 
-impl Kind {
-    /// The token of a reply, and the first and last kind of request that it may answer.
-    pub(super) fn of_reply(event: &Event) -> Option<(u32, Self, Self)> {
-        let (token, kind) = match event {
-            Event::Queue(token, event) => (
-                token,
-                match event {
-                    QueueEvent::Published(_) => Self::Publish,
-                    QueueEvent::Settled(_) => Self::Settle,
-                    QueueEvent::Committed(..) => Self::Transaction,
-                    QueueEvent::Got(_) => Self::Get,
-                    QueueEvent::Subscribed(..) | QueueEvent::SubscribeFailed(_) => Self::Subscribe,
-                    QueueEvent::Reasons(_)
-                    | QueueEvent::Routed(_)
-                    | QueueEvent::Placed(_)
-                    | QueueEvent::Left(_)
-                    | QueueEvent::Delivery(_)
-                    | QueueEvent::SubscriptionEnded(_) => return None,
-                },
-            ),
-            Event::Admin { token, .. } => (token, Self::Admin),
-            Event::StorageFailed { token } | Event::Unavailable { token, .. } => {
-                return Some((*token, Self::Publish, Self::Admin));
-            }
-            Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => return None,
-        };
-        Some((*token, kind, kind))
-    }
-
-    /// Whether requests of this kind must keep their order when they are refused and resent.
-    pub(super) const fn is_ordered(self) -> bool {
-        matches!(self, Self::Publish | Self::Transaction | Self::Settle)
-    }
-}
-
 impl Gather {
     /// Returns the event for the client once every group has answered.
     pub(super) fn on_reply(&mut self, group: GroupId, event: Event) -> Option<Event> {
-        let token = Kind::of_reply(&event)?.0;
+        let token = RequestKind::answered_by(&event)?.0;
         if let Event::Admin { reply, .. } = event {
             self.replies.insert(group, *reply);
         } else if self.needs_all || group.is_meta() {
@@ -126,11 +81,11 @@ impl Gather {
 impl Single {
     pub(super) fn new(key: QueueKey, request: Request) -> Self {
         let kind = if let Request::Admin { .. } = request {
-            Kind::Admin
+            RequestKind::Admin
         } else if let Request::Sub(..) = request {
-            Kind::Subscribe
+            RequestKind::Subscribe
         } else {
-            Kind::Get
+            RequestKind::Get
         };
         Self {
             kind,

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::{AttachedConsumer, GroupId, Millis, QueueId};
 
-use super::operation::{Kind, Operation, Work};
+use super::operation::{Operation, Work};
+use crate::request_kind::RequestKind;
 
 /// How long an operation waits for its queue to be located.
 const WAIT_MS: u64 = 5_000;
@@ -19,7 +20,7 @@ pub(super) struct Pipeline {
     waiting: BTreeSet<u64>,
     /// The requests in flight. Tokens are not unique: a connection uses one token for all requests
     /// whose replies it ignores.
-    sent: BTreeSet<(GroupId, u32, Kind, u64)>,
+    sent: BTreeSet<(GroupId, u32, RequestKind, u64)>,
     /// For each group, the number of requests in flight that must keep their order.
     ordered: BTreeMap<GroupId, usize>,
     /// Groups that have refused a request. Sending pauses until their requests in flight are
@@ -99,7 +100,12 @@ impl Pipeline {
         }
     }
 
-    pub(super) fn on_sent(&mut self, group: GroupId, (token, kind): (u32, Kind), number: u64) {
+    pub(super) fn on_sent(
+        &mut self,
+        group: GroupId,
+        (token, kind): (u32, RequestKind),
+        number: u64,
+    ) {
         self.sent.insert((group, token, kind, number));
         *self.ordered.entry(group).or_default() += usize::from(kind.is_ordered());
     }
@@ -108,15 +114,20 @@ impl Pipeline {
     pub(super) fn find_sent(
         &self,
         group: GroupId,
-        (token, first, last): (u32, Kind, Kind),
-    ) -> Option<(Kind, u64)> {
+        (token, first, last): (u32, RequestKind, RequestKind),
+    ) -> Option<(RequestKind, u64)> {
         let mut found = self
             .sent
             .range((group, token, first, 0)..=(group, token, last, u64::MAX));
         found.next().map(|it| (it.2, it.3))
     }
 
-    pub(super) fn on_answered(&mut self, group: GroupId, (token, kind): (u32, Kind), number: u64) {
+    pub(super) fn on_answered(
+        &mut self,
+        group: GroupId,
+        (token, kind): (u32, RequestKind),
+        number: u64,
+    ) {
         if self.sent.remove(&(group, token, kind, number)) && kind.is_ordered() {
             self.ordered.entry(group).and_modify(|count| *count -= 1);
         }

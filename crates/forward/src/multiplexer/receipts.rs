@@ -12,7 +12,7 @@ use tanda_model::{
     SettleQueue, Settlement,
 };
 
-use crate::undo::batch_of;
+use crate::event::batch_of;
 
 /// The most deliveries that a node remembers, for all connections together.
 const RECEIPTS_MAX: usize = 1 << 17;

@@ -26,7 +26,7 @@ pub(super) struct SubBatch {
 /// Why a sub-batch has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// A group has rolled back its sub-batch of a transaction.
+    /// A group has rolled back its share of a transaction.
     Refused,
     Unavailable(Outcome),
     Storage,
