@@ -2,7 +2,7 @@
 //! 6](../../../../docs/adr/0006-throttles.md)).
 //!
 //! This module has the declarations, buckets and histories. Waiting messages are tracked per queue
-//! ([`crate::queue::throttled`]).
+//! (`leader::queue::throttled`).
 //!
 //! ```text
 //!  pick ── admit ──► charge ──► permit ── delivery is sent ──► history

@@ -4,7 +4,7 @@
 //! zero or more (AMQP 0-9-1, 3.1.3.3, as RabbitMQ interprets it).
 //!
 //! The patterns form a trie of words. A search visits each node at most once, however many `#` lead
-//! to it ([`search`]).
+//! to it (`search.rs`).
 
 pub(crate) mod positions;
 pub(crate) mod search;

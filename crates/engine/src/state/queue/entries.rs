@@ -50,7 +50,7 @@ pub(crate) struct Entry {
     /// Order within the queue; unlike `id` it changes when the message moves.
     pub(crate) position: u64,
     /// The content's log position. For a transient message, its buffer location; see
-    /// [`super::bodies`].
+    /// [`super::transient`].
     pub(crate) at: Lsn,
     /// Content length.
     pub(crate) len: u32,
@@ -90,7 +90,7 @@ impl Flags {
     pub(crate) const UNCLASSIFIED: Self = Self(8);
     /// Script attributes follow the payload.
     pub(crate) const ATTRIBUTES: Self = Self(16);
-    /// The message has its own expiry time; see [`super::expiry`].
+    /// The message has its own expiry time; see `leader::queue::expiry`.
     pub(crate) const EXPIRES: Self = Self(128);
     const AMQP: Self = Self(32);
     const FIRE: Self = Self(64);
