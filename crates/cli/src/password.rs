@@ -1,11 +1,10 @@
 //! Reads a password from a file, from standard input, or at a prompt that does not echo it.
 
 use std::{
+    fs::File,
     io::{self, Write},
     path::Path,
 };
-
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use crate::{failure::Failure, note::note};
 
@@ -19,24 +18,29 @@ pub(crate) fn from_file(path: &Path) -> Result<String, Failure> {
 /// The first line of standard input.
 pub(crate) fn from_stdin() -> Result<String, Failure> {
     let line = tanda_text::read_lines(io::stdin()).next().transpose();
-    Ok(checked(line.map_err(failed)?.unwrap_or_default()))
+    let line = line.map_err(|error| Failure::io("read the password", error))?;
+    Ok(checked(line.unwrap_or_default()))
 }
 
-/// Prompts on the terminal attached to standard input.
+/// Prompts on standard error, and reads from the terminal.
 pub(crate) fn prompt(label: &str) -> Result<String, Failure> {
-    let stdin = io::stdin();
-    let set = |modes| tcsetattr(&stdin, OptionalActions::Flush, modes).map_err(failed);
-    let before = tcgetattr(&stdin).map_err(failed)?;
-    let mut silent = before.clone();
-    silent.local_modes.remove(LocalModes::ECHO);
-    // Disable echo first, so that input typed as soon as the prompt appears is neither shown nor
-    // lost.
-    set(&silent)?;
-    drop(write!(io::stderr(), "{label}: "));
-    let password = from_stdin();
-    set(&before)?;
-    drop(writeln!(io::stderr()));
-    password
+    let mut stderr = io::stderr();
+    // A process in a new session has no `/dev/tty`.
+    let terminal = File::open("/dev/tty").map_or("/dev/stdin", |_| "/dev/tty");
+    let config = rpassword::ConfigBuilder::new()
+        .input_file_path(terminal)
+        .output_writer(&mut stderr);
+    match rpassword::prompt_password_with_config(format!("{label}: "), config.build()) {
+        Ok(password) => Ok(checked(password)),
+        // Ctrl-D.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            drop(writeln!(stderr));
+            Ok(String::new())
+        }
+        Err(error) => Err(Failure::Usage(format!(
+            "cannot read the password from {terminal}: {error}; pass it in a file"
+        ))),
+    }
 }
 
 /// Warns about surrounding whitespace. It may be intended, but `echo pw > file` on Windows also
@@ -51,10 +55,6 @@ fn checked(password: String) -> String {
 fn first_line(text: &str) -> &str {
     let line = text.split('\n').next().unwrap_or_default();
     line.strip_suffix('\r').unwrap_or(line)
-}
-
-fn failed(error: impl Into<io::Error>) -> Failure {
-    Failure::io("read the password", error.into())
 }
 
 #[cfg(test)]
