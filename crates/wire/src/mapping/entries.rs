@@ -42,9 +42,9 @@ pub(super) fn amqp_entries(
 fn key_text<'a>(key: &firemq::Value<'a>) -> Option<Cow<'a, str>> {
     match fire_shape(key) {
         Shape::Scalar(scalar) => Some(scalar.text()),
-        Shape::Array(_) | Shape::Map(_) => {
-            has_scalar_keys(key).then(|| json::fire_text(key).into())
-        }
+        Shape::Array(_) | Shape::Map(_) if !has_scalar_keys(key) => None,
+        // The text is at most six times the input size, which the caller has bounded.
+        Shape::Array(_) | Shape::Map(_) => json::of_fire(key, usize::MAX).ok().map(Cow::Owned),
     }
 }
 

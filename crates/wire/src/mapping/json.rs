@@ -6,122 +6,86 @@
 use super::entries::{amqp_entries, fire_entries};
 use super::scalar::{Scalar, Shape, amqp_shape, bytes_text, fire_shape};
 use super::{Limit, MapError};
+use crate::amaquet::json::{Writer, escape};
 use crate::{amqp, firemq};
 
-/// Renders a FireMQ key that is an array or map. The text is at most six times the input size,
-/// which the caller has bounded.
-pub(super) fn fire_text(value: &firemq::Value<'_>) -> String {
-    let mut out = String::new();
-    let unlimited = Limit::new(0, usize::MAX);
-    match write_fire(&mut out, value, unlimited) {
-        Ok(()) => out,
-        Err(_) => String::new(),
-    }
+pub(super) fn of_fire(value: &firemq::Value<'_>, bytes_max: usize) -> Result<String, MapError> {
+    render(|out| write_fire(out, value, Limit::new(0, bytes_max)))
 }
 
-/// Appends a FireMQ value.
-pub(super) fn write_fire(
-    out: &mut String,
-    value: &firemq::Value<'_>,
-    limit: Limit,
-) -> Result<(), MapError> {
-    limit.check_output(out.len())?;
+pub(super) fn of_amqp(value: &amqp::Value<'_>, bytes_max: usize) -> Result<String, MapError> {
+    render(|out| write_amqp(out, value, Limit::new(0, bytes_max)))
+}
+
+type Written = Result<(), MapError>;
+
+fn render(write: impl FnOnce(&mut Writer<'_>) -> Written) -> Result<String, MapError> {
+    let mut text = Vec::new();
+    write(&mut Writer::new(&mut text))?;
+    // The writer's output is always UTF-8.
+    Ok(String::from_utf8(text).unwrap_or_default())
+}
+
+fn write_fire(out: &mut Writer<'_>, value: &firemq::Value<'_>, limit: Limit) -> Written {
+    limit.check_output(out.next_offset())?;
     match fire_shape(value) {
         Shape::Scalar(scalar) => write_scalar(out, &scalar),
-        Shape::Array(items) => {
-            out.push('[');
-            for (at, item) in items.iter().enumerate() {
-                write_comma(out, at);
-                write_fire(out, &item, limit)?;
-            }
-            out.push(']');
-        }
-        Shape::Map(map) => {
-            out.push('{');
-            for (at, (key, value)) in fire_entries(map).enumerate() {
-                write_comma(out, at);
-                write_key(out, &key);
-                write_fire(out, &value, limit)?;
-            }
-            out.push('}');
-        }
+        Shape::Array(items) => out.between(b"[]", |out| {
+            items.iter().try_for_each(|it| write_fire(out, &it, limit))
+        })?,
+        Shape::Map(map) => out.between(b"{}", |out| {
+            fire_entries(map).try_for_each(|(key, value)| {
+                write_text(out, &key);
+                write_fire(out.colon(), &value, limit)
+            })
+        })?,
     }
     Ok(())
 }
 
-/// Appends an AMQP value.
-pub(super) fn write_amqp(
-    out: &mut String,
-    value: &amqp::Value<'_>,
-    limit: Limit,
-) -> Result<(), MapError> {
-    limit.check_output(out.len())?;
+fn write_amqp(out: &mut Writer<'_>, value: &amqp::Value<'_>, limit: Limit) -> Written {
+    limit.check_output(out.next_offset())?;
     match amqp_shape(value) {
         Shape::Scalar(scalar) => write_scalar(out, &scalar),
-        Shape::Array(items) => {
-            out.push('[');
-            for (at, item) in items.iter().enumerate() {
-                write_comma(out, at);
-                write_amqp(out, &item?.value, limit)?;
-            }
-            out.push(']');
-        }
-        Shape::Map(table) => {
-            out.push('{');
-            for (at, entry) in amqp_entries(table).enumerate() {
+        Shape::Array(items) => out.between(b"[]", |out| {
+            let mut items = items.iter();
+            items.try_for_each(|it| write_amqp(out, &it?.value, limit))
+        })?,
+        Shape::Map(table) => out.between(b"{}", |out| {
+            amqp_entries(table).try_for_each(|entry| {
                 let (key, value) = entry?;
-                write_comma(out, at);
-                write_key(out, &key);
-                write_amqp(out, &value, limit)?;
-            }
-            out.push('}');
-        }
+                write_text(out, &key);
+                write_amqp(out.colon(), &value, limit)
+            })
+        })?,
     }
     Ok(())
 }
 
-fn write_comma(out: &mut String, at: usize) {
-    if at > 0 {
-        out.push(',');
-    }
-}
-
-fn write_key(out: &mut String, key: &str) {
-    write_text(out, key);
-    out.push(':');
-}
-
-fn write_scalar(out: &mut String, scalar: &Scalar<'_>) {
-    match scalar {
+fn write_scalar(out: &mut Writer<'_>, scalar: &Scalar<'_>) {
+    match *scalar {
         Scalar::Text(bytes) | Scalar::Bin(bytes) => write_text(out, &bytes_text(bytes)),
-        Scalar::F32(value) if !value.is_finite() => out.push_str("null"),
-        Scalar::F64(value) if !value.is_finite() => out.push_str("null"),
-        Scalar::Nil
-        | Scalar::Bool(_)
-        | Scalar::Uint(_)
-        | Scalar::Int(_)
-        | Scalar::F32(_)
-        | Scalar::F64(_)
-        | Scalar::Decimal { .. }
-        | Scalar::Timestamp(_) => out.push_str(&scalar.text()),
+        Scalar::Nil => out.null(),
+        Scalar::Bool(value) => out.bool(value),
+        Scalar::Uint(value) | Scalar::Timestamp(value) => out.u64(value),
+        Scalar::Int(value) => out.i64(value),
+        Scalar::F64(value) => out.f64(value),
+        Scalar::F32(value) if !value.is_finite() => out.null(),
+        Scalar::F32(_) | Scalar::Decimal { .. } => out.raw(&scalar.text()),
     }
 }
 
-/// Appends a JSON string (RFC 8259, section 7).
-fn write_text(out: &mut String, text: &str) {
-    out.push('"');
-    for character in text.chars() {
-        match character {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\0'..=' ' if character != ' ' => {
-                out.push_str(&format!("\\u{:04x}", u32::from(character)));
-            }
-            _ => out.push(character),
+/// Header values are compared as text, so backspace and form feed keep their long escapes.
+fn write_text(out: &mut Writer<'_>, text: &str) {
+    out.quoted(|out| {
+        for part in text.split_inclusive(['\x08', '\x0c']) {
+            let (before, last): (_, &[u8]) = match part.as_bytes() {
+                [before @ .., 0x08] => (before, b"\\u0008"),
+                [before @ .., 0x0c] => (before, b"\\u000c"),
+                all => (all, b""),
+            };
+            escape(out, before);
+            out.extend_from_slice(last);
         }
-    }
-    out.push('"');
+    });
 }

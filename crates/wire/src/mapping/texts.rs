@@ -86,11 +86,7 @@ pub fn fire_text<'a>(
 ) -> Result<Cow<'a, str>, MapError> {
     match fire_shape(value) {
         Shape::Scalar(scalar) => Ok(scalar.text()),
-        Shape::Array(_) | Shape::Map(_) => {
-            let mut text = String::new();
-            json::write_fire(&mut text, value, Limit::new(0, bytes_max))?;
-            Ok(text.into())
-        }
+        Shape::Array(_) | Shape::Map(_) => json::of_fire(value, bytes_max).map(Cow::Owned),
     }
 }
 
@@ -101,11 +97,7 @@ pub fn fire_text<'a>(
 pub fn amqp_text<'a>(value: &amqp::Value<'a>, bytes_max: usize) -> Result<Cow<'a, str>, MapError> {
     match amqp_shape(value) {
         Shape::Scalar(scalar) => Ok(scalar.text()),
-        Shape::Array(_) | Shape::Map(_) => {
-            let mut text = String::new();
-            json::write_amqp(&mut text, value, Limit::new(0, bytes_max))?;
-            Ok(text.into())
-        }
+        Shape::Array(_) | Shape::Map(_) => json::of_amqp(value, bytes_max).map(Cow::Owned),
     }
 }
 

@@ -192,7 +192,7 @@ fn arrays_and_maps_as_json() {
     items.finish();
     let mut inner = MapWriter::begin(map.key("map"));
     inner.entry("b", &Fire::Uint(1));
-    inner.entry("a", &Fire::Uint(2));
+    inner.entry("\x08a\x0c", &Fire::Uint(2));
     inner.entry("b", &Fire::Uint(3));
     inner.finish();
     map.finish();
@@ -215,7 +215,7 @@ fn arrays_and_maps_as_json() {
         serde_json::from_str::<serde_json::Value>(found[0].1).unwrap(),
         list
     );
-    assert_eq!(found[1], ("map", r#"{"a":2,"b":3}"#));
+    assert_eq!(found[1], ("map", r#"{"\u0008a\u000c":2,"b":3}"#));
 
     let mut entries = Vec::new();
     TableWriter::new(&mut entries).array(ShortStr::clip("x-death"), |items| {

@@ -26,6 +26,11 @@ impl<'a> Writer<'a> {
         self.out
     }
 
+    /// The offset in the buffer at which the next value starts.
+    pub(crate) fn next_offset(&self) -> usize {
+        self.out.len() + usize::from(self.needs_comma)
+    }
+
     #[inline]
     fn comma(&mut self) {
         if self.needs_comma {
@@ -51,19 +56,30 @@ impl<'a> Writer<'a> {
     }
 
     #[inline]
-    fn between(&mut self, brackets: &[u8; 2], write: impl FnOnce(&mut Self)) {
+    pub(crate) fn between<R>(
+        &mut self,
+        brackets: &[u8; 2],
+        write: impl FnOnce(&mut Self) -> R,
+    ) -> R {
         let [open, close] = *brackets;
         self.put(&[open]);
         self.needs_comma = false;
-        write(self);
+        let result = write(self);
         self.out.push(close);
         self.needs_comma = true;
+        result
     }
 
     /// Writes a field's key. Its value must follow.
     #[inline]
     pub fn key(&mut self, key: &str) -> &mut Self {
         self.str(key);
+        self.colon()
+    }
+
+    /// Turns the string that was just written into a key.
+    #[inline]
+    pub(crate) fn colon(&mut self) -> &mut Self {
         self.out.push(b':');
         self.needs_comma = false;
         self
@@ -136,12 +152,12 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes text that is known to be one valid JSON value.
-    pub(in crate::amaquet) fn raw(&mut self, json: &str) {
+    pub(crate) fn raw(&mut self, json: &str) {
         self.put(json.as_bytes());
     }
 
     /// Writes a string whose contents `write` appends. They must need no escaping.
-    pub(in crate::amaquet) fn quoted(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+    pub(crate) fn quoted(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         self.put(b"\"");
         write(self.out);
         self.out.push(b'"');
