@@ -6,6 +6,7 @@
 pub mod amaquet;
 pub mod amqp;
 pub mod base64;
+mod code_table;
 pub mod cursor;
 pub mod fila;
 pub mod firemq;

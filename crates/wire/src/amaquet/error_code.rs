@@ -12,16 +12,7 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
-            /// All codes, in the order of the specification.
-            pub const ALL: &'static [Self] = &[$( Self::$variant, )*];
-
-            /// The name on the wire.
-            #[must_use]
-            pub const fn name(self) -> &'static str {
-                match self {
-                    $( Self::$variant => $name, )*
-                }
-            }
+            crate::code_table::code_table!(@names { $( $variant $name, )* });
 
             /// Parses a wire name.
             #[must_use]

@@ -1,132 +1,138 @@
 //! The opcode table (`Opcode Table`): every frame's number, name and direction.
 
-use super::table::code_table;
+use crate::code_table::code_table;
 
 code_table! {
     /// The type of a frame. Each response has its own opcode.
-    pub enum Opcode {
+    pub enum Opcode: u8 else "Unknown" {
         /// To the server: opens a connection with a version, credential and capabilities.
-        Handshake = 0x01,
+        Handshake = 0x01;
         /// To the client: accepts the connection.
-        HandshakeOk = 0x02,
+        HandshakeOk = 0x02;
         /// Either way: asks whether the peer is alive.
-        Ping = 0x03,
+        Ping = 0x03;
         /// Either way: answers a ping.
-        Pong = 0x04,
+        Pong = 0x04;
         /// Either way: announces an orderly close.
-        Disconnect = 0x05,
+        Disconnect = 0x05;
         /// To the server: stores a batch of messages.
-        Enqueue = 0x10,
+        Enqueue = 0x10;
         /// To the client: the result for each message.
-        EnqueueResult = 0x11,
+        EnqueueResult = 0x11;
         /// To the server: subscribes to a queue.
-        Consume = 0x12,
+        Consume = 0x12;
         /// To the client: confirms the subscription.
-        ConsumeOk = 0x13,
+        ConsumeOk = 0x13;
         /// To the client: messages for a subscription.
-        Delivery = 0x14,
+        Delivery = 0x14;
         /// To the server: grants credit to a subscription.
-        Credit = 0x15,
+        Credit = 0x15;
         /// To the server: ends a subscription.
-        CancelConsume = 0x16,
+        CancelConsume = 0x16;
         /// To the server: acknowledges messages.
-        Ack = 0x17,
+        Ack = 0x17;
         /// To the client: the result of each ack.
-        AckResult = 0x18,
+        AckResult = 0x18;
         /// To the server: settles messages as failed.
-        Nack = 0x19,
+        Nack = 0x19;
         /// To the client: the result of each nack.
-        NackResult = 0x1A,
+        NackResult = 0x1A;
         /// To the server: extends leases.
-        ExtendLease = 0x1B,
+        ExtendLease = 0x1B;
         /// To the client: the new expiry of each lease.
-        ExtendLeaseResult = 0x1C,
+        ExtendLeaseResult = 0x1C;
         /// To the client: rejects an entire request.
-        Error = 0xFE,
+        Error = 0xFE;
         /// To the server: creates a queue and its dead-letter queue.
-        CreateQueue = 0xFD,
+        CreateQueue = 0xFD;
         /// To the client: answers `CreateQueue`.
-        CreateQueueResult = 0xFC,
+        CreateQueueResult = 0xFC;
         /// To the server: removes a queue and its dead-letter queue.
-        DeleteQueue = 0xFB,
+        DeleteQueue = 0xFB;
         /// To the client: answers `DeleteQueue`.
-        DeleteQueueResult = 0xFA,
+        DeleteQueueResult = 0xFA;
         /// To the server: reads the statistics of a queue.
-        GetStats = 0xF9,
+        GetStats = 0xF9;
         /// To the client: answers `GetStats`.
-        GetStatsResult = 0xF8,
+        GetStatsResult = 0xF8;
         /// To the server: lists the queues.
-        ListQueues = 0xF7,
+        ListQueues = 0xF7;
         /// To the client: answers `ListQueues`.
-        ListQueuesResult = 0xF6,
+        ListQueuesResult = 0xF6;
         /// To the server: sets one runtime configuration key.
-        SetConfig = 0xF5,
+        SetConfig = 0xF5;
         /// To the client: answers `SetConfig`.
-        SetConfigResult = 0xF4,
+        SetConfigResult = 0xF4;
         /// To the server: reads one runtime configuration key.
-        GetConfig = 0xF3,
+        GetConfig = 0xF3;
         /// To the client: answers `GetConfig`.
-        GetConfigResult = 0xF2,
+        GetConfigResult = 0xF2;
         /// To the server: reads runtime configuration by prefix.
-        ListConfig = 0xF1,
+        ListConfig = 0xF1;
         /// To the client: answers `ListConfig`.
-        ListConfigResult = 0xF0,
+        ListConfigResult = 0xF0;
         /// To the server: moves dead letters back to their queue.
-        Redrive = 0xEF,
+        Redrive = 0xEF;
         /// To the client: answers `Redrive`.
-        RedriveResult = 0xEE,
+        RedriveResult = 0xEE;
         /// To the server: creates an API key.
-        CreateApiKey = 0xED,
+        CreateApiKey = 0xED;
         /// To the client: answers `CreateApiKey`.
-        CreateApiKeyResult = 0xEC,
+        CreateApiKeyResult = 0xEC;
         /// To the server: revokes an API key.
-        RevokeApiKey = 0xEB,
+        RevokeApiKey = 0xEB;
         /// To the client: answers `RevokeApiKey`.
-        RevokeApiKeyResult = 0xEA,
+        RevokeApiKeyResult = 0xEA;
         /// To the server: lists the API keys.
-        ListApiKeys = 0xE9,
+        ListApiKeys = 0xE9;
         /// To the client: answers `ListApiKeys`.
-        ListApiKeysResult = 0xE8,
+        ListApiKeysResult = 0xE8;
         /// To the server: replaces the permissions of a key.
-        SetAcl = 0xE7,
+        SetAcl = 0xE7;
         /// To the client: answers `SetAcl`.
-        SetAclResult = 0xE6,
+        SetAclResult = 0xE6;
         /// To the server: reads the permissions of a key.
-        GetAcl = 0xE5,
+        GetAcl = 0xE5;
         /// To the client: answers `GetAcl`.
-        GetAclResult = 0xE4,
+        GetAclResult = 0xE4;
         /// To the server: reads the state of one throttle.
-        GetThrottleStats = 0xE3,
+        GetThrottleStats = 0xE3;
         /// To the client: answers `GetThrottleStats`.
-        GetThrottleStatsResult = 0xE2,
+        GetThrottleStatsResult = 0xE2;
         /// To the server: reads one bucket of a throttle.
-        GetThrottleBucket = 0xE1,
+        GetThrottleBucket = 0xE1;
         /// To the client: answers `GetThrottleBucket`.
-        GetThrottleBucketResult = 0xE0,
+        GetThrottleBucketResult = 0xE0;
         /// To the server: changes the mutable settings of a queue.
-        UpdateQueue = 0xDF,
+        UpdateQueue = 0xDF;
         /// To the client: answers `UpdateQueue`.
-        UpdateQueueResult = 0xDE,
+        UpdateQueueResult = 0xDE;
         /// To the server: asks which node leads which queue.
-        GetRoutes = 0xDD,
+        GetRoutes = 0xDD;
         /// To the client: answers `GetRoutes`.
-        GetRoutesResult = 0xDC,
+        GetRoutesResult = 0xDC;
         /// To the server: moves all leaders off a node, or stops doing so.
-        DrainNode = 0xDB,
+        DrainNode = 0xDB;
         /// To the client: answers `DrainNode`.
-        DrainNodeResult = 0xDA,
+        DrainNodeResult = 0xDA;
         /// To the server: moves the leader of one queue.
-        MoveQueueLeader = 0xD9,
+        MoveQueueLeader = 0xD9;
         /// To the client: answers `MoveQueueLeader`.
-        MoveQueueLeaderResult = 0xD8,
+        MoveQueueLeaderResult = 0xD8;
         /// To the server: turns rebalancing on, off, or pauses it.
-        SetRebalancing = 0xD7,
+        SetRebalancing = 0xD7;
         /// To the client: answers `SetRebalancing`.
-        SetRebalancingResult = 0xD6,
+        SetRebalancingResult = 0xD6;
         /// To the server: reads nodes, meta leader and rebalancing.
-        GetClusterStatus = 0xD5,
+        GetClusterStatus = 0xD5;
         /// To the client: answers `GetClusterStatus`.
-        GetClusterStatusResult = 0xD4,
+        GetClusterStatusResult = 0xD4;
+    }
+}
+
+impl core::fmt::Display for Opcode {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{} (0x{:02X})", self.name(), self.to_wire())
     }
 }
 

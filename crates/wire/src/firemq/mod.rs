@@ -34,7 +34,6 @@
 
 mod field;
 mod header_struct;
-mod table;
 mod token;
 
 pub mod capability;

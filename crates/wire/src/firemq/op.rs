@@ -2,11 +2,11 @@
 
 use core::fmt;
 
-use super::table::code_table;
+use crate::code_table::code_table;
 
 code_table! {
     /// The type of a frame.
-    pub enum Op: u8 {
+    pub enum Op: u8 else "unknown" {
         /// Opens a session: version, virtual host, credentials.
         Hello = 0x01, "hello", "hello";
         /// Accepts the session.
@@ -62,6 +62,8 @@ code_table! {
         /// The message fetched by `get`.
         GetOk = 0x38, "get_ok", "get and get_ok";
     }
+    /// The section of the specification that describes it; empty for an unknown number.
+    pub const fn section(self) -> &'static str, else "";
 }
 
 /// The number reserved for `commit_offset` of streams. Version 1 treats it as an unknown op.

@@ -2,11 +2,11 @@
 
 use core::fmt;
 
-use super::table::code_table;
+use crate::code_table::code_table;
 
 code_table! {
     /// The reason a request was rejected, a message returned, or a session closed.
-    pub enum ReplyCode: u16 {
+    pub enum ReplyCode: u16 else "unknown" {
         /// A normal shutdown; only in `close`.
         Success = 200, "reply-success", "close";
         /// No queue received a mandatory message; only in `return`.
@@ -36,6 +36,8 @@ code_table! {
         /// A bug in the server.
         InternalError = 541, "internal-error", "error";
     }
+    /// The section of the specification that describes it; empty for an unknown number.
+    pub const fn section(self) -> &'static str, else "";
 }
 
 impl ReplyCode {

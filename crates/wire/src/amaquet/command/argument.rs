@@ -293,16 +293,7 @@ macro_rules! choices {
         }
 
         impl $Name {
-            /// All variants.
-            pub const ALL: &'static [Self] = &[$(Self::$variant,)*];
-
-            /// The string used on the wire.
-            #[must_use]
-            pub const fn name(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $text,)*
-                }
-            }
+            crate::code_table::code_table!(@names { $($variant $text,)* });
         }
 
         impl<'a> Argument<'a> for $Name {
