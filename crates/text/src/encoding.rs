@@ -2,6 +2,8 @@
 
 use std::{borrow::Cow, fs, io, path::Path};
 
+use encoding_rs::{Decoder, DecoderResult, UTF_16BE, UTF_16LE};
+
 pub(crate) const BOM: char = '\u{feff}';
 /// Bytes at the start of an input from which its encoding is detected.
 pub(crate) const SAMPLE_BYTES: usize = 4096;
@@ -139,8 +141,15 @@ pub(crate) enum ByteOrder {
 }
 
 impl ByteOrder {
+    pub(crate) fn decoder(self) -> Decoder {
+        match self {
+            Self::Little => UTF_16LE.new_decoder_with_bom_removal(),
+            Self::Big => UTF_16BE.new_decoder_with_bom_removal(),
+        }
+    }
+
     /// The UTF-16 code units of `bytes`, without an odd last byte.
-    pub(crate) fn units(self, bytes: &[u8]) -> impl Iterator<Item = u16> + Clone {
+    fn units(self, bytes: &[u8]) -> impl Iterator<Item = u16> + Clone {
         let (pairs, _) = bytes.as_chunks::<2>();
         pairs.iter().map(move |pair| match self {
             Self::Little => u16::from_le_bytes(*pair),
@@ -181,21 +190,20 @@ pub(crate) fn utf8(bytes: &[u8], first_line: usize) -> Result<&str, DecodeError>
 }
 
 fn utf16(bytes: &[u8], order: ByteOrder) -> Result<String, DecodeError> {
-    let mut text = String::with_capacity(bytes.len() / 2);
-    let characters = char::decode_utf16(order.units(bytes)).skip_while(|c| *c == Ok(BOM));
-    let mut is_whole = bytes.len().is_multiple_of(2);
-    for character in characters {
-        let Ok(character) = character else {
-            is_whole = false;
-            break;
-        };
-        text.push(character);
-    }
-    if is_whole {
-        return Ok(text);
+    let (text, is_valid) = decode_chunk(&mut order.decoder(), bytes, true);
+    if is_valid {
+        return Ok(text.trim_start_matches(BOM).to_owned());
     }
     let line = 1 + text.matches('\n').count();
     Err(DecodeError::InvalidUtf16 { line })
+}
+
+/// Returns the text before the first invalid character, and whether there is none.
+pub(crate) fn decode_chunk(decoder: &mut Decoder, bytes: &[u8], is_last: bool) -> (String, bool) {
+    let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+    let mut text = String::with_capacity(capacity.unwrap_or_default());
+    let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, is_last);
+    (text, result == DecoderResult::InputEmpty)
 }
 
 #[cfg(test)]

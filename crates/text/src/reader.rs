@@ -5,7 +5,9 @@ use std::{
     io::{self, BufRead, BufReader, Read},
 };
 
-use crate::encoding::{BOM, ByteOrder, DecodeError, Encoding, SAMPLE_BYTES, utf8};
+use encoding_rs::Decoder;
+
+use crate::encoding::{BOM, DecodeError, Encoding, SAMPLE_BYTES, decode_chunk, utf8};
 
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
@@ -21,6 +23,9 @@ pub struct Utf8Reader<R> {
     /// Bytes from the source that are not converted yet.
     input: Vec<u8>,
     output: VecDeque<u8>,
+    /// Set while UTF-16 is being converted.
+    decoder: Option<Decoder>,
+    is_valid: bool,
     /// The line that UTF-16 conversion has reached, from 1.
     line: usize,
     is_at_end: bool,
@@ -36,6 +41,8 @@ impl<R: Read> Utf8Reader<R> {
             encoding: None,
             input: Vec::new(),
             output: VecDeque::new(),
+            decoder: None,
+            is_valid: true,
             line: 1,
             is_at_end: false,
         }
@@ -74,9 +81,7 @@ impl<R: Read> Utf8Reader<R> {
             }
             Encoding::Utf16(order) => {
                 (self.on_conversion)("converting UTF-16 to UTF-8");
-                if order.units(&self.input).next() == Some(0xfeff) {
-                    self.input.drain(..2);
-                }
+                self.decoder = Some(order.decoder());
             }
             Encoding::Utf32 => {}
         }
@@ -92,26 +97,26 @@ impl<R: Read> Utf8Reader<R> {
     }
 
     /// Converts at least one character, unless the input has ended.
-    fn convert(&mut self, order: ByteOrder) -> io::Result<()> {
-        loop {
-            let mut used = 0;
-            for character in char::decode_utf16(order.units(&self.input)).map_while(Result::ok) {
-                used += 2 * character.len_utf16();
-                self.line += usize::from(character == '\n');
-                let mut bytes = [0; 4];
-                self.output
-                    .extend(character.encode_utf8(&mut bytes).bytes());
-            }
-            self.input.drain(..used);
-            if used > 0 || (self.is_at_end && self.input.is_empty()) {
-                return Ok(());
-            }
-            // Fewer than four bytes may be the start of a character.
-            if self.is_at_end || self.input.len() >= 4 {
+    fn convert(&mut self) -> io::Result<()> {
+        while self.output.is_empty() {
+            if !self.is_valid {
                 return Err(DecodeError::InvalidUtf16 { line: self.line }.into());
             }
-            self.fill()?;
+            if self.input.is_empty() && !self.is_at_end {
+                self.fill()?;
+            }
+            let Some(decoder) = &mut self.decoder else {
+                break;
+            };
+            let (text, is_valid) = decode_chunk(decoder, &self.input, self.is_at_end);
+            // A decoder must not be used after its last chunk.
+            self.decoder.take_if(|_| self.is_at_end);
+            self.is_valid = is_valid;
+            self.input.clear();
+            self.line += text.matches('\n').count();
+            self.output.extend(text.as_bytes());
         }
+        Ok(())
     }
 }
 
@@ -125,7 +130,7 @@ impl<R: Read> Read for Utf8Reader<R> {
             match encoding {
                 Encoding::Utf8 if self.is_at_end => {}
                 Encoding::Utf8 => return self.source.read(buffer),
-                Encoding::Utf16(order) => self.convert(order)?,
+                Encoding::Utf16(_) => self.convert()?,
                 Encoding::Utf32 => return Err(DecodeError::Utf32.into()),
             }
         }
