@@ -6,15 +6,15 @@
     reason = "a test stops at what it does not expect"
 )]
 
-use crate::harness::replica::saving_memory;
 use crate::harness::{CONN, Harness, Msg, batch, delivered_ids};
+use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, KeyKind,
-    KeyPart, LeaseMode, MaxLength, MessageId, MissingOrderingKey, Ordering, Output, Overflow,
-    QueueChanges, QueueCounts, QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo, Request,
-    ScriptFailure, Settlement, Span, SubId, SubRequest, VhostId,
+    KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output, Overflow, QueueCounts,
+    QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo, Request, ScriptFailure, Settlement,
+    SubId, SubRequest, VhostId,
 };
 
 struct Random(SplitMix64);
@@ -86,10 +86,7 @@ impl Twins {
         let (mut paged, mut plain) = (Harness::with_config(small), Harness::with_config(config));
         (paged.has_unlogged_weights, plain.has_unlogged_weights) = (true, true);
         for name in QUEUES {
-            let overflow = |overflow| MaxLength {
-                messages: 60,
-                overflow,
-            };
+            let overflow = |overflow| build::max_length(60, overflow);
             let spec = QueueSpec {
                 name: name.to_owned(),
                 lease_ms: 3_600_000,
@@ -205,10 +202,7 @@ impl Twins {
             }
             let settlement = match self.random.below(8) {
                 0..=3 => Settlement::Ack,
-                4 => Settlement::Fail {
-                    error: Span::default(),
-                    retry_after_ms: Some(self.random.below(1_000) as u64),
-                },
+                4 => build::failure(Some(self.random.below(1_000) as u64)),
                 5 => Settlement::Requeue,
                 _ => Settlement::Reject,
             };
@@ -287,10 +281,7 @@ impl Twins {
 
 fn by_header(name: &str) -> Ordering {
     let (kind, name) = (KeyKind::Header, name.to_owned());
-    Ordering::Key {
-        key: vec![KeyPart { kind, name }],
-        missing: MissingOrderingKey::Reject,
-    }
+    build::ordered_by(vec![KeyPart { kind, name }], MissingOrderingKey::Reject)
 }
 
 fn classify(h: &mut Harness, messages: &[Msg]) -> Vec<Output> {
@@ -303,26 +294,14 @@ fn classify(h: &mut Harness, messages: &[Msg]) -> Vec<Output> {
 }
 
 fn set_script(h: &mut Harness, text: &str) -> AdminReply {
-    let changes = QueueChanges {
-        on_enqueue: Some(Some(text.to_owned())),
-        ..QueueChanges::default()
-    };
+    let changes = build::on_enqueue_change(Some(text.to_owned()));
     let name = CLASSIFIED.to_owned();
     let changes = Box::new(changes);
-    h.admin(AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-        changes,
-    })
+    h.admin(build::update_queue(name, changes))
 }
 
 fn redrive(h: &mut Harness, name: &str, count: u64) -> AdminReply {
-    h.admin(AdminRequest::Redrive {
-        vhost: VhostId::DEFAULT,
-        name: name.to_owned(),
-        count,
-        reclassify: Reclassify::All,
-    })
+    h.admin(build::redrive(name, count, Reclassify::All))
 }
 
 /// Discards the outputs produced before the restart.

@@ -10,12 +10,12 @@
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnRequest, CreateQueueError, EngineConfig, Event, Limit,
     MemoryUser, Output, PublishBatch, PublishError, PublishResult, QueueEvent, QueueRequest,
-    QueueSpec, ReplyTo, Request, SettleBatch, VhostId,
+    QueueSpec, Request, SettleBatch, VhostId,
 };
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{self, World, dead_to};
-use crate::harness::{CONN, Harness, Msg, batch};
+use crate::harness::{CONN, Harness, Msg, batch, build};
 
 const LIMIT_BYTES: u64 = 2 << 20;
 const WINDOW_MS: u64 = 60_000;
@@ -87,10 +87,7 @@ impl Broker {
     }
 
     fn ask(&mut self, request: QueueRequest) -> Told {
-        let reply = ReplyTo {
-            conn: CONN,
-            token: 1,
-        };
+        let reply = build::reply_to(CONN, 1);
         let (mut told, mut reasons) = (Told::default(), None);
         for output in self.w.h.handle(Request::Queue(reply, request)) {
             match output.event {
@@ -309,11 +306,7 @@ fn explain_names_the_keys_of_a_purged_queue_also_for_its_dead_letter_queue() {
     b.purge("q");
     measure(&mut b.w.h, LIMIT_BYTES / 2);
     let [own, dead_letters] = ["q", "q.dlq"].map(|name| {
-        let request = AdminRequest::Explain {
-            vhost: VhostId::DEFAULT,
-            name: name.to_owned(),
-            message: None,
-        };
+        let request = build::explain(name, None);
         match b.w.h.admin(request) {
             AdminReply::Explained(it) => it.unwrap().details,
             other => panic!("{other:?}"),

@@ -3,37 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use crate::harness::replica::saving_memory;
+use crate::harness::random::Random;
 use crate::harness::{Harness, Msg, delivered_ids, deliveries};
+use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+use rand_xoshiro::rand_core::SeedableRng as _;
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryDurability, EngineConfig,
     Event, KeyKind, KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output,
-    PublishResult, QueueChanges, QueueSpec, Request, Settlement, Span, SubId, SubRequest, VhostId,
+    PublishResult, QueueChanges, QueueSpec, Request, Settlement, SubId, SubRequest, VhostId,
 };
 
-struct Random(SplitMix64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0.next_u64()
-    }
-
-    fn below(&mut self, n: u64) -> u64 {
-        self.next() % n
-    }
-
-    fn chance(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-}
-
 fn key(kind: KeyKind, name: &str) -> Vec<KeyPart> {
-    vec![KeyPart {
-        kind,
-        name: name.to_owned(),
-    }]
+    vec![build::key_part(kind, name)]
 }
 
 fn specs() -> Vec<QueueSpec> {
@@ -55,10 +37,7 @@ fn specs() -> Vec<QueueSpec> {
         },
         QueueSpec {
             name: "grouped".to_owned(),
-            ordering: Ordering::Key {
-                key: key(KeyKind::Header, "account"),
-                missing,
-            },
+            ordering: build::ordered_by(key(KeyKind::Header, "account"), missing),
             backoff: Some(Backoff::None),
             ..plain.clone()
         },
@@ -176,14 +155,8 @@ impl World {
             let (queue, id) = self.held.swap_remove(index);
             let settlement = match self.random.below(10) {
                 0..=4 => Settlement::Ack,
-                5 => Settlement::Fail {
-                    error: Span::default(),
-                    retry_after_ms: None,
-                },
-                6 => Settlement::Fail {
-                    error: Span::default(),
-                    retry_after_ms: Some(0),
-                },
+                5 => build::failure(None),
+                6 => build::failure(Some(0)),
                 7 => Settlement::Requeue,
                 8 => Settlement::Reject,
                 _ => Settlement::Extend {
@@ -258,21 +231,13 @@ impl World {
     fn admin(&mut self) {
         let name = self.queue().to_owned();
         let request = match self.random.below(6) {
-            0 | 1 => AdminRequest::Redrive {
-                vhost: VhostId::DEFAULT,
-                name: format!("{name}.dlq"),
-                count: self.random.below(3),
-                reclassify: tanda_engine::Reclassify::All,
-            },
-            2 => AdminRequest::QueueStats {
-                vhost: VhostId::DEFAULT,
-                name,
-            },
-            3 => AdminRequest::Explain {
-                vhost: VhostId::DEFAULT,
-                name,
-                message: self.expected.keys().next().copied(),
-            },
+            0 | 1 => build::redrive(
+                format!("{name}.dlq"),
+                self.random.below(3),
+                tanda_engine::Reclassify::All,
+            ),
+            2 => build::queue_stats(name),
+            3 => build::explain(name, self.expected.keys().next().copied()),
             4 => AdminRequest::SetConfig {
                 key: name,
                 value: "v".to_owned(),
@@ -282,17 +247,10 @@ impl World {
                     lease_ms: Some(300 + self.random.below(500)),
                     ..QueueChanges::default()
                 };
-                AdminRequest::UpdateQueue {
-                    vhost: VhostId::DEFAULT,
-                    name,
-                    changes: Box::new(changes),
-                }
+                build::update_queue(name, changes)
             }
         };
-        let reply = tanda_engine::ReplyTo {
-            conn: crate::harness::CONN,
-            token: 9,
-        };
+        let reply = build::reply_to(crate::harness::CONN, 9);
         let mut out = self.h.handle(Request::Admin { reply, request });
         out.extend(self.h.run());
         assert!(

@@ -8,32 +8,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::harness::replica::saving_memory;
+use crate::harness::random::Random;
 use crate::harness::{CONN, Harness, Msg, batch, settle_batch};
+use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+use rand_xoshiro::rand_core::SeedableRng as _;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, Event, KeyKind, KeyPart, MessageId, Millis,
-    Ordering, Output, PublishResult, QueueChanges, QueueEvent, QueueRequest, QueueSpec, Reclassify,
-    ReplyTo, Request, ScriptFailure, ScriptJob, ScriptOutcome, Settlement, Span, SubId, SubRequest,
-    VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, Event, KeyKind, MessageId, Millis, Ordering,
+    Output, PublishResult, QueueChanges, QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo,
+    Request, ScriptFailure, ScriptJob, ScriptOutcome, Settlement, SubId, SubRequest,
 };
-
-struct Random(SplitMix64);
-
-impl Random {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0.next_u64() % n
-    }
-
-    fn chance(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-
-    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
-        all[usize::try_from(self.below(all.len() as u64)).unwrap()]
-    }
-}
 
 /// On script failure the queues, in order: reject; park; park and keep order; park, give up and
 /// drop late duplicates.
@@ -41,10 +25,7 @@ const QUEUES: [&str; 4] = ["refuses", "parks", "strict", "gives-up"];
 const SCRIPTS: [&str; 3] = ["s1", "s2", "s3"];
 
 fn spec(name: &str) -> QueueSpec {
-    let order = KeyPart {
-        kind: KeyKind::Attribute,
-        name: "order".to_owned(),
-    };
+    let order = build::key_part(KeyKind::Attribute, "order");
     QueueSpec {
         name: name.to_owned(),
         on_enqueue: Some("s1".to_owned()),
@@ -207,10 +188,7 @@ impl World {
         let settlement = if ack {
             Settlement::Ack
         } else {
-            Settlement::Fail {
-                error: Span::default(),
-                retry_after_ms,
-            }
+            build::failure(retry_after_ms)
         };
         let token = self.h.token();
         let reply = ReplyTo { conn: CONN, token };
@@ -273,12 +251,11 @@ impl World {
         let name = self.random.pick(&QUEUES).to_owned();
         if self.random.chance(50) {
             let modes = [Reclassify::All, Reclassify::Unclassified, Reclassify::None];
-            let request = AdminRequest::Redrive {
-                vhost: VhostId::DEFAULT,
-                name: name + ".dlq",
-                count: self.random.below(3),
-                reclassify: self.random.pick(&modes),
-            };
+            let request = build::redrive(
+                name + ".dlq",
+                self.random.below(3),
+                self.random.pick(&modes),
+            );
             return self.admin(request);
         }
         let mut changes = QueueChanges::default();
@@ -292,11 +269,7 @@ impl World {
             changes.on_failure = Some(Some(decide));
         }
         let changes = Box::new(changes);
-        self.admin(AdminRequest::UpdateQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-            changes,
-        });
+        self.admin(build::update_queue(name, changes));
     }
 
     fn restart(&mut self) {
@@ -317,11 +290,7 @@ impl World {
     }
 
     fn counts(&mut self, name: &str) -> tanda_engine::QueueCounts {
-        let name = name.to_owned();
-        match self.h.admin(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        }) {
+        match self.h.admin(build::inspect_queue(name)) {
             AdminReply::Inspected(Ok(it)) => it.counts,
             other => panic!("{other:?}"),
         }
@@ -366,22 +335,18 @@ impl World {
             self.see(&out);
         }
         for name in QUEUES {
-            let reply = self.h.admin(AdminRequest::UpdateQueue {
-                vhost: VhostId::DEFAULT,
-                name: name.to_owned(),
-                changes: Box::new(QueueChanges {
+            let reply = self.h.admin(build::update_queue(
+                name,
+                QueueChanges {
                     on_enqueue: Some(Some("good".to_owned())),
                     on_failure: Some(None),
                     ..QueueChanges::default()
-                }),
-            });
+                },
+            ));
             assert_eq!(reply, AdminReply::Updated(Ok(())));
-            let reply = self.h.admin(AdminRequest::Redrive {
-                vhost: VhostId::DEFAULT,
-                name: format!("{name}.dlq"),
-                count: 0,
-                reclassify: Reclassify::All,
-            });
+            let reply = self
+                .h
+                .admin(build::redrive(format!("{name}.dlq"), 0, Reclassify::All));
             assert!(matches!(reply, AdminReply::Redriven(Ok(_))), "{reply:?}");
         }
         for name in QUEUES {

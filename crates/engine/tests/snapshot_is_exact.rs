@@ -4,44 +4,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::harness::replica::saving_memory;
+use crate::harness::random::Random;
 use crate::harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
+use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+use rand_xoshiro::rand_core::SeedableRng as _;
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryBatch, DeliveryDurability,
-    EngineConfig, Event, Journal, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId,
-    MessageStatus, MissingThrottleKey, Moved, Ordering, Output, Overflow, PublishResult,
-    QueueChanges, QueueEvent, QueueRequest, QueueSpec, Rebalancing, Reclassify, ReplyTo, Request,
-    ScriptJob, SegmentUse, Settlement, Span, SubId, SubRequest, SubscribeSpec, SurvivorCursor,
-    ThrottleLimit, ThrottleSpec, VhostId,
+    EngineConfig, Event, Journal, KeyKind, KeyPart, LeaseMode, Lsn, MessageId, MessageStatus,
+    MissingThrottleKey, Moved, Ordering, Output, Overflow, PublishResult, QueueChanges, QueueEvent,
+    QueueRequest, QueueSpec, Rebalancing, Reclassify, Request, ScriptJob, SegmentUse, Settlement,
+    SubId, SubRequest, SubscribeSpec, SurvivorCursor, ThrottleLimit, ThrottleSpec, VhostId,
 };
-
-struct Random(SplitMix64);
-
-impl Random {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0.next_u64() % n
-    }
-
-    fn pick<T: Copy>(&mut self, of: &[T]) -> T {
-        of[usize::try_from(self.below(of.len() as u64)).unwrap()]
-    }
-
-    fn chance(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-}
 
 const KEYS: [&str; 4] = ["", "a", "b", "c"];
 /// A queue that is repeatedly created and deleted.
 const RECREATED: &str = "passing";
 
 fn spec(name: &str, fast: bool) -> QueueSpec {
-    let account = KeyPart {
-        kind: KeyKind::Header,
-        name: "account".to_owned(),
-    };
+    let account = build::key_part(KeyKind::Header, "account");
     QueueSpec {
         name: name.to_owned(),
         lease_ms: 700,
@@ -50,16 +31,12 @@ fn spec(name: &str, fast: bool) -> QueueSpec {
         dedup_window_ms: 900,
         ordering: match name {
             "whole" => Ordering::Queue,
-            "grouped" => Ordering::Key {
-                key: vec![account],
-                missing: tanda_engine::MissingOrderingKey::Unordered,
-            },
+            "grouped" => {
+                build::ordered_by(vec![account], tanda_engine::MissingOrderingKey::Unordered)
+            }
             _ => Ordering::None,
         },
-        max_length: (name == "bounded").then_some(MaxLength {
-            messages: 12,
-            overflow: Overflow::DropHead,
-        }),
+        max_length: (name == "bounded").then_some(build::max_length(12, Overflow::DropHead)),
         durability: if fast && name == "other" {
             DeliveryDurability::Fast
         } else {
@@ -88,10 +65,7 @@ fn throttles(queue: &str) -> Vec<ThrottleSpec> {
         key: key.to_vec(),
         missing: MissingThrottleKey::SharedBucket,
     };
-    let part = |kind, name: &str| KeyPart {
-        kind,
-        name: name.to_owned(),
-    };
+    let part = |kind, name: &str| build::key_part(kind, name);
     vec![
         throttle("all", (12, 2_000), &[]),
         throttle("account", (4, 1_500), &[part(KeyKind::Header, "account")]),
@@ -102,10 +76,7 @@ fn throttles(queue: &str) -> Vec<ThrottleSpec> {
 const SCRIPTS: [&str; 3] = ["s1", "s2", "s3"];
 
 fn scripted(name: &str) -> QueueSpec {
-    let order = KeyPart {
-        kind: KeyKind::Attribute,
-        name: "order".to_owned(),
-    };
+    let order = build::key_part(KeyKind::Attribute, "order");
     QueueSpec {
         name: name.to_owned(),
         on_enqueue: Some("s1".to_owned()),
@@ -305,10 +276,7 @@ impl World {
             messages.push(message);
         }
         let batch = batch(&messages);
-        let reply = ReplyTo {
-            conn: CONN,
-            token: 9,
-        };
+        let reply = build::reply_to(CONN, 9);
         let out = self
             .h
             .handle(Request::Queue(reply, QueueRequest::Publish(batch)));
@@ -322,11 +290,7 @@ impl World {
             let out = self.h.finish(job);
             self.take(&out);
             for name in SCRIPTED {
-                let name = name.to_owned();
-                if let AdminReply::Inspected(Ok(it)) = self.h.admin(AdminRequest::InspectQueue {
-                    vhost: VhostId::DEFAULT,
-                    name,
-                }) {
+                if let AdminReply::Inspected(Ok(it)) = self.h.admin(build::inspect_queue(name)) {
                     self.unclassified += it.counts.unclassified;
                 }
             }
@@ -335,18 +299,11 @@ impl World {
 
     fn change_script(&mut self) {
         let keep = self.random.chance(80);
-        let request = AdminRequest::UpdateQueue {
-            vhost: VhostId::DEFAULT,
-            name: self.random.pick(&SCRIPTED).to_owned(),
-            changes: Box::new(QueueChanges {
-                on_enqueue: Some(keep.then(|| self.random.pick(&SCRIPTS).to_owned())),
-                ..QueueChanges::default()
-            }),
-        };
-        let reply = ReplyTo {
-            conn: CONN,
-            token: 9,
-        };
+        let request = build::update_queue(
+            self.random.pick(&SCRIPTED).to_owned(),
+            build::on_enqueue_change(keep.then(|| self.random.pick(&SCRIPTS).to_owned())),
+        );
+        let reply = build::reply_to(CONN, 9);
         let out = self.h.handle(Request::Admin { reply, request });
         self.take(&out);
     }
@@ -356,10 +313,7 @@ impl World {
             let index = usize::try_from(self.random.below(self.held.len() as u64)).unwrap();
             let (queue, id) = self.held.swap_remove(index);
             let after = Some(self.some_ms());
-            let fail = |retry_after_ms| Settlement::Fail {
-                error: Span::default(),
-                retry_after_ms,
-            };
+            let fail = |retry_after_ms| build::failure(retry_after_ms);
             let settlement = match self.random.below(9) {
                 0..=3 => Settlement::Ack,
                 4 => fail(None),
@@ -371,10 +325,7 @@ impl World {
                 },
             };
             let batch = settle_batch(&queue, &[(id, settlement)]);
-            let reply = ReplyTo {
-                conn: CONN,
-                token: 9,
-            };
+            let reply = build::reply_to(CONN, 9);
             self.h
                 .handle(Request::Queue(reply, QueueRequest::Settle(batch)));
             if matches!(settlement, Settlement::Extend { .. }) {
@@ -389,10 +340,7 @@ impl World {
         self.h.connect(conn);
         let queue = self.queue_or_dead_letters();
         let name = queue.clone();
-        let reply = self.h.admin(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        });
+        let reply = self.h.admin(build::inspect_queue(name));
         if !matches!(reply, AdminReply::Inspected(Ok(_))) {
             return;
         }
@@ -405,13 +353,7 @@ impl World {
         } else {
             Vec::new()
         };
-        let spec = SubscribeSpec {
-            queue,
-            credit,
-            lease,
-            throttles,
-            ..SubscribeSpec::default()
-        };
+        let spec = build::subscribe_spec(queue, credit, lease, throttles);
         let sub = self.h.subscribe_with(conn, spec);
         self.subs.push(sub);
     }
@@ -449,16 +391,12 @@ impl World {
         let delete = self.random.chance(50);
         let modes = [Reclassify::All, Reclassify::Unclassified, Reclassify::None];
         let request = match self.random.below(8) {
-            0..=2 => AdminRequest::Redrive {
-                vhost: VhostId::DEFAULT,
-                name: format!("{name}.dlq"),
-                count: self.random.below(3),
-                reclassify: self.random.pick(&modes),
-            },
-            3 => AdminRequest::PurgeQueue {
-                vhost: VhostId::DEFAULT,
-                name,
-            },
+            0..=2 => build::redrive(
+                format!("{name}.dlq"),
+                self.random.below(3),
+                self.random.pick(&modes),
+            ),
+            3 => build::purge_queue(name),
             4 => AdminRequest::SetConfig {
                 key: name,
                 value: self.random.below(3).to_string(),
@@ -466,28 +404,21 @@ impl World {
             5 => AdminRequest::SetRebalancing(Rebalancing::Paused {
                 pause_ms: self.random.below(9),
             }),
-            6 if delete => AdminRequest::DeleteQueue {
-                vhost: VhostId::DEFAULT,
-                name: RECREATED.to_owned(),
-            },
+            6 if delete => build::delete_queue(RECREATED),
             6 => AdminRequest::CreateQueue(Box::new(spec(RECREATED, self.fast))),
-            _ => AdminRequest::UpdateQueue {
-                vhost: VhostId::DEFAULT,
+            _ => build::update_queue(
                 name,
-                changes: Box::new(QueueChanges {
+                QueueChanges {
                     max_attempts: Some(u32::try_from(1 + self.random.below(4)).unwrap()),
                     ..QueueChanges::default()
-                }),
-            },
+                },
+            ),
         };
         let purge = matches!(request, AdminRequest::PurgeQueue { .. });
         if purge && !self.random.chance(50) {
             return;
         }
-        let reply = ReplyTo {
-            conn: CONN,
-            token: 9,
-        };
+        let reply = build::reply_to(CONN, 9);
         let out = self.h.handle(Request::Admin { reply, request });
         self.take(&out);
         self.forget_ended_subs(&out);
@@ -729,24 +660,14 @@ fn observe(h: &mut Harness, ids: &[MessageId], of: Of<'_>) -> Vec<String> {
     for queue in &queues {
         let name = queue.name.clone();
         seen.push(format!("{queue:?}"));
-        let stats = h.admin(AdminRequest::QueueStats {
-            vhost: VhostId::DEFAULT,
-            name: name.clone(),
-        });
+        let stats = h.admin(build::queue_stats(name.clone()));
         seen.push(format!("{name}: {stats:?}"));
-        let details = h.admin(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name: name.clone(),
-        });
+        let details = h.admin(build::inspect_queue(name.clone()));
         seen.push(format!("{details:?}"));
         for message in ids.iter().rev().take(80) {
             let message = Some(*message);
             let name = name.clone();
-            let place = h.admin(AdminRequest::Explain {
-                vhost: VhostId::DEFAULT,
-                name,
-                message,
-            });
+            let place = h.admin(build::explain(name, message));
             if let AdminReply::Explained(Ok(mut place)) = place {
                 if let Some(MessageStatus::Ready { ahead_in_key, .. }) = &mut place.message {
                     // The position within a page is unknown until the page is read.

@@ -8,13 +8,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::harness::replica::saving_memory;
 use crate::harness::{Harness, Msg};
+use crate::harness::{build, replica::saving_memory};
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryDurability, EngineConfig,
-    Event, KeyKind, KeyPart, LeaseMode, MessageId, Millis, MissingOrderingKey, MissingThrottleKey,
-    Ordering, Output, QueueEvent, QueueSpec, ReplyTo, Request, Settlement, Span, SubId, SubRequest,
-    SubscribeSpec, ThrottleLimit, ThrottleSpec, VhostId,
+    AdminReply, ConnId, ConnRequest, DeliveryDurability, EngineConfig, Event, KeyKind, KeyPart,
+    LeaseMode, MessageId, Millis, MissingOrderingKey, MissingThrottleKey, Ordering, Output,
+    QueueEvent, QueueSpec, Request, Settlement, Span, SubId, SubRequest, ThrottleLimit,
+    ThrottleSpec,
 };
 
 struct Rng(u64);
@@ -32,10 +32,7 @@ impl Rng {
 const QUEUES: [&str; 3] = ["plain", "fast", "grouped"];
 
 fn part(kind: KeyKind, name: &str) -> KeyPart {
-    KeyPart {
-        kind,
-        name: name.to_owned(),
-    }
+    build::key_part(kind, name)
 }
 
 /// Declared by every subscriber, so that they always apply.
@@ -109,10 +106,10 @@ impl World {
                     DeliveryDurability::Committed
                 },
                 ordering: if name == "grouped" {
-                    Ordering::Key {
-                        key: vec![part(KeyKind::Header, "group")],
-                        missing: MissingOrderingKey::Unordered,
-                    }
+                    build::ordered_by(
+                        vec![part(KeyKind::Header, "group")],
+                        MissingOrderingKey::Unordered,
+                    )
                 } else {
                     Ordering::None
                 },
@@ -168,19 +165,10 @@ impl World {
     fn subscribe(&mut self, queue: &str, credit: Option<u32>) {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
-        let limits = ConnLimits {
-            outbound_bytes_max: 1 << 30,
-            subscriptions_max: 8,
-        };
+        let limits = build::conn_limits(1 << 30, 8);
         self.h
             .handle(Request::Conn(conn, ConnRequest::Connect(limits)));
-        let spec = SubscribeSpec {
-            queue: queue.to_owned(),
-            credit,
-            lease: LeaseMode::Timed,
-            throttles: throttles(),
-            ..SubscribeSpec::default()
-        };
+        let spec = build::subscribe_spec(queue, credit, LeaseMode::Timed, throttles());
         let sub = self.h.subscribe_with(conn, spec);
         self.subs.push(sub);
     }
@@ -337,15 +325,8 @@ impl World {
     }
 
     fn depth(&mut self, queue: &str) -> u64 {
-        let name = queue.to_owned();
-        let request = AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        };
-        let reply = ReplyTo {
-            conn: crate::harness::CONN,
-            token: self.h.token(),
-        };
+        let request = build::inspect_queue(queue);
+        let reply = build::reply_to(crate::harness::CONN, self.h.token());
         let mut out = self.h.handle(Request::Admin { reply, request });
         match out.pop().unwrap().event {
             Event::Admin { reply, .. } => match *reply {

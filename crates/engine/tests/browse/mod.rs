@@ -11,16 +11,11 @@ use tanda_engine::manage::browse::{
 };
 use tanda_engine::{AdminCall, Content, EngineConfig, Reclassify, VhostId};
 
-use crate::harness::Harness;
+use crate::harness::{Harness, build};
 
 /// Lanes are paged from their third message on.
 fn paging() -> EngineConfig {
-    EngineConfig {
-        segment_shift: 12,
-        page_messages: 3,
-        lane_hot: 2,
-        ..EngineConfig::default()
-    }
+    build::paging_config(3, 2)
 }
 
 fn ask<C: AdminCall>(h: &mut Harness, call: C) -> C::Reply {

@@ -10,7 +10,7 @@ use tanda_engine::{
 };
 
 use super::{containing, paging, payload, payloads, peek_all, peek_request, redrive};
-use crate::harness::{CONN, Harness, Msg, batch, delivered_ids, settle_batch};
+use crate::harness::{CONN, Harness, Msg, batch, build, delivered_ids, settle_batch};
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -76,10 +76,7 @@ impl Run {
     }
 
     fn reply(&mut self) -> ReplyTo {
-        ReplyTo {
-            conn: CONN,
-            token: self.h.token(),
-        }
+        build::reply_to(CONN, self.h.token())
     }
 
     fn start(&mut self, call: impl AdminCall) {

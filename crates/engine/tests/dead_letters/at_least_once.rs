@@ -7,6 +7,7 @@ use tanda_engine::{
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, REJECT, World, dead_to, table};
+use crate::harness::build;
 
 pub(crate) const AT_LEAST_ONCE: (&str, Value<'_>) =
     ("x-dead-letter-strategy", Value::text("at-least-once"));
@@ -20,11 +21,7 @@ const fn max_length(messages: i32) -> (&'static str, Value<'static>) {
 }
 
 fn problem(w: &mut World, queue: &str) -> Option<DeadLetterProblem> {
-    let request = AdminRequest::Explain {
-        vhost: VhostId::DEFAULT,
-        name: queue.to_owned(),
-        message: None,
-    };
+    let request = build::explain(queue, None);
     match w.h.admin(request) {
         AdminReply::Explained(Ok(explanation)) => explanation.dead_letter_problem,
         other => panic!("{other:?}"),

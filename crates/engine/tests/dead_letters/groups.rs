@@ -3,12 +3,12 @@
 use tanda_engine::{
     AdminReply, AdminRequest, CALLS, DeadLetterFate, DeadLetterProblem, EngineConfig, Event,
     GroupId, GroupReply, GroupRequest, Merge, PublishError, PublishResult, QueueRequest, ReplyTo,
-    Request, VhostId,
+    Request,
 };
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, World, dead_to, publish_batch};
-use crate::harness::CONN;
+use crate::harness::{CONN, build};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Loss {
@@ -51,10 +51,7 @@ fn handle(w: &mut World, reply: ReplyTo, request: impl Into<AdminRequest>) -> Op
     answer
 }
 
-const CLIENT: ReplyTo = ReplyTo {
-    conn: CONN,
-    token: 0,
-};
+const CLIENT: ReplyTo = build::reply_to(CONN, 0);
 
 /// Carries the engine's calls for some seconds.
 fn carry(w: &mut World, loss: Loss, seconds: u64) {
@@ -85,12 +82,7 @@ fn overflow(w: &mut World, name: &str) {
 }
 
 fn delete_source(w: &mut World) {
-    let request = AdminRequest::RemoveQueue {
-        vhost: VhostId::DEFAULT,
-        name: "in".to_owned(),
-        if_unused: false,
-        if_empty: false,
-    };
+    let request = build::remove_queue("in");
     handle(w, CLIENT, request);
 }
 

@@ -1,9 +1,10 @@
 //! Queue TTL and delivery limits.
 
-use tanda_engine::{Held, LeaseMode, Request, Settlement, Span, SubRequest};
+use tanda_engine::{Held, LeaseMode, Request, Settlement, SubRequest};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, REQUEUE, World, dead_to};
+use crate::harness::build;
 
 #[test]
 fn the_shorter_of_message_and_queue_ttl_applies() {
@@ -214,10 +215,7 @@ fn the_delivery_limit_holds_for_timed_leases_that_fail_or_end() {
     w.consume_with("q", LeaseMode::Timed);
     w.send(&Msg::to("q", "fails"));
     w.send(&Msg::to("q", "forgotten"));
-    let fail = Settlement::Fail {
-        error: Span::default(),
-        retry_after_ms: None,
-    };
+    let fail = build::failure(None);
     w.settle("fails", fail);
     w.settle("fails", fail);
     w.advance(600_000);

@@ -3,26 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+use rand_xoshiro::rand_core::SeedableRng as _;
 use tanda_engine::{Lsn, PublishResult, Settlement};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::at_least_once::AT_LEAST_ONCE;
 use crate::dead_letters::world::{Msg, REJECT, REQUEUE, World, dead_to};
-
-struct Random(SplitMix64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0.next_u64() % bound
-    }
-}
-
-impl Random {
-    fn index(&mut self, bound: usize) -> usize {
-        usize::try_from(self.below(bound as u64)).unwrap()
-    }
-}
+use crate::harness::random::Random;
 
 const QUEUES: [&str; 4] = ["in", "short", "wait", "dead"];
 

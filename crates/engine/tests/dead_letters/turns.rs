@@ -1,18 +1,15 @@
 //! Delivery order and starvation freedom on declared queues.
 
 use tanda_engine::{
-    AdminRequest, ConnRequest, Event, FrameLimit, GetSpec, LeaseMode, PoolChange, QueueEvent,
-    QueueRequest, ReplyTo, Request, Settlement, SubId, SubRequest, SubscribeSpec, Take, VhostId,
+    ConnRequest, Event, FrameLimit, GetSpec, LeaseMode, PoolChange, QueueEvent, QueueRequest,
+    ReplyTo, Request, Settlement, SubId, SubRequest, SubscribeSpec, Take, VhostId,
 };
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, World, dead_to, publish_batch};
-use crate::harness::CONN;
+use crate::harness::{CONN, build};
 
-const REPLY: ReplyTo = ReplyTo {
-    conn: CONN,
-    token: 1,
-};
+const REPLY: ReplyTo = build::reply_to(CONN, 1);
 
 /// Handles the requests without a scheduler pass between them. Returns whether a `get` returned a
 /// message.
@@ -52,12 +49,7 @@ fn names(w: &World) -> String {
 
 #[test]
 fn a_waiting_consumer_has_a_message_before_the_next_request_can_take_it() {
-    let request = AdminRequest::RemoveQueue {
-        vhost: VhostId::DEFAULT,
-        name: "q".to_owned(),
-        if_unused: false,
-        if_empty: false,
-    };
+    let request = build::remove_queue("q");
     for next in [
         get(),
         Request::Admin {

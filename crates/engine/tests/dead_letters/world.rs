@@ -10,15 +10,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, Call, ConnId, ConnLimits, ConnRequest, Content,
-    DeclareQueue, DeliveryBatch, DeliveryItem, Destination, EngineConfig, Event, ExchangeSpec,
-    Form, GroupReply, LeaseMode, Lsn, MessageId, Output, PublishBatch, PublishItem, PublishResult,
-    PublishTarget, QueueCounts, QueueEvent, QueueId, QueueRequest, ReplyTo, Request, SettleBatch,
-    SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest, SubscribeSpec, VhostId,
+    AdminReply, AdminRequest, BindingSpec, Call, ConnId, ConnRequest, Content, DeclareQueue,
+    DeliveryBatch, DeliveryItem, Destination, EngineConfig, Event, ExchangeSpec, Form, GroupReply,
+    LeaseMode, Lsn, MessageId, Output, PublishBatch, PublishItem, PublishResult, PublishTarget,
+    QueueCounts, QueueEvent, QueueId, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue,
+    Settlement, Span, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 use tanda_wire::amqp::{Properties, Property, ShortStr, Table, TableWriter, Value};
 
-use crate::harness::{CONN, Harness};
+use crate::harness::{CONN, Harness, build};
 
 pub(crate) const REJECT: Settlement = Settlement::Nack { requeue: false };
 pub(crate) const REQUEUE: Settlement = Settlement::Nack { requeue: true };
@@ -188,12 +188,7 @@ pub(crate) fn publish_batch(msg: &Msg<'_>) -> PublishBatch {
 
 impl World {
     pub(crate) fn new() -> Self {
-        Self::with(EngineConfig {
-            segment_shift: 12,
-            page_messages: 3,
-            lane_hot: 2,
-            ..EngineConfig::default()
-        })
+        Self::with(build::paging_config(3, 2))
     }
 
     pub(crate) fn with(config: EngineConfig) -> Self {
@@ -250,10 +245,7 @@ impl World {
 
     /// Publishes and runs the engine. Returns the result and the log position it waits for.
     pub(crate) fn publish(&mut self, msg: &Msg<'_>) -> (PublishResult, Lsn) {
-        let reply = ReplyTo {
-            conn: CONN,
-            token: self.h.token(),
-        };
+        let reply = build::reply_to(CONN, self.h.token());
         let batch = publish_batch(msg);
         let mut out = self
             .h
@@ -281,10 +273,7 @@ impl World {
     pub(crate) fn consume_with(&mut self, queue: &str, lease: LeaseMode) -> SubId {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
-        let limits = ConnLimits {
-            outbound_bytes_max: 1 << 30,
-            subscriptions_max: 10,
-        };
+        let limits = build::conn_limits(1 << 30, 10);
         let out = self
             .h
             .handle(Request::Conn(conn, ConnRequest::Connect(limits)));
@@ -375,10 +364,7 @@ impl World {
         let got = self
             .held
             .remove(at.unwrap_or_else(|| panic!("{name} is not held")));
-        let reply = ReplyTo {
-            conn: CONN,
-            token: self.h.token(),
-        };
+        let reply = build::reply_to(CONN, self.h.token());
         let batch = settle_batch(&got, settlement);
         let out = self
             .h
@@ -395,11 +381,7 @@ impl World {
     }
 
     pub(crate) fn counts(&mut self, name: &str) -> QueueCounts {
-        let name = name.to_owned();
-        match self.h.admin(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        }) {
+        match self.h.admin(build::inspect_queue(name)) {
             AdminReply::Inspected(Ok(details)) => details.counts,
             other => panic!("{other:?}"),
         }
@@ -418,14 +400,8 @@ impl World {
     /// Like [`Self::counts`], without a pass.
     pub(crate) fn counts_now(&mut self, name: &str) -> QueueCounts {
         let name = name.to_owned();
-        let reply = ReplyTo {
-            conn: CONN,
-            token: self.h.token(),
-        };
-        let request = AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        };
+        let reply = build::reply_to(CONN, self.h.token());
+        let request = build::inspect_queue(name);
         let mut out = Vec::new();
         let (now, h) = (self.h.now, &mut self.h);
         let request = Request::Admin { reply, request };
@@ -440,12 +416,7 @@ impl World {
     }
 
     pub(crate) fn delete(&mut self, name: &str) {
-        let request = AdminRequest::RemoveQueue {
-            vhost: VhostId::DEFAULT,
-            name: name.to_owned(),
-            if_unused: false,
-            if_empty: false,
-        };
+        let request = build::remove_queue(name);
         match self.h.admin(request) {
             AdminReply::QueueRemoved(Ok(_)) => {}
             other => panic!("{other:?}"),

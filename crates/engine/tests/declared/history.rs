@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, GetSpec, Held, LeaseMode,
-    Output, PublishError, PublishResult, QueueEvent, QueueRequest, ReplyTo, Request, Settlement,
-    SubId, SubRequest, SubscribeSpec, Take, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, Event, GetSpec, Held, LeaseMode, Output,
+    PublishError, PublishResult, QueueEvent, QueueRequest, ReplyTo, Request, Settlement, SubId,
+    SubRequest, SubscribeSpec, Take, VhostId,
 };
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Got, Msg, REJECT, REQUEUE, World, dead_to, settle_batch};
 use crate::declared::model::{Consumer, Declared, Delivery, Message, Queue};
-use crate::harness::CONN;
+use crate::harness::{CONN, build};
 
 pub(crate) const QUEUES: [&str; 2] = ["one", "two"];
 
@@ -133,10 +133,7 @@ impl History {
     fn connect(&mut self) -> ConnId {
         let conn = ConnId(self.next_client);
         self.next_client += 1;
-        let limits = ConnLimits {
-            outbound_bytes_max: 1 << 30,
-            subscriptions_max: 10,
-        };
+        let limits = build::conn_limits(1 << 30, 10);
         self.ask(Request::Conn(conn, ConnRequest::Connect(limits)));
         conn
     }
@@ -224,10 +221,7 @@ impl History {
 
     pub(crate) fn settle(&mut self, held: &(String, String), settlement: Settlement) {
         let got = self.held.remove(held).unwrap();
-        let reply = ReplyTo {
-            conn: CONN,
-            token: 3,
-        };
+        let reply = build::reply_to(CONN, 3);
         let batch = settle_batch(&got, settlement);
         let answers = self.ask(Request::Queue(reply, QueueRequest::Settle(batch)));
         let [Event::Queue(_, QueueEvent::Settled(results))] = answers.as_slice() else {

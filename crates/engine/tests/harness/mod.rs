@@ -7,18 +7,20 @@
     reason = "each test file uses a part of it"
 )]
 
+pub(crate) mod build;
 pub(crate) mod host;
+pub(crate) mod random;
 pub(crate) mod replica;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, ContentRead, DeliveryBatch, Engine,
+    AdminReply, AdminRequest, ConnId, ConnRequest, ContentRead, DeliveryBatch, Engine,
     EngineConfig, Event, Got, Journal, LeaseMode, Lsn, MessageId, Millis, Output, PageSlot,
     PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, QueueSpec,
-    Replica, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, SettleResult, Settlement,
-    Span, SubId, SubRequest, SubscribeSpec,
+    Replica, Request, SettleBatch, SettleItem, SettleQueue, SettleResult, Settlement, Span, SubId,
+    SubRequest, SubscribeSpec,
 };
 
 use self::replica::ReplayPages;
@@ -367,18 +369,12 @@ impl Harness {
     }
 
     pub(crate) fn connect(&mut self, conn: ConnId) {
-        let limits = ConnLimits {
-            outbound_bytes_max: 1 << 20,
-            subscriptions_max: 100,
-        };
+        let limits = build::conn_limits(1 << 20, 100);
         self.handle(Request::Conn(conn, ConnRequest::Connect(limits)));
     }
 
     pub(crate) fn admin(&mut self, request: AdminRequest) -> AdminReply {
-        let reply = ReplyTo {
-            conn: CONN,
-            token: self.token(),
-        };
+        let reply = build::reply_to(CONN, self.token());
         let mut out = self.handle(Request::Admin { reply, request });
         out.extend(self.run_scripts());
         let found = out.into_iter().find_map(|output| match output.event {
@@ -404,10 +400,7 @@ impl Harness {
     }
 
     pub(crate) fn publish(&mut self, messages: &[Msg]) -> Vec<PublishResult> {
-        let reply = ReplyTo {
-            conn: CONN,
-            token: self.token(),
-        };
+        let reply = build::reply_to(CONN, self.token());
         let out = self.handle(Request::Queue(
             reply,
             QueueRequest::Publish(batch(messages)),
@@ -445,13 +438,7 @@ impl Harness {
         credit: Option<u32>,
         lease: LeaseMode,
     ) -> SubId {
-        let spec = SubscribeSpec {
-            queue: queue.to_owned(),
-            credit,
-            lease,
-            throttles: Vec::new(),
-            ..SubscribeSpec::default()
-        };
+        let spec = build::subscribe_spec(queue, credit, lease, Vec::new());
         self.subscribe_with(conn, spec)
     }
 
@@ -482,10 +469,7 @@ impl Harness {
         queue: &str,
         items: &[(MessageId, Settlement)],
     ) -> (Lsn, Vec<SettleResult>) {
-        let reply = ReplyTo {
-            conn: CONN,
-            token: self.token(),
-        };
+        let reply = build::reply_to(CONN, self.token());
         let batch = settle_batch(queue, items);
         let mut out = self.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
         match out.pop() {

@@ -6,6 +6,7 @@ use tanda_engine::{
 };
 
 use super::world::{World, acquire, add, bool, count, field, pop, push, remove, score, set};
+use crate::harness::build;
 
 #[test]
 fn a_full_disk_rejects_writes_but_serves_reads() {
@@ -29,10 +30,7 @@ fn a_full_disk_rejects_writes_but_serves_reads() {
         score("m", 1.0),
         add(AddedPart::Members(names)),
         push(&["a"], ListSide::Back),
-        KvWrite::AddCounter {
-            by: 1,
-            ttl_ms: None,
-        },
+        build::INCREMENT,
     ] {
         assert_eq!(w.write("new", write), Err(KvError::Storage));
     }
@@ -52,10 +50,7 @@ fn keys_are_counted() {
         keys_max: 2,
         ..Limits::default()
     };
-    let mut w = World::with(EngineConfig {
-        limits,
-        ..EngineConfig::default()
-    });
+    let mut w = World::with(build::limited_config(limits));
     assert!(w.write("a", set("1")).is_ok());
     assert!(w.write("b", set("1")).is_ok());
     assert_eq!(w.write("c", set("1")), Err(KvError::TooManyKeys { max: 2 }));
@@ -113,10 +108,7 @@ fn a_deleted_virtual_host_has_no_keys() {
     let mut w = World::new();
     let ask = |vhost| {
         Request::Kv(
-            tanda_engine::ReplyTo {
-                conn: tanda_engine::ConnId(1),
-                token: 1,
-            },
+            build::reply_to(tanda_engine::ConnId(1), 1),
             KvInput::Command(KvRequest {
                 vhost,
                 answer_bytes_max: 10,

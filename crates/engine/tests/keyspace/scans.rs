@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use tanda_engine::{Caller, KeyScan, KvError, KvOp, KvReply, KvWrite};
 
 use super::world::{World, set};
+use crate::harness::build;
 
 fn scan(cursor: Option<&str>, limit: usize) -> KvOp {
     KvOp::Scan(KeyScan {
@@ -70,10 +71,7 @@ fn one_scan_call_examines_a_bounded_number_of_keys() {
     for n in 0..25_000 {
         let request = KvOp::Write {
             key: format!("k{n}").into(),
-            write: KvWrite::AddCounter {
-                by: 1,
-                ttl_ms: None,
-            },
+            write: build::INCREMENT,
         };
         w.ask_quietly(request);
     }

@@ -6,6 +6,7 @@ use tanda_engine::{
 };
 
 use super::world::{START, World, add, bool, datum, field, members, pop, push, remove, score, set};
+use crate::harness::build;
 
 fn version(version: u64) -> Result<KvReply, KvError> {
     Ok(KvReply::Version(version))
@@ -80,13 +81,7 @@ fn many_values_are_read_in_order() {
         w.does(many(&["c", "b", "a", "c"])),
         Ok(KvReply::Values(all))
     );
-    w.did(
-        "n",
-        KvWrite::AddCounter {
-            by: 1,
-            ttl_ms: None,
-        },
-    );
+    w.did("n", build::INCREMENT);
     let found = KeyType::Counter;
     assert_eq!(w.does(many(&["a", "n"])), Err(KvError::WrongType { found }));
 }
@@ -114,13 +109,7 @@ fn a_key_has_one_type() {
     let mut w = World::new();
     let writes = [
         (KeyType::Value, set("a")),
-        (
-            KeyType::Counter,
-            KvWrite::AddCounter {
-                by: 1,
-                ttl_ms: None,
-            },
-        ),
+        (KeyType::Counter, build::INCREMENT),
         (KeyType::Map, field("f", "a")),
         (KeyType::List, push(&["a"], ListSide::Back)),
         (KeyType::Set, add(AddedPart::Members(members(&["a"])))),

@@ -1,10 +1,11 @@
 //! Blocking pops and lock waits: fairness, cancellation and disconnects.
 
 use tanda_engine::{
-    IndexRange, Journal as _, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, Lsn, Millis,
+    IndexRange, Journal as _, KvError, KvRead, KvReply, KvWrite, ListSide, Lsn, Millis,
 };
 
 use super::world::{Answer, Outcome, World, acquire, bool, count, item, pop, push, set};
+use crate::harness::build;
 
 fn replies(answers: &[Answer]) -> Vec<(u32, String)> {
     answers
@@ -26,13 +27,7 @@ fn waiters_receive_items_in_arrival_order() {
     w.ask(2, pop("l", ListSide::Back, 1_000));
     w.ask(1, pop("l", ListSide::Front, 1_000));
     assert!(w.answers.is_empty());
-    w.ask(
-        3,
-        KvOp::Write {
-            key: "l".into(),
-            write: push(&["a", "b"], ListSide::Back),
-        },
-    );
+    w.ask(3, build::kv_write("l", push(&["a", "b"], ListSide::Back)));
     let answers = w.taken();
     // The length is reported before waiters take their items.
     assert_eq!(answers[0].outcome, count(2));
@@ -41,13 +36,7 @@ fn waiters_receive_items_in_arrival_order() {
     assert_eq!(w.log.0.len(), 1);
     assert!(answers.iter().all(|answer| answer.after == w.log.end()));
     assert_eq!(w.read("l", KvRead::Exists), bool(false));
-    w.ask(
-        3,
-        KvOp::Write {
-            key: "l".into(),
-            write: push(&["c", "d"], ListSide::Back),
-        },
-    );
+    w.ask(3, build::kv_write("l", push(&["c", "d"], ListSide::Back)));
     assert_eq!(replies(&w.taken()[1..]), of(&[(3, "c")]));
     assert_eq!(item(&w.does(pop("l", ListSide::Front, 0))), "d");
 }
@@ -67,13 +56,7 @@ fn waits_time_out() {
     // A timed-out waiter gets nothing, even if its timer has not fired.
     w.now += 50;
     assert_eq!(w.ask(2, pop("l", ListSide::Front, 100)).token, 3);
-    w.ask(
-        3,
-        KvOp::Write {
-            key: "l".into(),
-            write: push(&["a"], ListSide::Back),
-        },
-    );
+    w.ask(3, build::kv_write("l", push(&["a"], ListSide::Back)));
     let answers = w.taken();
     assert_eq!(answers[1].outcome, Err(KvError::TimedOut));
     assert_eq!(replies(&answers[2..]), of(&[(3, "a")]));
@@ -91,13 +74,7 @@ fn waits_are_cancelled_and_forgotten() {
     assert_eq!(answers.len(), 1);
     assert_eq!(answers[0].outcome, Err(KvError::Cancelled));
     w.disconnect(2);
-    w.ask(
-        4,
-        KvOp::Write {
-            key: "l".into(),
-            write: push(&["a"], ListSide::Back),
-        },
-    );
+    w.ask(4, build::kv_write("l", push(&["a"], ListSide::Back)));
     assert_eq!(replies(&w.taken()[1..]), of(&[(3, "a")]));
     assert_eq!(w.engine.next_deadline(), None);
 }
@@ -177,13 +154,7 @@ fn an_item_is_never_given_to_a_closed_connection() {
     let mut w = World::new();
     w.ask(2, pop("l", ListSide::Front, 1_000));
     w.ask(2, pop("l", ListSide::Front, 1_000));
-    w.ask(
-        1,
-        KvOp::Write {
-            key: "l".into(),
-            write: push(&["a"], ListSide::Back),
-        },
-    );
+    w.ask(1, build::kv_write("l", push(&["a"], ListSide::Back)));
     let answer = w.taken().pop().unwrap();
     w.undelivered(answer);
     assert!(w.answers.is_empty(), "{:?}", w.answers);
@@ -195,13 +166,7 @@ fn a_renamed_list_serves_waiters_on_its_new_name() {
     let mut w = World::new();
     w.ask(2, pop("l", ListSide::Front, 1_000));
     w.did("m", push(&["a"], ListSide::Back));
-    w.ask(
-        1,
-        KvOp::Write {
-            key: "m".into(),
-            write: KvWrite::Rename { to: "l".into() },
-        },
-    );
+    w.ask(1, build::kv_write("m", KvWrite::Rename { to: "l".into() }));
     assert_eq!(replies(&w.taken()[1..]), of(&[(1, "a")]));
     assert_eq!(w.read("l", KvRead::Exists), bool(false));
 }
@@ -257,13 +222,7 @@ fn locks_are_granted_to_waiters_in_order() {
     assert_eq!(answers[0].reply.token, 2);
     assert_eq!(locked(&answers[0].outcome), (2, w.now + 1_000));
     assert_eq!(answers[0].after, w.log.end());
-    w.ask(
-        1,
-        KvOp::Write {
-            key: "l".into(),
-            write: KvWrite::ReleaseLock { token: 2 },
-        },
-    );
+    w.ask(1, build::kv_write("l", KvWrite::ReleaseLock { token: 2 }));
     let answers = w.taken();
     assert_eq!(locked(&answers[1].outcome), (3, w.now + 1_000));
     // The grant never reached its client, so the next waiter gets the lock.
@@ -271,13 +230,7 @@ fn locks_are_granted_to_waiters_in_order() {
     let answers = w.taken();
     assert_eq!((answers.len(), locked(&answers[0].outcome).0), (1, 4));
     assert_eq!(answers[0].reply.token, 4);
-    w.ask(
-        1,
-        KvOp::Write {
-            key: "l".into(),
-            write: KvWrite::Delete,
-        },
-    );
+    w.ask(1, build::kv_write("l", KvWrite::Delete));
     let answers = w.taken();
     assert_eq!(answers[0].outcome, bool(true));
     assert_eq!(locked(&answers[1].outcome).0, 5);

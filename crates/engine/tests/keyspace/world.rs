@@ -1,5 +1,6 @@
 //! Key-value test harness: an engine with an in-memory journal and a manual clock.
 
+use crate::harness::build;
 use tanda_engine::typed::{Action, Command, Inspection, Token};
 use tanda_engine::{
     AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ConnRequest, ContentRead,
@@ -132,10 +133,7 @@ impl World {
     /// Sends a command on a connection. The reply is added to `answers`.
     pub(crate) fn ask(&mut self, conn: u64, op: KvOp) -> ReplyTo {
         self.token += 1;
-        let reply = ReplyTo {
-            conn: ConnId(conn),
-            token: self.token,
-        };
+        let reply = build::reply_to(ConnId(conn), self.token);
         let request = KvRequest {
             vhost: self.vhost,
             answer_bytes_max: 1 << 20,
@@ -147,10 +145,7 @@ impl World {
 
     /// Sends a command, discarding the reply and skipping the invariant checks.
     pub(crate) fn ask_quietly(&mut self, op: KvOp) {
-        let reply = ReplyTo {
-            conn: ConnId(1),
-            token: 0,
-        };
+        let reply = build::reply_to(ConnId(1), 0);
         let request = KvRequest {
             vhost: self.vhost,
             answer_bytes_max: 1 << 20,
@@ -252,10 +247,7 @@ impl World {
     }
 
     pub(crate) fn admin(&mut self, request: AdminRequest) -> AdminReply {
-        let reply = ReplyTo {
-            conn: ConnId(9),
-            token: 0,
-        };
+        let reply = build::reply_to(ConnId(9), 0);
         let mut out = Vec::new();
         let request = Request::Admin { reply, request };
         self.engine

@@ -1,10 +1,10 @@
 //! Admin operations, applied to the engine and the model.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, QueueChanges, QueueEvent, Redriven, ReplyTo, Request,
-    SubscriptionEnd, VhostId,
+    AdminReply, AdminRequest, Event, QueueChanges, QueueEvent, Redriven, Request, SubscriptionEnd,
 };
 
+use crate::harness::build;
 use crate::model::ops::SOURCES;
 use crate::model::reference::Location;
 use crate::model::world::{ADMIN, World};
@@ -23,10 +23,7 @@ impl World {
         let name = format!("q{number}{}", if dead { ".dlq" } else { "" });
         let found = self.model.queue(&name).is_some();
         let purged = found.then(|| self.model.purge(&name));
-        let reply = self.admin(AdminRequest::PurgeQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        });
+        let reply = self.admin(build::purge_queue(name));
         assert_eq!(
             reply,
             AdminReply::Purged(purged.ok_or(tanda_engine::PurgeQueueError::NotFound))
@@ -57,11 +54,7 @@ impl World {
         let found = self.model.queue(&name).is_some();
         self.model.update(&name, &changes);
         let changes = Box::new(changes);
-        let reply = self.admin(AdminRequest::UpdateQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-            changes,
-        });
+        let reply = self.admin(build::update_queue(name, changes));
         assert_eq!(reply == AdminReply::Updated(Ok(())), found, "{reply:?}");
     }
 
@@ -84,12 +77,7 @@ impl World {
         }
         let redriven = self.model.redrive(name, count);
         let name = dead_letters;
-        let reply = self.admin(AdminRequest::Redrive {
-            vhost: VhostId::DEFAULT,
-            name,
-            count,
-            reclassify: tanda_engine::Reclassify::All,
-        });
+        let reply = self.admin(build::redrive(name, count, tanda_engine::Reclassify::All));
         assert_eq!(
             reply,
             AdminReply::Redriven(Ok(Redriven {
@@ -104,14 +92,8 @@ impl World {
             return;
         };
         self.next_token += 1;
-        let reply = ReplyTo {
-            conn: ADMIN,
-            token: self.next_token,
-        };
-        let request = AdminRequest::DeleteQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        };
+        let reply = build::reply_to(ADMIN, self.next_token);
+        let request = build::delete_queue(name);
         let mut events = self.handle(Request::Admin { reply, request });
         let last = events.pop();
         let is_deleted = matches!(&last, Some(Event::Admin { reply, .. })

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use tanda_engine::{
     ConnId, ConnRequest, DeliveryBatch, Event, KeyKind, MessageId, Millis, Ordering, QueueEvent,
-    QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, Settlement, Span, SubId, SubRequest,
-    SubscribeError, SubscribeSpec, ThrottleSpec,
+    QueueRequest, Request, SettleBatch, SettleItem, Settlement, Span, SubId, SubRequest,
+    SubscribeError, ThrottleSpec,
 };
 
-use crate::harness::{Msg, batch, content};
+use crate::harness::{Msg, batch, build, content};
 use crate::model::ops::{Item, Op, Outcome, ThrottleKey};
 use crate::model::reference::{NewMessage, Sub};
 use crate::model::world::{ADMIN, CONNS, World, conn_of, queue_of, seen_items};
@@ -95,10 +95,7 @@ impl World {
     fn publish(&mut self, items: &[Item]) {
         let messages: Vec<_> = items.iter().map(message_of).collect();
         self.next_token += 1;
-        let reply = ReplyTo {
-            conn: ADMIN,
-            token: self.next_token,
-        };
+        let reply = build::reply_to(ADMIN, self.next_token);
         let batch = batch(&messages);
         let events = self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
         let [Event::Queue(token, QueueEvent::Published(results))] = events.as_slice() else {
@@ -194,10 +191,7 @@ impl World {
             .and_then(|q| Some(q.messages[q.find(id)?].clone()));
         match outcome {
             Outcome::Ack => Settlement::Ack,
-            Outcome::Fail(retry_after_ms) => Settlement::Fail {
-                error: Span::default(),
-                retry_after_ms,
-            },
+            Outcome::Fail(retry_after_ms) => build::failure(retry_after_ms),
             Outcome::Requeue => Settlement::Requeue,
             Outcome::Reject => Settlement::Reject,
             Outcome::Extend(by_ms) => Settlement::Extend { by_ms },
@@ -231,10 +225,7 @@ impl World {
             });
         }
         self.next_token += 1;
-        let reply = ReplyTo {
-            conn: ADMIN,
-            token: self.next_token,
-        };
+        let reply = build::reply_to(ADMIN, self.next_token);
         let data = Bytes::from(data);
         let batch = SettleBatch {
             data,
@@ -265,13 +256,7 @@ impl World {
         } else {
             tanda_engine::LeaseMode::Timed
         };
-        let spec = SubscribeSpec {
-            queue: queue.clone(),
-            credit,
-            lease,
-            throttles: self.throttles(&queue),
-            ..SubscribeSpec::default()
-        };
+        let spec = build::subscribe_spec(queue.clone(), credit, lease, self.throttles(&queue));
         let events = self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         if self.model.queue(&queue).is_none() {
             let is_refused = matches!(

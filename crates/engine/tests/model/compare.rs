@@ -5,6 +5,7 @@ use tanda_engine::{
     QueueStats, QueueSummary, VhostId,
 };
 
+use crate::harness::build;
 use crate::model::reference::{Location, Model, Queue};
 use crate::model::world::World;
 
@@ -12,10 +13,8 @@ impl World {
     pub(crate) fn compare(&mut self) {
         let names: Vec<_> = self.model.queues.iter().map(|q| q.name.clone()).collect();
         for name in &names {
-            let AdminReply::Stats(Ok(mut seen)) = self.admin(AdminRequest::QueueStats {
-                vhost: VhostId::DEFAULT,
-                name: name.clone(),
-            }) else {
+            let AdminReply::Stats(Ok(mut seen)) = self.admin(build::queue_stats(name.clone()))
+            else {
                 panic!("statistics of {name}");
             };
             // A key is listed once per priority.
@@ -55,11 +54,7 @@ impl World {
     }
 
     fn compare_explanation(&mut self, name: &str, message: Option<MessageId>) {
-        let request = AdminRequest::Explain {
-            vhost: VhostId::DEFAULT,
-            name: name.to_owned(),
-            message,
-        };
+        let request = build::explain(name, message);
         let AdminReply::Explained(Ok(seen)) = self.admin(request) else {
             panic!("an explanation of {name}");
         };

@@ -2,9 +2,10 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Engine, EngineConfig,
-    Event, Lsn, MessageId, Millis, Output, QueueEvent, Replica, ReplyTo, Request,
+    Event, Lsn, MessageId, Millis, Output, QueueEvent, Replica, Request,
 };
 
+use crate::harness::build;
 use crate::model::log::{Log, SEGMENT_SHIFT};
 use crate::model::ops::{Op, Setup};
 use crate::model::reference::Model;
@@ -126,10 +127,7 @@ impl World {
     /// Runs an admin request to completion.
     pub(crate) fn admin(&mut self, request: AdminRequest) -> AdminReply {
         self.next_token += 1;
-        let reply = ReplyTo {
-            conn: ADMIN,
-            token: self.next_token,
-        };
+        let reply = build::reply_to(ADMIN, self.next_token);
         let mut events = self.handle(Request::Admin { reply, request });
         events.extend(self.run());
         match events.as_slice() {
@@ -219,10 +217,7 @@ pub(crate) fn seen_items(batch: &DeliveryBatch) -> Vec<Seen> {
 }
 
 const fn limits(outbound_bytes_max: u64) -> ConnLimits {
-    ConnLimits {
-        outbound_bytes_max,
-        subscriptions_max: 1_000,
-    }
+    build::conn_limits(outbound_bytes_max, 1_000)
 }
 
 fn config(setup: &Setup) -> EngineConfig {

@@ -6,6 +6,7 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
 use crate::scenarios::declared::{
     ACK, REJECT, REQUEUE, broker, consume, durable, transient_queue, with_args,
@@ -403,10 +404,7 @@ fn an_unsent_get_grants_no_credit_for_another_message() {
     let c = b.client();
     b.declared(c, durable("jobs"));
     b.send(&jobs(["a", "b"]));
-    let spec = GetSpec {
-        queue: "jobs".to_owned(),
-        ..GetSpec::default()
-    };
+    let spec = build::get_spec("jobs");
     let got = b.get_with(c, spec).unwrap();
     let batch = got.batch.unwrap();
     let (now, h) = (b.h.now, &mut b.h);

@@ -7,6 +7,7 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 use crate::scenarios::declared::{
     ACK, broker, consume, durable, exclusive, passive, transient_queue, with_args,
@@ -492,10 +493,7 @@ fn policies_survive_restarts_and_snapshots() {
         ("x-ordering-key", text("account")),
     ];
     b.declared(c, with_args("jobs", &entries));
-    let before = b.admin(AdminRequest::InspectQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-    });
+    let before = b.admin(build::inspect_queue("jobs"));
     let AdminReply::Inspected(Ok(details)) = &before else {
         panic!("{before:?}");
     };
@@ -516,10 +514,7 @@ fn policies_survive_restarts_and_snapshots() {
     b.restart(0);
     b.snapshot();
     b.restart(0);
-    let after = b.admin(AdminRequest::InspectQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-    });
+    let after = b.admin(build::inspect_queue("jobs"));
     assert_eq!(before, after);
 }
 
@@ -658,11 +653,7 @@ fn fila_can_update_applicable_settings_of_a_declared_queue() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, durable("jobs"));
-    let update = |changes| AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        changes: Box::new(changes),
-    };
+    let update = |changes| build::update_queue("jobs", changes);
     let lease = tanda_engine::QueueChanges {
         lease_ms: Some(5_000),
         ..tanda_engine::QueueChanges::default()
@@ -682,10 +673,7 @@ fn fila_can_update_applicable_settings_of_a_declared_queue() {
     assert_eq!(setting, "max_attempts");
     b.restart(0);
     assert!(b.exists(crate::scenarios::broker::CLIENT, "jobs"));
-    let deleted = b.admin(AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-    });
+    let deleted = b.admin(build::delete_queue("jobs"));
     assert_eq!(deleted, AdminReply::Deleted(Ok(())));
 }
 

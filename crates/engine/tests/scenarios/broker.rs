@@ -9,12 +9,11 @@ use std::collections::BTreeMap;
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, DeliveryBatch,
     DeliveryItem, Event, Form, Got, LeaseMode, Lsn, MessageId, Millis, Output, PublishResult,
-    QueueCounts, QueueEvent, QueueRequest, QueueSpec, QueueStats, Redriven, ReplyTo, Request,
-    SettleError, SettleResult, Settlement, Span, SubId, SubRequest, SubscribeSpec, ThrottleSpec,
-    VhostId,
+    QueueCounts, QueueEvent, QueueRequest, QueueSpec, QueueStats, Redriven, Request, SettleError,
+    SettleResult, Settlement, Span, SubId, SubRequest, ThrottleSpec,
 };
 
-use crate::harness::{Harness, Msg, batch};
+use crate::harness::{Harness, Msg, batch, build};
 
 /// The connection that publishes and settles.
 pub(crate) const CLIENT: ConnId = crate::harness::CONN;
@@ -77,6 +76,29 @@ impl Broker {
         broker
     }
 
+    pub(crate) fn with_max_attempts(max_attempts: u32) -> Self {
+        Self::with(QueueSpec {
+            max_attempts,
+            ..queue("jobs")
+        })
+    }
+
+    /// The queue retries without backoff.
+    pub(crate) fn with_lease(lease_ms: u64) -> Self {
+        Self::with(QueueSpec {
+            lease_ms,
+            backoff: Some(tanda_engine::Backoff::None),
+            ..queue("jobs")
+        })
+    }
+
+    pub(crate) fn with_ordering(ordering: tanda_engine::Ordering) -> Self {
+        Self::with(QueueSpec {
+            ordering,
+            ..queue("jobs")
+        })
+    }
+
     pub(crate) fn over(h: Harness) -> Self {
         Self {
             h,
@@ -122,10 +144,7 @@ impl Broker {
 
     /// Publishes without running the scheduler. Returns each message's result.
     pub(crate) fn publish(&mut self, messages: &[Msg]) -> Vec<String> {
-        let reply = ReplyTo {
-            conn: CLIENT,
-            token: self.h.token(),
-        };
+        let reply = build::reply_to(CLIENT, self.h.token());
         let request = Request::Queue(reply, QueueRequest::Publish(batch(messages)));
         let mut out = self.h.handle(request);
         // Immediate deliveries can precede or follow the reply.
@@ -193,10 +212,7 @@ impl Broker {
         credit: Option<u32>,
         lease: LeaseMode,
     ) -> SubId {
-        let conn = self.connect(ConnLimits {
-            outbound_bytes_max: 1 << 30,
-            subscriptions_max: 8,
-        });
+        let conn = self.connect(build::conn_limits(1 << 30, 8));
         self.worker_on(conn, name, queue, (credit, lease))
     }
 
@@ -221,17 +237,8 @@ impl Broker {
         credit: Option<u32>,
         throttles: &[ThrottleSpec],
     ) -> SubId {
-        let conn = self.connect(ConnLimits {
-            outbound_bytes_max: 1 << 30,
-            subscriptions_max: 8,
-        });
-        let spec = SubscribeSpec {
-            queue: queue.to_owned(),
-            credit,
-            lease: LeaseMode::Timed,
-            throttles: throttles.to_vec(),
-            ..SubscribeSpec::default()
-        };
+        let conn = self.connect(build::conn_limits(1 << 30, 8));
+        let spec = build::subscribe_spec(queue, credit, LeaseMode::Timed, throttles.to_vec());
         let sub = self.h.subscribe_with(conn, spec);
         self.workers.insert(sub, name.to_owned());
         self.run();
@@ -297,10 +304,7 @@ impl Broker {
 
     pub(crate) fn admin(&mut self, request: AdminRequest) -> AdminReply {
         let token = self.h.token();
-        let reply = ReplyTo {
-            conn: CLIENT,
-            token,
-        };
+        let reply = build::reply_to(CLIENT, token);
         self.handle(Request::Admin { reply, request });
         self.run();
         self.answer(token)
@@ -325,11 +329,7 @@ impl Broker {
     }
 
     pub(crate) fn stats(&mut self, name: &str) -> QueueStats {
-        let name = name.to_owned();
-        match self.admin(AdminRequest::QueueStats {
-            vhost: VhostId::DEFAULT,
-            name,
-        }) {
+        match self.admin(build::queue_stats(name)) {
             AdminReply::Stats(Ok(stats)) => stats,
             other => panic!("not {other:?}"),
         }
@@ -346,13 +346,7 @@ impl Broker {
     }
 
     pub(crate) fn redrive(&mut self, name: &str, count: u64) -> u64 {
-        let name = name.to_owned();
-        match self.admin(AdminRequest::Redrive {
-            vhost: VhostId::DEFAULT,
-            name,
-            count,
-            reclassify: tanda_engine::Reclassify::All,
-        }) {
+        match self.admin(build::redrive(name, count, tanda_engine::Reclassify::All)) {
             AdminReply::Redriven(Ok(Redriven { redriven, .. })) => redriven,
             other => panic!("not {other:?}"),
         }

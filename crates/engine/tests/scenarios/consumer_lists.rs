@@ -4,11 +4,10 @@ use tanda_engine::manage::consumers::{
     CONSUMERS_MAX, ConsumerInfo, ConsumerStatus, ConsumersOfConnection, ConsumersOfQueue, Cursor,
     ListConsumers,
 };
-use tanda_engine::{
-    AdminCall, ConnLimits, ConnRequest, Held, PoolChange, Request, SubscribeSpec, VhostId,
-};
+use tanda_engine::{AdminCall, ConnRequest, Held, PoolChange, Request, SubscribeSpec, VhostId};
 use tanda_wire::amqp::Value;
 
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, jobs, queue};
 use crate::scenarios::declared::{broker, consume, durable, with_args};
 
@@ -91,10 +90,7 @@ fn the_status_says_why_a_consumer_takes_nothing() {
         ..consume("jobs", None)
     };
     let first = b.consumer(c, "v", pooled);
-    let slow = b.connect(ConnLimits {
-        outbound_bytes_max: 1,
-        subscriptions_max: 1,
-    });
+    let slow = b.connect(build::conn_limits(1, 1));
     b.consumer(slow, "w", consume("jobs", None));
     b.send(&jobs(["a", "b"]));
     let expected = [ConsumerStatus::AtSharedPrefetch, ConsumerStatus::Standby];
@@ -111,10 +107,7 @@ fn the_status_says_why_a_consumer_takes_nothing() {
 #[test]
 fn slices_list_each_consumer_once_although_others_leave() {
     let mut b = broker();
-    let c = b.connect(ConnLimits {
-        outbound_bytes_max: 1 << 30,
-        subscriptions_max: u32::MAX,
-    });
+    let c = b.connect(build::conn_limits(1 << 30, u32::MAX));
     b.declared(c, durable("jobs"));
     b.declared(c, durable("mail"));
     let first = b.consumer(c, "w", consume("jobs", None));

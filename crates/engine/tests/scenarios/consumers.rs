@@ -1,10 +1,11 @@
 //! Consumers: credit, round-robin, and connections that do not read.
 
 use tanda_engine::{
-    ConnLimits, ConnRequest, DeliveryItem, Event, LeaseMode, QueueEvent, Request, SubId,
-    SubRequest, SubscribeError, SubscribeSpec,
+    ConnRequest, DeliveryItem, Event, LeaseMode, QueueEvent, Request, SubId, SubRequest,
+    SubscribeError,
 };
 
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 fn many(count: usize) -> Vec<crate::harness::Msg> {
@@ -87,18 +88,9 @@ fn consumers_take_turns() {
 #[test]
 fn a_subscription_says_why_it_is_refused() {
     let mut b = Broker::with(queue("jobs"));
-    let conn = b.connect(ConnLimits {
-        outbound_bytes_max: 1 << 20,
-        subscriptions_max: 2,
-    });
+    let conn = b.connect(build::conn_limits(1 << 20, 2));
     let ask = |b: &mut Broker, token, queue: &str| {
-        let spec = SubscribeSpec {
-            queue: queue.to_owned(),
-            credit: None,
-            lease: LeaseMode::Timed,
-            throttles: Vec::new(),
-            ..SubscribeSpec::default()
-        };
+        let spec = build::subscribe_spec(queue, None, LeaseMode::Timed, Vec::new());
         let sub = SubId { conn, token };
         b.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         match b.out.remove(0).event {
@@ -123,10 +115,7 @@ fn a_subscription_says_why_it_is_refused() {
 fn narrow(b: &mut Broker, messages: u64) -> (tanda_engine::ConnId, u64) {
     // Two header bytes, four of the payload's length, one of payload.
     let each = DeliveryItem::OVERHEAD_BYTES + 7;
-    let conn = b.connect(ConnLimits {
-        outbound_bytes_max: each * messages,
-        subscriptions_max: 8,
-    });
+    let conn = b.connect(build::conn_limits(each * messages, 8));
     (conn, each)
 }
 

@@ -1,21 +1,16 @@
 //! The reason and last error that a dead letter keeps.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, DeadLetterCause, DeadLetterReason, EngineConfig, QueueRequest,
-    QueueSpec, ReplyTo, Request, Settlement, Span, VhostId,
+    AdminReply, DeadLetterCause, DeadLetterReason, QueueRequest, QueueSpec, Request, Settlement,
+    Span,
 };
 
-use crate::harness::{Harness, settle_batch};
+use crate::harness::{Harness, build, settle_batch};
 use crate::scenarios::broker::{Broker, CLIENT, job, queue, transient};
 
 /// Each message has one attempt, and pages hold four messages from a lane's ninth on.
 fn broker() -> Broker {
-    let mut b = Broker::over(Harness::with_config(EngineConfig {
-        segment_shift: 12,
-        page_messages: 4,
-        lane_hot: 8,
-        ..EngineConfig::default()
-    }));
+    let mut b = Broker::over(Harness::with_config(build::paging_config(4, 8)));
     b.h.create(QueueSpec {
         max_attempts: 1,
         ..queue("jobs")
@@ -35,20 +30,13 @@ fn fail(b: &mut Broker, name: &str, text: &[u8]) {
     };
     let mut batch = settle_batch("jobs", &[(b.id(name), settlement)]);
     batch.data = [&batch.data[..], text].concat().into();
-    let reply = ReplyTo {
-        conn: CLIENT,
-        token: b.h.token(),
-    };
+    let reply = build::reply_to(CLIENT, b.h.token());
     b.h.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
     b.run();
 }
 
 fn cause(b: &mut Broker, name: &str) -> Option<DeadLetterCause> {
-    let request = AdminRequest::Explain {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        message: Some(b.id(name)),
-    };
+    let request = build::explain("jobs", Some(b.id(name)));
     match b.admin(request) {
         AdminReply::Explained(Ok(it)) => it.details.dead_letter.map(|(_, cause)| cause),
         other => panic!("not {other:?}"),

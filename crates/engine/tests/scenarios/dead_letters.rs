@@ -1,11 +1,11 @@
 //! Dead-letter queues and redrive.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Backoff, CreateQueueError, DeleteQueueError, MaxLength, Millis,
-    Overflow, QueueChanges, QueueSpec, RedriveError, Settlement, UpdateQueueError, VhostId,
+    AdminReply, AdminRequest, Backoff, CreateQueueError, DeleteQueueError, Millis, Overflow,
+    QueueChanges, QueueSpec, RedriveError, Settlement, UpdateQueueError,
 };
 
-use crate::harness::Msg;
+use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, NACK, fail, job, jobs, queue};
 
 /// A queue that dead-letters after one attempt.
@@ -33,10 +33,7 @@ fn a_redrive_stops_at_the_length_limit() {
     for overflow in [Overflow::DropHead, Overflow::Reject] {
         let mut b = Broker::with(QueueSpec {
             max_attempts: 1,
-            max_length: Some(MaxLength {
-                messages: 3,
-                overflow,
-            }),
+            max_length: Some(build::max_length(3, overflow)),
             ..queue("jobs")
         });
         kill(&mut b, ["a", "b", "c"]);
@@ -201,10 +198,7 @@ fn dead_letter_queues_are_created_and_deleted_with_their_queue() {
     let mut b = broker();
     kill(&mut b, ["a"]);
     let create = |name: &str| AdminRequest::CreateQueue(Box::new(queue(name)));
-    let delete = |name: &str| AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name: name.to_owned(),
-    };
+    let delete = |name: &str| build::delete_queue(name);
     let reply = b.admin(create("other.dlq"));
     assert_eq!(
         reply,
@@ -220,11 +214,7 @@ fn dead_letter_queues_are_created_and_deleted_with_their_queue() {
         reply,
         AdminReply::Deleted(Err(DeleteQueueError::ReservedName))
     );
-    let reply = b.admin(AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs.dlq".to_owned(),
-        changes: Box::new(QueueChanges::default()),
-    });
+    let reply = b.admin(build::update_queue("jobs.dlq", QueueChanges::default()));
     assert_eq!(
         reply,
         AdminReply::Updated(Err(UpdateQueueError::ReservedName))
@@ -258,13 +248,7 @@ fn only_dead_letter_queues_are_redriven() {
         ("jobs", RedriveError::NotDeadLetterQueue),
         ("none", RedriveError::NotFound),
     ] {
-        let name = name.to_owned();
-        let reply = b.admin(AdminRequest::Redrive {
-            vhost: VhostId::DEFAULT,
-            name,
-            count: 0,
-            reclassify: tanda_engine::Reclassify::All,
-        });
+        let reply = b.admin(build::redrive(name, 0, tanda_engine::Reclassify::All));
         assert_eq!(reply, AdminReply::Redriven(Err(error)));
     }
 }
@@ -288,10 +272,7 @@ fn dead_letters_survive_the_release_of_their_lease() {
 
 #[test]
 fn a_redriven_message_does_not_set_back_the_weight_of_its_key() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     b.send(&[job("old").key("tenant").weight(1)]);
     b.worker("w", "jobs", Some(1));
     b.settle("jobs", &[("old", NACK)]);

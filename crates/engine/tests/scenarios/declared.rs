@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeclareQueue, DeclaredQueue, Event,
-    GetError, GetSpec, Got, Held, LeaseMode, QueueEvent, QueueRequest, ReplyTo, Request,
-    Settlement, SubId, SubRequest, SubscribeError, SubscribeSpec, TopologyCode, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeclareQueue, DeclaredQueue, Event, GetError,
+    GetSpec, Got, Held, LeaseMode, QueueEvent, QueueRequest, ReplyTo, Request, Settlement, SubId,
+    SubRequest, SubscribeError, SubscribeSpec, TopologyCode, VhostId,
 };
 use tanda_wire::amqp::Value;
 
-use crate::harness::Harness;
+use crate::harness::{Harness, build};
 use crate::scenarios::broker::Broker;
 
 pub(crate) const ACK: Settlement = Settlement::Ack;
@@ -80,10 +80,7 @@ pub(crate) fn consume(queue: &str, credit: Option<u32>) -> SubscribeSpec {
 
 impl Broker {
     pub(crate) fn client(&mut self) -> ConnId {
-        self.connect(ConnLimits {
-            outbound_bytes_max: 1 << 30,
-            subscriptions_max: 100,
-        })
+        self.connect(build::conn_limits(1 << 30, 100))
     }
 
     pub(crate) fn ask_as(&mut self, conn: ConnId, request: AdminRequest) -> AdminReply {
@@ -212,13 +209,7 @@ impl Broker {
 
     /// Gets one message, as `name` or `name (again)`, with the number remaining.
     pub(crate) fn get(&mut self, conn: ConnId, queue: &str) -> (String, u64) {
-        self.get_as(
-            conn,
-            GetSpec {
-                queue: queue.to_owned(),
-                ..GetSpec::default()
-            },
-        )
+        self.get_as(conn, build::get_spec(queue))
     }
 
     pub(crate) fn get_as(&mut self, conn: ConnId, spec: GetSpec) -> (String, u64) {
@@ -233,10 +224,7 @@ impl Broker {
     }
 
     pub(crate) fn refused_get(&mut self, conn: ConnId, queue: &str) -> GetError {
-        let spec = GetSpec {
-            queue: queue.to_owned(),
-            ..GetSpec::default()
-        };
+        let spec = build::get_spec(queue);
         self.get_with(conn, spec).unwrap_err()
     }
 

@@ -1,15 +1,14 @@
 //! Deduplication by every key type, for the message's lifetime plus the window.
 
-use tanda_engine::{AdminRequest, KeyKind, KeyPart, QueueSpec, Settlement, VhostId};
+use tanda_engine::{KeyKind, QueueSpec, Settlement};
 
-use crate::harness::Msg;
+use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 fn by(kinds: &[(KeyKind, &str)]) -> Broker {
-    let parts = kinds.iter().map(|(kind, name)| KeyPart {
-        kind: *kind,
-        name: (*name).to_owned(),
-    });
+    let parts = kinds
+        .iter()
+        .map(|(kind, name)| build::key_part(*kind, (*name).to_owned()));
     Broker::with(QueueSpec {
         dedup_key: Some(parts.collect()),
         dedup_window_ms: 60_000,
@@ -212,11 +211,7 @@ fn redrive_is_not_deduplicated() {
 fn a_purged_message_leaves_its_key_for_the_window() {
     let mut b = default_key();
     b.send(&[idem("a", "1")]);
-    let name = "jobs".to_owned();
-    b.admin(AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    b.admin(build::purge_queue("jobs"));
     assert_eq!(b.publish(&[idem("b", "1")]), ["=a"]);
     b.advance(60_000);
     assert_eq!(b.publish(&[idem("c", "1")]), ["c"]);
@@ -229,11 +224,7 @@ fn queues_do_not_share_keys_and_a_deleted_one_forgets_them() {
     let mut other = idem("b", "1");
     other.queue = "other".to_owned();
     assert_eq!(b.publish(&[idem("a", "1"), other]), ["a", "b"]);
-    let name = "jobs".to_owned();
-    b.admin(AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    b.admin(build::delete_queue("jobs"));
     b.h.create(queue("jobs"));
     assert_eq!(b.publish(&[idem("c", "1")]), ["c"]);
     b.restart(0);

@@ -1,6 +1,6 @@
 //! Delayed messages are never delivered early.
 
-use tanda_engine::{Ordering, QueueSpec};
+use tanda_engine::Ordering;
 
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 
@@ -37,10 +37,7 @@ fn a_delay_is_held_over_a_restart() {
 
 #[test]
 fn a_delayed_head_holds_its_group() {
-    let mut b = Broker::with(QueueSpec {
-        ordering: Ordering::Queue,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_ordering(Ordering::Queue);
     b.worker("w", "jobs", None);
     b.send(&[job("a").delay(1_000), job("b")]);
     b.advance(999);
@@ -55,10 +52,7 @@ fn a_delayed_head_holds_its_group() {
 
 #[test]
 fn a_delayed_message_behind_its_group_waits_for_both() {
-    let mut b = Broker::with(QueueSpec {
-        ordering: Ordering::Queue,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_ordering(Ordering::Queue);
     b.worker("w", "jobs", None);
     b.send(&[job("a"), job("b").delay(1_000), job("c").delay(500)]);
     b.ack("jobs", ["a"]);

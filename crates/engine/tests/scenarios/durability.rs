@@ -5,7 +5,7 @@ use tanda_engine::{
     Settlement, VhostId,
 };
 
-use crate::harness::{CONN, Harness, Msg};
+use crate::harness::{CONN, Harness, Msg, build};
 use crate::scenarios::broker::{Broker, NACK, NOT_LEASED, OK, fail, job, jobs, queue};
 
 fn fast() -> QueueSpec {
@@ -56,11 +56,7 @@ fn one_pass_writes_one_lease_record() {
 
 #[test]
 fn committed_leases_end_no_sooner_after_a_restart() {
-    let mut b = Broker::with(QueueSpec {
-        lease_ms: 10_000,
-        backoff: Some(Backoff::None),
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_lease(10_000);
     b.worker("w", "jobs", None);
     b.send(&jobs(["short", "long"]));
     let by_ms = 50_000;
@@ -82,11 +78,7 @@ fn committed_leases_end_no_sooner_after_a_restart() {
 
 #[test]
 fn a_slow_start_does_not_shorten_inherited_leases() {
-    let mut b = Broker::with(QueueSpec {
-        lease_ms: 10_000,
-        backoff: Some(Backoff::None),
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_lease(10_000);
     b.worker("w", "jobs", None);
     b.send(&jobs(["a"]));
     b.got();
@@ -288,11 +280,7 @@ fn durability_can_change() {
         durability: Some(DeliveryDurability::Fast),
         ..QueueChanges::default()
     };
-    b.admin(AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        changes: Box::new(changes),
-    });
+    b.admin(build::update_queue("jobs", changes));
     b.ack("jobs", ["a"]);
     assert_eq!(b.after, Lsn::ZERO);
     b.restart(0);
@@ -310,11 +298,7 @@ fn leases_of_a_queue_that_becomes_committed_are_on_disk() {
         durability: Some(DeliveryDurability::Committed),
         ..QueueChanges::default()
     };
-    b.h.admin(AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        changes: Box::new(changes),
-    });
+    b.h.admin(build::update_queue("jobs", changes));
     b.ack("jobs", ["b"]);
     // The fast queue did not log the delivery count.
     b.h.restart_unchecked(0);

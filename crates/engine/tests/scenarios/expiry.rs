@@ -1,11 +1,10 @@
 //! Messages expire on time in every state.
 
 use tanda_engine::{
-    EngineConfig, KeyKind, KeyPart, LeaseMode, MissingOrderingKey, MissingThrottleKey, Ordering,
-    QueueSpec, ThrottleLimit, ThrottleSpec,
+    KeyKind, LeaseMode, MissingOrderingKey, MissingThrottleKey, ThrottleLimit, ThrottleSpec,
 };
 
-use crate::harness::Harness;
+use crate::harness::{Harness, build};
 use crate::scenarios::broker::{Broker, NACK, fail, job, jobs, queue, transient};
 
 fn expired(b: &mut Broker) -> (u64, u64) {
@@ -84,16 +83,10 @@ fn a_ttl_runs_during_a_retry_delay_but_not_during_the_first_delay() {
 #[test]
 fn a_message_blocked_by_its_group_expires_and_the_group_continues() {
     for expires in ["a", "b", "c", "d"] {
-        let mut b = Broker::with(QueueSpec {
-            ordering: Ordering::Key {
-                key: vec![KeyPart {
-                    kind: KeyKind::FairnessKey,
-                    name: String::new(),
-                }],
-                missing: MissingOrderingKey::Unordered,
-            },
-            ..queue("jobs")
-        });
+        let mut b = Broker::with_ordering(build::ordered_by(
+            vec![build::key_part(KeyKind::FairnessKey, "")],
+            MissingOrderingKey::Unordered,
+        ));
         let messages = ["a", "b", "c", "d"].map(|name| {
             let message = job(name).key("k");
             if name == expires {
@@ -121,10 +114,7 @@ fn a_throttled_message_expires() {
     let mut b = Broker::with(queue("jobs"));
     let throttle = ThrottleSpec {
         name: "calls".to_owned(),
-        key: vec![KeyPart {
-            kind: KeyKind::Header,
-            name: "to".to_owned(),
-        }],
+        key: vec![build::key_part(KeyKind::Header, "to")],
         limits: vec![ThrottleLimit {
             max_deliveries: 1,
             window_ms: 60_000,
@@ -194,12 +184,7 @@ fn ttls_survive_restarts_and_snapshots() {
 
 #[test]
 fn messages_with_a_ttl_are_not_paged() {
-    let mut b = Broker::over(Harness::with_config(EngineConfig {
-        segment_shift: 12,
-        page_messages: 3,
-        lane_hot: 2,
-        ..EngineConfig::default()
-    }));
+    let mut b = Broker::over(Harness::with_config(build::paging_config(3, 2)));
     b.h.create(queue("jobs"));
     let names: Vec<_> = (0..60).map(|n| format!("m{n}")).collect();
     let messages = names.iter().enumerate().map(|(n, name)| match n % 3 {
@@ -271,10 +256,7 @@ fn a_transient_message_expires() {
 
 #[test]
 fn a_dead_letter_does_not_expire() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     b.worker("w", "jobs", None);
     b.send(&[job("a").ttl(1_000)]);
     b.nack("jobs", "a");

@@ -6,12 +6,9 @@ use tanda_engine::{
     SetAclError,
 };
 
-use crate::harness::Harness;
+use crate::harness::{Harness, build};
 use crate::scenarios::broker::Broker;
-
-fn broker() -> Broker {
-    Broker::over(Harness::new())
-}
+use crate::scenarios::declared::broker;
 
 fn create(b: &mut Broker, name: &str, secret: &str) -> Result<ApiKeyInfo, CreateApiKeyError> {
     let new = NewApiKey {
@@ -132,10 +129,7 @@ fn limits_of_keys_and_permissions() {
         pattern_total_bytes_max: 10,
         ..Limits::default()
     };
-    let config = EngineConfig {
-        limits,
-        ..EngineConfig::default()
-    };
+    let config = build::limited_config(limits);
     let mut b = Broker::over(Harness::with_config(config));
     create(&mut b, "first", "one").unwrap();
     assert_eq!(

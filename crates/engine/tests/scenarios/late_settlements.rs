@@ -1,13 +1,13 @@
 //! A late settlement of an ended lease must not affect the next consumer's lease.
 
 use tanda_engine::{
-    ConnId, DeliveryBatch, Event, GetSpec, Held, LeaseMode, QueueEvent, QueueRequest, ReplyTo,
-    Request, SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement, SubId,
+    ConnId, DeliveryBatch, Event, Held, LeaseMode, QueueEvent, QueueRequest, ReplyTo, Request,
+    SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement, SubId,
     SubscribeSpec,
 };
 use tanda_wire::amqp::Value;
 
-use crate::harness::settle_batch;
+use crate::harness::{build, settle_batch};
 use crate::scenarios::broker::{Broker, CLIENT, NACK, NOT_LEASED, OK, fail, jobs, queue};
 use crate::scenarios::declared::{ACK, REJECT, REQUEUE, broker, consume, durable, with_args};
 
@@ -74,10 +74,7 @@ fn a_late_settlement_does_not_settle_the_next_consumers_lease() {
             b.declared(c, with_args("jobs", &timeout));
             b.send(&jobs(["a"]));
             let first = if was_got {
-                let spec = GetSpec {
-                    queue: "jobs".to_owned(),
-                    ..GetSpec::default()
-                };
+                let spec = build::get_spec("jobs");
                 b.get_with(c, spec).unwrap().batch.unwrap()
             } else {
                 // A cancelled consumer keeps its unacknowledged messages.

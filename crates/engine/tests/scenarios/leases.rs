@@ -1,15 +1,11 @@
 //! Leases outlive connections, can be extended, and count as a failed attempt on expiry.
 
-use tanda_engine::{Millis, QueueSpec, Settlement};
+use tanda_engine::{Millis, Settlement};
 
-use crate::scenarios::broker::{Broker, NACK, NOT_LEASED, OK, job, jobs, queue};
+use crate::scenarios::broker::{Broker, NACK, NOT_LEASED, OK, job, jobs};
 
 fn broker() -> Broker {
-    Broker::with(QueueSpec {
-        lease_ms: 10_000,
-        backoff: Some(tanda_engine::Backoff::None),
-        ..queue("jobs")
-    })
+    Broker::with_lease(10_000)
 }
 
 const fn extend(by_ms: u64) -> Settlement {
@@ -179,10 +175,7 @@ fn a_pending_message_cannot_be_settled() {
 
 #[test]
 fn an_extension_and_a_failure_in_one_batch_fail_once_across_a_restart() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 2,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(2);
     let w = b.worker("w", "jobs", None);
     b.send(&jobs(["a"]));
     let told = b.settle("jobs", &[("a", extend(60_000)), ("a", NACK)]);

@@ -1,10 +1,8 @@
 //! Unneeded log segments are released, and the rest suffices for a restart.
 
-use tanda_engine::{
-    AdminReply, AdminRequest, Backoff, EngineConfig, Lsn, QueueSpec, Rebalancing, VhostId,
-};
+use tanda_engine::{AdminReply, AdminRequest, Backoff, EngineConfig, Lsn, QueueSpec, Rebalancing};
 
-use crate::harness::{CONN, Harness, Msg};
+use crate::harness::{CONN, Harness, Msg, build};
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 const SHIFT: u32 = 12;
@@ -135,19 +133,10 @@ fn queues_configuration_and_switches_are_in_the_snapshot() {
         b.h.create(queue(name));
     }
     let name = "gone".to_owned();
-    b.admin(AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
-    let inspect = |b: &mut Broker, name: &str| {
-        let name = name.to_owned();
-        match b.admin(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        }) {
-            AdminReply::Inspected(Ok(details)) => (details.id, details.config),
-            other => panic!("not {other:?}"),
-        }
+    b.admin(build::delete_queue(name));
+    let inspect = |b: &mut Broker, name: &str| match b.admin(build::inspect_queue(name)) {
+        AdminReply::Inspected(Ok(details)) => (details.id, details.config),
+        other => panic!("not {other:?}"),
     };
     let before = (inspect(&mut b, "jobs"), inspect(&mut b, "other"));
     for _ in 0..3 {

@@ -5,7 +5,7 @@ use tanda_engine::{
     GroupRequest, NodeId, Output, QueueKey, QueueSpec, ReplyTo, Request, VhostId,
 };
 
-use crate::harness::{CONN, Harness};
+use crate::harness::{CONN, Harness, build};
 
 pub(super) const DATA: GroupId = GroupId(1);
 
@@ -37,14 +37,7 @@ pub(super) fn is_answered(
     mut data: Option<&mut Harness>,
     request: AdminRequest,
 ) -> bool {
-    let mut out = handle(
-        meta,
-        ReplyTo {
-            conn: CONN,
-            token: 0,
-        },
-        request,
-    );
+    let mut out = handle(meta, build::reply_to(CONN, 0), request);
     while let Some(at) = out.iter().position(|it| it.conn == CALLS) {
         if let Event::Admin { token, reply } = out.remove(at).event
             && let GroupReply::Call(_, call) = of_group(*reply)

@@ -2,11 +2,11 @@
 //! restart: transient, delayed, ordered and expiring messages, and those of many keys.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, Lsn, MaxLength, MessageStatus,
+    AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, Lsn, MessageStatus,
     MissingOrderingKey, Ordering, Overflow, QueueSpec, Settlement, VhostId,
 };
 
-use crate::harness::{Harness, Msg};
+use crate::harness::{Harness, Msg, build};
 use crate::scenarios::broker::{Broker, job, queue, transient};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -76,11 +76,7 @@ impl Broker {
 
     fn status(&mut self, n: usize) -> MessageStatus {
         let (name, message) = ("jobs".to_owned(), Some(self.id(&name(n))));
-        match self.admin(AdminRequest::Explain {
-            vhost: VhostId::DEFAULT,
-            name,
-            message,
-        }) {
+        match self.admin(build::explain(name, message)) {
             AdminReply::Explained(Ok(explained)) => explained.message.unwrap(),
             other => panic!("not {other:?}"),
         }
@@ -267,10 +263,7 @@ fn messages_acknowledged_after_a_replay_without_pages_stay_gone() {
 
 #[test]
 fn drop_head_keeps_the_newest_messages_of_every_kind_of_backlog() {
-    let max_length = Some(MaxLength {
-        messages: 3_000,
-        overflow: Overflow::DropHead,
-    });
+    let max_length = Some(build::max_length(3_000, Overflow::DropHead));
     for (kind, spec, message) in kinds() {
         let mut b = broker(QueueSpec { max_length, ..spec });
         b.fill(0..3_000, message);

@@ -2,19 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{EngineConfig, QueueSpec, Settlement, Take};
+use tanda_engine::{QueueSpec, Settlement, Take};
 
-use crate::harness::Harness;
+use crate::harness::{Harness, build};
 use crate::scenarios::broker::{Broker, CLIENT, job, queue};
 
 /// Pages hold four messages, starting at a lane's ninth.
 fn broker() -> Broker {
-    let mut b = Broker::over(Harness::with_config(EngineConfig {
-        segment_shift: 12,
-        page_messages: 4,
-        lane_hot: 8,
-        ..EngineConfig::default()
-    }));
+    let mut b = Broker::over(Harness::with_config(build::paging_config(4, 8)));
     b.h.create(QueueSpec {
         lease_ms: 3_600_000,
         ..queue("jobs")

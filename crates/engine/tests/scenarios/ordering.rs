@@ -1,17 +1,12 @@
 //! Ordering groups: one message per group in flight, in arrival order, despite failures.
 
-use tanda_engine::{
-    Backoff, KeyKind, KeyPart, MissingOrderingKey, Ordering, QueueSpec, Settlement,
-};
+use tanda_engine::{Backoff, KeyKind, MissingOrderingKey, Ordering, QueueSpec, Settlement};
 
-use crate::harness::Msg;
+use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, fail, job, jobs, queue};
 
 fn by_account(missing: MissingOrderingKey) -> QueueSpec {
-    let key = vec![KeyPart {
-        kind: KeyKind::Header,
-        name: "account".to_owned(),
-    }];
+    let key = vec![build::key_part(KeyKind::Header, "account")];
     QueueSpec {
         ordering: Ordering::Key { key, missing },
         backoff_initial_ms: 100,
@@ -96,22 +91,10 @@ fn a_missing_key_may_also_mean_no_order() {
 #[test]
 fn several_parts_make_one_key() {
     let key = vec![
-        KeyPart {
-            kind: KeyKind::Header,
-            name: "account".to_owned(),
-        },
-        KeyPart {
-            kind: KeyKind::FairnessKey,
-            name: String::new(),
-        },
+        build::key_part(KeyKind::Header, "account"),
+        build::key_part(KeyKind::FairnessKey, ""),
     ];
-    let mut b = Broker::with(QueueSpec {
-        ordering: Ordering::Key {
-            key,
-            missing: MissingOrderingKey::Reject,
-        },
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_ordering(build::ordered_by(key, MissingOrderingKey::Reject));
     b.worker("w", "jobs", None);
     let told = b.publish(&[
         of("1", "a").key("t"),
@@ -236,11 +219,7 @@ fn a_purge_keeps_the_leased_head() {
     let mut b = Broker::with(whole());
     b.worker("w", "jobs", None);
     b.send(&jobs(["a", "b", "c"]));
-    let name = "jobs".to_owned();
-    b.admin(tanda_engine::AdminRequest::PurgeQueue {
-        vhost: tanda_engine::VhostId::DEFAULT,
-        name,
-    });
+    b.admin(build::purge_queue("jobs"));
     assert_eq!(b.held("jobs"), (0, 1));
     b.send(&jobs(["d"]));
     assert_eq!(b.got(), ["w: a"]);

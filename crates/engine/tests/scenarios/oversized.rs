@@ -7,7 +7,7 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::harness::Msg;
+use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
 use crate::scenarios::declared::{ACK, REQUEUE, broker, consume, durable, with_args};
 
@@ -60,11 +60,7 @@ fn refuse(b: &mut Broker, limit: FrameLimit, name: &str) -> SettleResult {
 }
 
 fn explain(b: &mut Broker, message: Option<MessageId>) -> QueueExplanation {
-    let request = AdminRequest::Explain {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        message,
-    };
+    let request = build::explain("jobs", message);
     match b.admin(request) {
         tanda_engine::AdminReply::Explained(Ok(it)) => it,
         other => panic!("{other:?}"),

@@ -1,21 +1,16 @@
 //! Long backlogs are paged out, transparently to consumers.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, EngineConfig, MaxLength, MessageStatus, Overflow, PageErrors,
-    QueueSpec, SettleResult, Settlement, VhostId,
+    AdminReply, EngineConfig, MessageStatus, Overflow, PageErrors, QueueSpec, SettleResult,
+    Settlement,
 };
 
-use crate::harness::{Harness, Msg};
+use crate::harness::{Harness, Msg, build};
 use crate::scenarios::broker::{Broker, NACK, job, queue, transient};
 
 /// Pages hold four messages, starting at a lane's ninth.
 fn paged(spec: QueueSpec) -> Broker {
-    let config = EngineConfig {
-        segment_shift: 12,
-        page_messages: 4,
-        lane_hot: 8,
-        ..EngineConfig::default()
-    };
+    let config = build::paging_config(4, 8);
     let mut b = Broker::over(Harness::with_config(config));
     b.h.create(spec);
     b
@@ -41,11 +36,7 @@ impl Broker {
     }
 
     fn place(&mut self, name: &str) -> MessageStatus {
-        let request = AdminRequest::Explain {
-            vhost: VhostId::DEFAULT,
-            name: "jobs".to_owned(),
-            message: Some(self.id(name)),
-        };
+        let request = build::explain("jobs", Some(self.id(name)));
         match self.admin(request) {
             AdminReply::Explained(Ok(explained)) => explained.message.unwrap(),
             other => panic!("not {other:?}"),
@@ -182,11 +173,7 @@ fn a_purge_empties_pages() {
     let mut b = paged(queue("jobs"));
     b.send(&messages(0, 200));
     b.worker("w", "jobs", Some(3));
-    let name = "jobs".to_owned();
-    let purged = b.admin(AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let purged = b.admin(build::purge_queue("jobs"));
     assert_eq!(purged, AdminReply::Purged(Ok(197)));
     assert_eq!((b.held("jobs"), b.pages()), ((0, 3), 0));
     b.restart(0);
@@ -201,10 +188,7 @@ fn a_deleted_queue_frees_its_pages() {
     let name = "jobs".to_owned();
     let before = b.h.engine.memory_bytes();
     assert_eq!(
-        b.admin(AdminRequest::DeleteQueue {
-            vhost: VhostId::DEFAULT,
-            name
-        }),
+        b.admin(build::delete_queue(name)),
         AdminReply::Deleted(Ok(()))
     );
     assert_eq!(b.pages(), 0);
@@ -238,10 +222,7 @@ fn dead_letters_are_paged_and_redriven_oldest_first() {
 #[test]
 fn a_full_queue_drops_the_oldest_also_out_of_a_page() {
     let mut b = paged(QueueSpec {
-        max_length: Some(MaxLength {
-            messages: 50,
-            overflow: Overflow::DropHead,
-        }),
+        max_length: Some(build::max_length(50, Overflow::DropHead)),
         ..queue("jobs")
     });
     for n in 0..90 {

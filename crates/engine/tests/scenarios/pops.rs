@@ -1,21 +1,18 @@
 //! One-shot pops, whose leases outlive the connection, and peeks.
 
 use tanda_engine::{
-    ConnId, ConnLimits, ConnRequest, Event, GetSpec, Got, Held, QueueEvent, QueueRequest,
-    QueueSpec, ReplyTo, Request, Settlement, SubId, SubRequest, Take,
+    ConnId, ConnRequest, Event, GetSpec, Got, Held, QueueEvent, QueueRequest, ReplyTo, Request,
+    Settlement, SubId, SubRequest, Take,
 };
 
-use crate::scenarios::broker::{Broker, CLIENT, NACK, OK, job, jobs, queue};
+use crate::harness::build;
+use crate::scenarios::broker::{Broker, CLIENT, NACK, OK, job, jobs};
 use crate::scenarios::declared::{durable, with_args};
 
 const NOTHING: [&str; 0] = [];
 
 fn broker() -> Broker {
-    Broker::with(QueueSpec {
-        lease_ms: 10_000,
-        backoff: Some(tanda_engine::Backoff::None),
-        ..queue("jobs")
-    })
+    Broker::with_lease(10_000)
 }
 
 /// Pops one message without waiting.
@@ -292,10 +289,7 @@ fn a_cancelled_wait_is_not_answered_and_takes_nothing() {
 fn a_waiting_pop_is_notified_of_queue_deletion() {
     let mut b = broker();
     b.ask_once((CLIENT, "p"), "jobs", pop(1, 300));
-    b.admin(tanda_engine::AdminRequest::DeleteQueue {
-        vhost: tanda_engine::VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-    });
+    b.admin(build::delete_queue("jobs"));
     assert_eq!(b.got(), ["p: NotFound"]);
     b.advance(300);
     assert_eq!(b.pops(ONE), ["p: NotFound"]);
@@ -329,10 +323,7 @@ fn an_unsent_pop_returns_to_its_position() {
 fn a_pop_waits_for_outbound_capacity() {
     let mut b = broker();
     b.send(&jobs(["a", "b"]));
-    let conn = b.connect(ConnLimits {
-        outbound_bytes_max: 10,
-        subscriptions_max: 8,
-    });
+    let conn = b.connect(build::conn_limits(10, 8));
     b.ask_once((conn, "p"), "jobs", ONE);
     assert_eq!(b.got(), ["p gets a"]);
     b.ask_once((conn, "q"), "jobs", ONE);

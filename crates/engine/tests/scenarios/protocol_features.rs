@@ -2,11 +2,11 @@
 //! see `several_queues.rs`.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, KeyKind, KeyPart, LeaseMode, MaxLength, MissingOrderingKey, Ordering,
-    Overflow, QueueSpec, Settlement, VhostId,
+    AdminReply, KeyKind, LeaseMode, MaxLength, MissingOrderingKey, Ordering, Overflow, QueueSpec,
+    Settlement,
 };
 
-use crate::harness::Msg;
+use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, OK, job, jobs, queue, transient};
 
 fn at(priority: u8, name: &str) -> Msg {
@@ -155,13 +155,7 @@ fn transient_messages_are_ordered_dead_lettered_and_redriven() {
     b.restart(0);
     assert_eq!((b.held("jobs"), b.held("jobs.dlq")), ((0, 0), (1, 0)));
     let name = "jobs.dlq".to_owned();
-    assert_eq!(
-        b.admin(AdminRequest::PurgeQueue {
-            vhost: VhostId::DEFAULT,
-            name
-        }),
-        AdminReply::Purged(Ok(1))
-    );
+    assert_eq!(b.admin(build::purge_queue(name)), AdminReply::Purged(Ok(1)));
 }
 
 #[test]
@@ -189,10 +183,7 @@ fn a_connections_leases_end_with_it() {
 
 #[test]
 fn a_connections_leases_end_with_the_broker() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     b.worker_as("w", "jobs", Some(1), LeaseMode::Connection);
     b.send(&jobs(["a", "b"]));
     b.got();
@@ -263,13 +254,10 @@ fn an_ordered_queue_is_bounded_too() {
 #[test]
 fn overflow_may_drop_a_groups_new_head() {
     let mut b = Broker::with(QueueSpec {
-        ordering: Ordering::Key {
-            key: vec![KeyPart {
-                kind: KeyKind::FairnessKey,
-                name: String::new(),
-            }],
-            missing: MissingOrderingKey::Reject,
-        },
+        ordering: build::ordered_by(
+            vec![build::key_part(KeyKind::FairnessKey, "")],
+            MissingOrderingKey::Reject,
+        ),
         ..at_most(2, Overflow::DropHead)
     });
     b.send(&[job("a").key("g"), job("b").key("g")]);

@@ -3,12 +3,12 @@
 use tanda_engine::manage::quotas::{ChangeQuota, ListQuotas};
 use tanda_engine::{
     BindingSpec, Classification, CreateQueueError, DeclareQueue, Destination, Event, NewUser,
-    PasswordChange, PublishError, PublishResult, QueueEvent, QueueRequest, QueueSpec, ReplyTo,
-    Request, Resource, ScriptOutcome, Subject, VhostId, admin_call,
+    PasswordChange, PublishError, PublishResult, QueueEvent, QueueRequest, QueueSpec, Request,
+    Resource, ScriptOutcome, Subject, VhostId, admin_call,
 };
 use tanda_wire::amqp::Value;
 
-use crate::harness::{Msg, batch};
+use crate::harness::{Msg, batch, build};
 use crate::scenarios::broker::{Broker, CLIENT, job, queue, transient};
 use crate::scenarios::declared::{broker, durable, exclusive, with_args};
 use crate::scenarios::policies::small;
@@ -59,10 +59,7 @@ impl Broker {
 
     /// Publishes a batch, and returns the text of each message that a limit refused.
     fn refusals(&mut self, messages: &[Msg]) -> Vec<Option<String>> {
-        let reply = ReplyTo {
-            conn: CLIENT,
-            token: self.h.token(),
-        };
+        let reply = build::reply_to(CLIENT, self.h.token());
         let request = Request::Queue(reply, QueueRequest::Publish(batch(messages)));
         let mut reasons = tanda_engine::Reasons::default();
         for output in self.h.handle(request) {

@@ -1,9 +1,10 @@
 //! However messages are requeued into a full queue, the length limit holds and the oldest are
 //! dropped.
 
-use tanda_engine::{ConnId, GetSpec, Held, LeaseMode, SubId, SubscribeSpec};
+use tanda_engine::{ConnId, Held, LeaseMode, SubId, SubscribeSpec};
 use tanda_wire::amqp::Value;
 
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, NACK, jobs};
 use crate::scenarios::declared::{REQUEUE, broker, consume, with_args};
 
@@ -74,10 +75,7 @@ fn requeued_as_undelivered_get() {
     let mut got = Vec::new();
     let (mut b, sub) = full(|b, conn| {
         for _ in 0..2 {
-            let spec = GetSpec {
-                queue: "jobs".to_owned(),
-                ..GetSpec::default()
-            };
+            let spec = build::get_spec("jobs");
             got.extend(b.get_with(conn, spec).unwrap().batch);
         }
         SubId { conn, token: 0 }

@@ -140,10 +140,7 @@ fn max_attempts_counts_deliveries_in_total_across_restarts() {
 
 #[test]
 fn one_attempt_means_no_retry() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     b.worker("w", "jobs", None);
     b.send(&jobs(["a", "b"]));
     b.settle("jobs", &[("a", NACK), ("b", fail(Some(0)))]);

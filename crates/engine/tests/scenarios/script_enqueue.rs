@@ -2,12 +2,11 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, CheckScriptsError, ConnId, ConnRequest, Content, CreateQueueError,
-    EngineConfig, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, QueueChanges,
-    QueueRequest, QueueSpec, Request, ScriptFault, ScriptOutcome, ScriptTask, UpdateQueueError,
-    VhostId,
+    EngineConfig, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, QueueChanges, QueueRequest,
+    QueueSpec, Request, ScriptFault, ScriptOutcome, ScriptTask, UpdateQueueError,
 };
 
-use crate::harness::{CONN, Harness, Msg, batch};
+use crate::harness::{CONN, Harness, Msg, batch, build};
 use crate::scenarios::scripted::{Scripted, classified, msg};
 
 #[test]
@@ -137,19 +136,13 @@ fn an_invalid_script_result_is_a_failure() {
 }
 
 fn attribute(name: &str) -> KeyPart {
-    KeyPart {
-        kind: KeyKind::Attribute,
-        name: name.to_owned(),
-    }
+    build::key_part(KeyKind::Attribute, name)
 }
 
 #[test]
 fn keys_of_attributes_are_known_after_the_hook() {
     let mut s = Scripted::with(QueueSpec {
-        ordering: Ordering::Key {
-            key: vec![attribute("account")],
-            missing: MissingOrderingKey::Reject,
-        },
+        ordering: build::ordered_by(vec![attribute("account")], MissingOrderingKey::Reject),
         dedup_key: Some(vec![attribute("order")]),
         ..classified("jobs", "v1")
     });
@@ -228,15 +221,9 @@ fn deleting_a_queue_answers_its_pending_publishes() {
     s.send(&[msg("a")]);
     let job = s.h.script_job();
     s.send(&[msg("b")]);
-    let reply = tanda_engine::ReplyTo {
-        conn: CONN,
-        token: 99,
-    };
+    let reply = build::reply_to(CONN, 99);
     let name = "jobs".to_owned();
-    let request = AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    };
+    let request = build::delete_queue(name);
     let out = s.h.handle(Request::Admin { reply, request });
     let mut lines = s.lines(&out);
     lines.sort();
@@ -268,11 +255,7 @@ fn scripts_are_checked_before_a_queue_has_them() {
         problem: problem.clone(),
     };
     assert_eq!(reply, AdminReply::Created(Err(refused)));
-    let name = "bad".to_owned();
-    let found = s.h.admin(AdminRequest::InspectQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let found = s.h.admin(build::inspect_queue("bad"));
     assert!(matches!(found, AdminReply::Inspected(Err(_))));
     let reply = s.update(QueueChanges {
         on_failure: Some(Some("syntax error".to_owned())),
@@ -281,11 +264,7 @@ fn scripts_are_checked_before_a_queue_has_them() {
     });
     let refused = UpdateQueueError::ScriptRefused { problem };
     assert_eq!(reply, AdminReply::Updated(Err(refused)));
-    let name = "jobs".to_owned();
-    let AdminReply::Inspected(Ok(it)) = s.h.admin(AdminRequest::InspectQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    }) else {
+    let AdminReply::Inspected(Ok(it)) = s.h.admin(build::inspect_queue("jobs")) else {
         panic!("jobs is there")
     };
     assert_eq!((it.config.lease_ms, &it.config.on_failure), (30_000, &None));
@@ -324,10 +303,7 @@ fn scripts_can_be_checked_without_a_queue() {
 #[test]
 fn creation_fails_if_the_name_is_taken_during_the_script_check() {
     let mut s = Scripted::with(classified("jobs", "v1"));
-    let reply = tanda_engine::ReplyTo {
-        conn: CONN,
-        token: 99,
-    };
+    let reply = build::reply_to(CONN, 99);
     let request = AdminRequest::CreateQueue(Box::new(classified("new", "v1")));
     let out = s.h.handle(Request::Admin { reply, request });
     assert!(out.is_empty());
@@ -345,14 +321,10 @@ fn without_a_host_scripts_are_refused() {
     let refused = CreateQueueError::ScriptsUnsupported;
     assert_eq!(reply, AdminReply::Created(Err(refused)));
     h.create_plain("jobs");
-    let reply = h.admin(AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        changes: Box::new(QueueChanges {
-            on_enqueue: Some(Some("v1".to_owned())),
-            ..QueueChanges::default()
-        }),
-    });
+    let reply = h.admin(build::update_queue(
+        "jobs",
+        build::on_enqueue_change(Some("v1".to_owned())),
+    ));
     let refused = UpdateQueueError::ScriptsUnsupported;
     assert_eq!(reply, AdminReply::Updated(Err(refused)));
 }
@@ -376,18 +348,8 @@ fn changing_or_removing_a_script_affects_later_messages() {
     s.send(&[msg("b").header("fails", "v1")]);
     let job = s.h.script_job();
     s.send(&[msg("c").header("fails", "v1")]);
-    let reply = tanda_engine::ReplyTo {
-        conn: CONN,
-        token: 99,
-    };
-    let request = AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        changes: Box::new(QueueChanges {
-            on_enqueue: Some(None),
-            ..QueueChanges::default()
-        }),
-    };
+    let reply = build::reply_to(CONN, 99);
+    let request = build::update_queue("jobs", build::on_enqueue_change(None));
     s.h.handle(Request::Admin { reply, request });
     assert_eq!(s.finish(job), ["#2 ScriptFailed", "#3 stored"]);
     assert_eq!(s.send(&[msg("d").header("tenant", "x")]), ["#4 stored"]);

@@ -1,10 +1,11 @@
 //! The `on_failure` hook.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Backoff, Content, DeliveryDurability, FailureReason, Form, MessageId,
-    MessageStatus, QueueChanges, QueueSpec, ScriptJob, ScriptTask, Settlement, VhostId,
+    AdminReply, Backoff, Content, DeliveryDurability, FailureReason, Form, MessageId,
+    MessageStatus, QueueChanges, QueueSpec, ScriptJob, ScriptTask, Settlement,
 };
 
+use crate::harness::build;
 use crate::scenarios::scripted::{Scripted, msg};
 
 /// A queue with an `on_failure` script and a retry policy of one attempt.
@@ -115,11 +116,7 @@ fn lease_expiry_runs_the_script_and_a_late_ack_fails() {
     assert_eq!(s.stats_now(), [0, 1]);
     let name = "jobs".to_owned();
     let message = Some(id);
-    let request = AdminRequest::Explain {
-        vhost: VhostId::DEFAULT,
-        name,
-        message,
-    };
+    let request = build::explain(name, message);
     let mut out = s.ask(request);
     out.extend(s.h.run());
     let place = format!("{:?}", MessageStatus::Deciding { attempts: 1 });
@@ -193,14 +190,13 @@ fn a_removed_script_leaves_failures_to_the_policy() {
     s.nack(ids[0], None);
     let job = s.h.script_job();
     s.nack(ids[1], None);
-    let request = AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        changes: Box::new(QueueChanges {
+    let request = build::update_queue(
+        "jobs",
+        QueueChanges {
             on_failure: Some(None),
             ..QueueChanges::default()
-        }),
-    };
+        },
+    );
     s.ask(request);
     // The script decides the job in flight; the one-attempt policy decides the other.
     assert_eq!(s.finish(job), ["#2 ok", "#3 ok"]);
@@ -216,11 +212,7 @@ fn a_deleted_queue_answers_its_nacks() {
     s.nack(ids[0], None);
     let job = s.h.script_job();
     s.nack(ids[1], None);
-    let name = "jobs".to_owned();
-    let request = AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    };
+    let request = build::delete_queue("jobs");
     let out = s.ask(request);
     let settled: Vec<_> = out
         .iter()
@@ -252,10 +244,7 @@ fn on_failure_is_not_run_for_dead_letters_or_rejections() {
     assert_eq!(s.settle("jobs.dlq", &[(ids[0], fail)]), ["#3 ok"]);
     assert!(s.h.script_jobs().is_empty());
     assert!(matches!(
-        s.h.admin(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name: "jobs.dlq".to_owned()
-        }),
+        s.h.admin(build::inspect_queue("jobs.dlq")),
         AdminReply::Inspected(Ok(_))
     ));
 }

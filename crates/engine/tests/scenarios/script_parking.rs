@@ -1,21 +1,17 @@
 //! Messages that are parked after their script fails (`script_failure`).
 
 use tanda_engine::{
-    AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, MessageId, MessageStatus, Millis,
-    MissingOrderingKey, Ordering, QueueChanges, QueueSpec, Reclassify, VhostId,
+    AdminReply, EngineConfig, KeyKind, MessageId, MessageStatus, Millis, MissingOrderingKey,
+    Ordering, QueueSpec, Reclassify,
 };
 
-use crate::harness::Harness;
+use crate::harness::{Harness, build};
 use crate::scenarios::scripted::{Scripted, msg, parking};
 
 fn place(s: &mut Scripted, message: MessageId) -> MessageStatus {
     let name = "jobs".to_owned();
     let message = Some(message);
-    match s.h.admin(AdminRequest::Explain {
-        vhost: VhostId::DEFAULT,
-        name,
-        message,
-    }) {
+    match s.h.admin(build::explain(name, message)) {
         AdminReply::Explained(Ok(explanation)) => explanation.message.unwrap(),
         other => panic!("{other:?}"),
     }
@@ -23,10 +19,7 @@ fn place(s: &mut Scripted, message: MessageId) -> MessageStatus {
 
 /// Publishes one message that is accepted.
 fn one(s: &mut Scripted, message: crate::harness::Msg) -> MessageId {
-    let reply = tanda_engine::ReplyTo {
-        conn: crate::harness::CONN,
-        token: 77,
-    };
+    let reply = build::reply_to(crate::harness::CONN, 77);
     let batch = crate::harness::batch(&[message]);
     let mut out = s.h.handle(tanda_engine::Request::Queue(
         reply,
@@ -68,10 +61,7 @@ fn a_parked_message_is_accepted_and_waits_for_another_script() {
     assert_eq!(s.after(10_000_000), [""; 0]);
     s.set_script(Some("v2"));
     assert_eq!(place(&mut s, id), parked(2, "v2"));
-    let reply = s.update(QueueChanges {
-        on_enqueue: Some(Some("v3".to_owned())),
-        ..QueueChanges::default()
-    });
+    let reply = s.update(build::on_enqueue_change(Some("v3".to_owned())));
     assert_eq!(reply, AdminReply::Updated(Ok(())));
     assert_eq!(s.stats_of("jobs"), [0, 1, 0, 0]);
     s.h.restart(0);
@@ -147,18 +137,8 @@ fn a_restart_forgets_no_try_and_adds_none() {
         assert_eq!(place(&mut s, hung), parked(hung, 2, next));
     }
     // A script changed before a restart is tried after it.
-    let reply = tanda_engine::ReplyTo {
-        conn: crate::harness::CONN,
-        token: 99,
-    };
-    let request = AdminRequest::UpdateQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        changes: Box::new(QueueChanges {
-            on_enqueue: Some(Some("v2".to_owned())),
-            ..QueueChanges::default()
-        }),
-    };
+    let reply = build::reply_to(crate::harness::CONN, 99);
+    let request = build::update_queue("jobs", build::on_enqueue_change(Some("v2".to_owned())));
     s.h.handle(tanda_engine::Request::Admin { reply, request });
     let check = s.h.script_job();
     s.finish(check);
@@ -234,15 +214,9 @@ fn an_ordered_queue_stops_at_the_first_unclassified_message() {
 
 #[test]
 fn a_group_known_late_takes_its_turn_in_order_of_arrival() {
-    let account = KeyPart {
-        kind: KeyKind::Attribute,
-        name: "account".to_owned(),
-    };
+    let account = build::key_part(KeyKind::Attribute, "account");
     let mut s = Scripted::with(QueueSpec {
-        ordering: Ordering::Key {
-            key: vec![account],
-            missing: MissingOrderingKey::Reject,
-        },
+        ordering: build::ordered_by(vec![account], MissingOrderingKey::Reject),
         ..parking("jobs", "v1")
     });
     let of = |name: &str| msg(name).header("@account", "1");
@@ -268,10 +242,7 @@ fn a_group_known_late_takes_its_turn_in_order_of_arrival() {
 
 #[test]
 fn a_late_duplicate_is_dropped_and_counted() {
-    let order = |kind, name: &str| KeyPart {
-        kind,
-        name: name.to_owned(),
-    };
+    let order = |kind, name: &str| build::key_part(kind, name);
     let mut s = Scripted::with(QueueSpec {
         dedup_key: Some(vec![
             order(KeyKind::Attribute, "order"),
@@ -316,13 +287,7 @@ fn a_not_before_time_counts_from_the_enqueue() {
     assert_eq!(s.counts("jobs.dlq").delayed, 1);
     s.h.restart(0);
     s.set_script(Some("v3"));
-    let name = "jobs.dlq".to_owned();
-    s.h.admin(AdminRequest::Redrive {
-        vhost: VhostId::DEFAULT,
-        name,
-        count: 0,
-        reclassify: Reclassify::All,
-    });
+    s.h.admin(build::redrive("jobs.dlq", 0, Reclassify::All));
     s.h.restart(0);
     assert_eq!(s.counts("jobs").delayed, 1);
     assert_eq!(s.consume("jobs"), [""; 0]);
@@ -345,11 +310,7 @@ fn a_purge_takes_parked_messages_and_those_behind_them() {
     s.h.now = s.h.now.after_ms(1_000);
     s.h.run();
     let job = s.h.script_job();
-    let name = "jobs".to_owned();
-    let reply = s.h.admin(AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let reply = s.h.admin(build::purge_queue("jobs"));
     assert_eq!(reply, AdminReply::Purged(Ok(4)));
     assert_eq!(s.finish(job), [""; 0]);
     assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0]);
@@ -389,11 +350,7 @@ fn the_latest_script_error_is_reported() {
     s.publish(&[msg("a").header("fails", "v1")]);
     let name = "jobs".to_owned();
     let message = None;
-    let AdminReply::Explained(Ok(it)) = s.h.admin(AdminRequest::Explain {
-        vhost: VhostId::DEFAULT,
-        name,
-        message,
-    }) else {
+    let AdminReply::Explained(Ok(it)) = s.h.admin(build::explain(name, message)) else {
         panic!("explained")
     };
     assert_eq!(it.last_script_error.as_deref(), Some("v1 failed"));
@@ -424,13 +381,7 @@ fn unclassified_dead_letters_of_a_snapshot_go_into_pages() {
     s.publish(&bad);
     s.h.engine.assert_invariants();
     s.set_script(Some("v2"));
-    let name = "jobs.dlq".to_owned();
-    s.h.admin(AdminRequest::Redrive {
-        vhost: VhostId::DEFAULT,
-        name,
-        count: 0,
-        reclassify: Reclassify::default(),
-    });
+    s.h.admin(build::redrive("jobs.dlq", 0, Reclassify::default()));
     s.run();
     s.h.engine.assert_invariants();
     assert_eq!(s.counts("jobs").depth, 120);

@@ -1,10 +1,10 @@
 //! Redrive with reclassification by the queue's script.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Ordering, QueueChanges, QueueSpec, Reclassify, Redriven,
-    ScriptFailure, VhostId,
+    AdminReply, Ordering, QueueChanges, QueueSpec, Reclassify, Redriven, ScriptFailure,
 };
 
+use crate::harness::build;
 use crate::scenarios::scripted::{Scripted, classified, msg};
 
 /// A queue that dead-letters on a script failure and after one failed delivery.
@@ -34,13 +34,7 @@ fn dead_letters() -> Scripted {
 }
 
 fn redrive(s: &mut Scripted, count: u64, reclassify: Reclassify) -> [u64; 3] {
-    let name = "jobs.dlq".to_owned();
-    let reply = s.h.admin(AdminRequest::Redrive {
-        vhost: VhostId::DEFAULT,
-        name,
-        count,
-        reclassify,
-    });
+    let reply = s.h.admin(build::redrive("jobs.dlq", count, reclassify));
     match reply {
         AdminReply::Redriven(Ok(done)) => [
             done.redriven,
@@ -137,13 +131,7 @@ fn without_a_script_messages_are_redriven_unchanged() {
 fn dead_letters_are_reserved_while_the_script_runs() {
     let mut s = all_dead();
     s.set_script(Some("v3"));
-    let name = "jobs.dlq".to_owned();
-    let request = AdminRequest::Redrive {
-        vhost: VhostId::DEFAULT,
-        name,
-        count: 0,
-        reclassify: Reclassify::All,
-    };
+    let request = build::redrive("jobs.dlq", 0, Reclassify::All);
     let mut out = s.ask(request);
     out.extend(s.h.run());
     assert!(out.is_empty(), "{out:?}");
@@ -168,21 +156,11 @@ fn dead_letters_are_reserved_while_the_script_runs() {
 fn a_queue_deleted_under_a_redrive_ends_it() {
     let mut s = all_dead();
     s.set_script(Some("v3"));
-    let name = "jobs.dlq".to_owned();
-    let request = AdminRequest::Redrive {
-        vhost: VhostId::DEFAULT,
-        name,
-        count: 0,
-        reclassify: Reclassify::All,
-    };
+    let request = build::redrive("jobs.dlq", 0, Reclassify::All);
     s.ask(request);
     s.h.run();
     let job = s.h.script_job();
-    let name = "jobs".to_owned();
-    let request = AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    };
+    let request = build::delete_queue("jobs");
     let out = s.ask(request);
     let out: Vec<_> = out
         .into_iter()

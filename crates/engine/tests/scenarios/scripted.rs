@@ -8,10 +8,9 @@ use tanda_engine::{
     AdminReply, AdminRequest, Content, Event, Form, LeaseMode, MessageId, Millis, Output,
     PublishResult, QueueChanges, QueueCounts, QueueEvent, QueueRequest, QueueSpec, ReplyTo,
     Request, ScriptFailure, ScriptJob, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
-    VhostId,
 };
 
-use crate::harness::{CONN, Harness, Msg, batch};
+use crate::harness::{CONN, Harness, Msg, batch, build};
 
 pub(crate) struct Scripted {
     pub(crate) h: Harness,
@@ -53,10 +52,7 @@ impl Scripted {
 
     fn reply(&mut self) -> ReplyTo {
         self.token += 1;
-        ReplyTo {
-            conn: CONN,
-            token: self.token,
-        }
+        build::reply_to(CONN, self.token)
     }
 
     /// Publishes; scripts do not run yet.
@@ -139,28 +135,17 @@ impl Scripted {
     }
 
     pub(crate) fn update(&mut self, changes: QueueChanges) -> AdminReply {
-        self.h.admin(AdminRequest::UpdateQueue {
-            vhost: VhostId::DEFAULT,
-            name: "jobs".to_owned(),
-            changes: Box::new(changes),
-        })
+        self.h.admin(build::update_queue("jobs", changes))
     }
 
     /// Sets or removes the `on_enqueue` script of `jobs`.
     pub(crate) fn set_script(&mut self, script: Option<&str>) {
-        let reply = self.update(QueueChanges {
-            on_enqueue: Some(script.map(str::to_owned)),
-            ..QueueChanges::default()
-        });
+        let reply = self.update(build::on_enqueue_change(script.map(str::to_owned)));
         assert_eq!(reply, AdminReply::Updated(Ok(())));
     }
 
     pub(crate) fn counts(&mut self, name: &str) -> QueueCounts {
-        let name = name.to_owned();
-        match self.h.admin(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        }) {
+        match self.h.admin(build::inspect_queue(name)) {
             AdminReply::Inspected(Ok(details)) => details.counts,
             other => panic!("{other:?}"),
         }
@@ -174,10 +159,7 @@ impl Scripted {
 
     /// Sends an admin request without running the engine.
     pub(crate) fn ask(&mut self, request: AdminRequest) -> Vec<Output> {
-        let reply = ReplyTo {
-            conn: CONN,
-            token: 1_000,
-        };
+        let reply = build::reply_to(CONN, 1_000);
         self.h.handle(Request::Admin { reply, request })
     }
 
@@ -187,11 +169,7 @@ impl Scripted {
     }
 
     pub(crate) fn stats_now_of(&mut self, name: &str) -> [u64; 2] {
-        let name = name.to_owned();
-        let out = self.ask(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        });
+        let out = self.ask(build::inspect_queue(name));
         match out.first().map(|output| &output.event) {
             Some(Event::Admin { reply, .. }) => match &**reply {
                 AdminReply::Inspected(Ok(it)) => [it.counts.depth, it.counts.in_flight],

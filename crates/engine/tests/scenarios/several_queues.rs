@@ -1,20 +1,17 @@
 //! One publish into several queues: one body, one confirm, all or none.
 
 use tanda_engine::{
-    AdminRequest, EngineConfig, Event, Limits, Overflow, PublishTarget, QueueEvent, QueueId,
-    QueueRequest, QueueSpec, ReplyTo, Request, Span, VhostId,
+    EngineConfig, Event, Limits, Overflow, PublishTarget, QueueEvent, QueueId, QueueRequest,
+    QueueSpec, Request, Span,
 };
 
-use crate::harness::{Harness, Msg, batch};
+use crate::harness::{Harness, Msg, batch, build};
 use crate::scenarios::broker::{Broker, CLIENT, job, queue, transient};
 use crate::scenarios::protocol_features::at_most;
 
 /// Publishes one message to several queues by id and renders the result.
 fn publish_to(b: &mut Broker, message: &Msg, ids: &[u32]) -> String {
-    let reply = ReplyTo {
-        conn: CLIENT,
-        token: b.h.token(),
-    };
+    let reply = build::reply_to(CLIENT, b.h.token());
     let mut batch = batch(core::slice::from_ref(message));
     batch.routes = ids.iter().map(|id| QueueId(*id)).collect();
     batch.items[0].target = PublishTarget::Queues(Span {
@@ -145,11 +142,7 @@ fn a_transient_message_reaches_several_queues_too() {
 fn a_shared_body_outlives_the_queue_that_stored_it() {
     let mut b = three();
     publish_to(&mut b, &job("x"), &[1, 5]);
-    let name = "a".to_owned();
-    b.admin(AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    b.admin(build::delete_queue("a"));
     b.restart(0);
     b.snapshot();
     b.restart(0);

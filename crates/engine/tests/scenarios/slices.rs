@@ -1,11 +1,11 @@
 //! Long operations run in slices alongside other work, on the messages present when requested.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, MessageStatus, Ordering, Output, QueueEvent, QueueSpec,
-    Redriven, ReplyTo, Request, SubRequest, VhostId,
+    AdminReply, AdminRequest, Event, MessageStatus, Ordering, Output, QueueEvent, Redriven,
+    Request, SubRequest, VhostId,
 };
 
-use crate::harness::Msg;
+use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, CLIENT, NACK, job, jobs, queue};
 
 const MANY: usize = 5_000;
@@ -38,10 +38,7 @@ impl Broker {
     /// Sends a request without running the engine. Returns its token.
     fn ask(&mut self, request: AdminRequest) -> u32 {
         let token = self.h.token();
-        let reply = ReplyTo {
-            conn: CLIENT,
-            token,
-        };
+        let reply = build::reply_to(CLIENT, token);
         self.handle(Request::Admin { reply, request });
         token
     }
@@ -64,11 +61,7 @@ fn a_purge_removes_only_messages_present_at_the_request() {
     b.worker("w", "jobs", Some(3));
     b.send(&many("old", MANY));
     b.send(&[job("delayed").delay(60_000)]);
-    let name = "jobs".to_owned();
-    let token = b.ask(AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let token = b.ask(build::purge_queue("jobs"));
     let published = b.pass_and_publish();
     assert!(published >= 4, "in slices");
     assert_eq!(b.answer(token), AdminReply::Purged(Ok(MANY as u64 - 3 + 1)));
@@ -79,18 +72,11 @@ fn a_purge_removes_only_messages_present_at_the_request() {
 
 #[test]
 fn a_purge_of_an_ordered_queue_leaves_new_messages_in_order() {
-    let mut b = Broker::with(QueueSpec {
-        ordering: Ordering::Queue,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_ordering(Ordering::Queue);
     b.worker("w", "jobs", Some(1));
     b.send(&many("old", MANY));
     assert_eq!(b.got(), ["w: old0"]);
-    let name = "jobs".to_owned();
-    let token = b.ask(AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let token = b.ask(build::purge_queue("jobs"));
     let published = b.pass_and_publish();
     assert_eq!(b.answer(token), AdminReply::Purged(Ok(MANY as u64 - 1)));
     b.worker("w", "jobs", None);
@@ -104,23 +90,14 @@ fn a_purge_of_an_ordered_queue_leaves_new_messages_in_order() {
 
 #[test]
 fn a_redrive_moves_only_messages_present_at_the_request() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     let w = b.worker("w", "jobs", None);
     b.send(&many("old", MANY));
     let names: Vec<String> = (0..MANY).map(|n| format!("old{n}")).collect();
     let nacks: Vec<_> = names.iter().map(|n| (n.as_str(), NACK)).collect();
     b.settle("jobs", &nacks);
     b.got();
-    let name = "jobs.dlq".to_owned();
-    let token = b.ask(AdminRequest::Redrive {
-        vhost: VhostId::DEFAULT,
-        name,
-        count: 0,
-        reclassify: tanda_engine::Reclassify::All,
-    });
+    let token = b.ask(build::redrive("jobs.dlq", 0, tanda_engine::Reclassify::All));
     // Each redriven message is dead-lettered again immediately, beyond the request's cutoff.
     let (mut delivered, mut answer) = (0, None);
     let is_answer = |o: &Output| matches!(o.event, Event::Admin { .. });
@@ -152,10 +129,7 @@ fn a_redrive_moves_only_messages_present_at_the_request() {
 
 #[test]
 fn a_redrive_limit_holds_across_slices() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     let w = b.worker("w", "jobs", None);
     b.send(&many("old", MANY));
     let names: Vec<String> = (0..MANY).map(|n| format!("old{n}")).collect();
@@ -188,11 +162,7 @@ fn a_deleted_queue_is_freed_in_slices_while_its_name_is_reused() {
         transient: true,
         ..job("brief")
     }]);
-    let name = "jobs".to_owned();
-    let token = b.ask(AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let token = b.ask(build::delete_queue("jobs"));
     assert_eq!(b.answer(token), AdminReply::Deleted(Ok(())));
     let token = b.ask(AdminRequest::CreateQueue(Box::new(queue("jobs"))));
     assert!(matches!(b.answer(token), AdminReply::Created(Ok(_))));
@@ -209,26 +179,11 @@ fn work_on_a_queue_that_is_deleted_is_answered() {
     b.send(&many("old", MANY));
     let id = b.id("old4999");
     let name = || "jobs".to_owned();
-    let purge = b.ask(AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name: name(),
-    });
-    let redrive = b.ask(AdminRequest::Redrive {
-        vhost: VhostId::DEFAULT,
-        name: "jobs.dlq".to_owned(),
-        count: 0,
-        reclassify: tanda_engine::Reclassify::All,
-    });
-    let find = b.ask(AdminRequest::Explain {
-        vhost: VhostId::DEFAULT,
-        name: name(),
-        message: Some(id),
-    });
+    let purge = b.ask(build::purge_queue(name()));
+    let redrive = b.ask(build::redrive("jobs.dlq", 0, tanda_engine::Reclassify::All));
+    let find = b.ask(build::explain(name(), Some(id)));
     b.pass();
-    let delete = b.ask(AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name: name(),
-    });
+    let delete = b.ask(build::delete_queue(name()));
     b.run();
     assert_eq!(b.answer(delete), AdminReply::Deleted(Ok(())));
     let AdminReply::Purged(Ok(purged)) = b.answer(purge) else {
@@ -243,10 +198,7 @@ fn work_on_a_queue_that_is_deleted_is_answered() {
 
 #[test]
 fn a_message_search_runs_in_slices_and_covers_dead_letters() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     let w = b.worker("w", "jobs", None);
     b.send(&many("dead", 20_000));
     let names: Vec<String> = (0..20_000).map(|n| format!("dead{n}")).collect();
@@ -256,11 +208,7 @@ fn a_message_search_runs_in_slices_and_covers_dead_letters() {
     b.got();
     b.send(&many("old", 20_000));
     let place = |b: &mut Broker, message| {
-        let token = b.ask(AdminRequest::Explain {
-            vhost: VhostId::DEFAULT,
-            name: "jobs".to_owned(),
-            message: Some(message),
-        });
+        let token = b.ask(build::explain("jobs", Some(message)));
         let mut passes = 1;
         while b.pass() {
             passes += 1;
@@ -297,10 +245,7 @@ fn a_purge_finds_old_messages_below_new_ones_of_higher_priority() {
     let mut b = Broker::with(queue("jobs"));
     b.send(&many("old", 3_000));
     let name = "jobs".to_owned();
-    let token = b.ask(AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let token = b.ask(build::purge_queue(name));
     let urgent = many("new", 3_000).into_iter().map(|message| Msg {
         priority: 5,
         ..message
@@ -320,10 +265,7 @@ fn many_keys_are_counted_in_slices() {
     b.send(&(0..20_000).map(keyed).collect::<Vec<_>>());
     let name = "jobs".to_owned();
     let sub = b.worker("w", "jobs", Some(0));
-    let token = b.ask(AdminRequest::QueueStats {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let token = b.ask(build::queue_stats(name));
     b.handle(Request::Sub(sub, SubRequest::Grant(5)));
     b.pass();
     assert_eq!(b.seen(), (5, 0), "deliveries wait for the statistics");

@@ -1,10 +1,11 @@
 //! Every statistics counter matches a recount.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, KeyKind, KeyPart, KeyStats, MessageStatus, MissingOrderingKey,
-    Ordering, QueueCounts, QueueSpec, QueueStats, VhostId,
+    AdminReply, AdminRequest, KeyKind, KeyStats, MessageStatus, MissingOrderingKey, QueueCounts,
+    QueueSpec, QueueStats, VhostId,
 };
 
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, job, queue};
 
 fn key(name: &str, pending: u64, deficit: i64, weight: u32) -> KeyStats {
@@ -17,15 +18,9 @@ fn key(name: &str, pending: u64, deficit: i64, weight: u32) -> KeyStats {
 }
 
 fn spec() -> QueueSpec {
-    let part = KeyPart {
-        kind: KeyKind::Header,
-        name: "g".to_owned(),
-    };
+    let part = build::key_part(KeyKind::Header, "g");
     QueueSpec {
-        ordering: Ordering::Key {
-            key: vec![part],
-            missing: MissingOrderingKey::Unordered,
-        },
+        ordering: build::ordered_by(vec![part], MissingOrderingKey::Unordered),
         ..queue("jobs")
     }
 }
@@ -102,11 +97,7 @@ fn explain_reports_each_messages_location() {
     let mut b = broker();
     let now = b.now();
     let place = |b: &mut Broker, name: &str| {
-        let request = AdminRequest::Explain {
-            vhost: VhostId::DEFAULT,
-            name: "jobs".to_owned(),
-            message: Some(b.id(name)),
-        };
+        let request = build::explain("jobs", Some(b.id(name)));
         match b.admin(request) {
             AdminReply::Explained(Ok(explanation)) => explanation.message.expect("a place"),
             other => panic!("not {other:?}"),
@@ -147,11 +138,7 @@ fn explain_reports_each_messages_location() {
 fn explain_counts_the_available_consumers() {
     let mut b = broker();
     b.worker("v", "jobs", Some(0));
-    let request = AdminRequest::Explain {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-        message: None,
-    };
+    let request = build::explain("jobs", None);
     let AdminReply::Explained(Ok(explained)) = b.admin(request) else {
         panic!("an explanation");
     };

@@ -1,9 +1,8 @@
 //! A full disk rejects operations that need space and allows those that free it.
 
-use tanda_engine::{
-    AdminReply, AdminRequest, CreateQueueError, QueueChanges, Settlement, UpdateQueueError, VhostId,
-};
+use tanda_engine::{AdminReply, AdminRequest, CreateQueueError, Settlement, UpdateQueueError};
 
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, NACK, OK, job, jobs, queue};
 use crate::scenarios::scripted::{Scripted, msg, parking};
 
@@ -34,20 +33,13 @@ fn a_full_disk_rejects_publishes_and_new_queues_but_not_consumers() {
     assert_eq!(b.got(), ["v: d"]);
     b.advance(1_000);
     assert_eq!(b.got(), ["v: b#2"]);
-    let name = "jobs".to_owned();
-    let reply = b.admin(AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let reply = b.admin(build::purge_queue("jobs"));
     assert_eq!(reply, AdminReply::Purged(Ok(0)));
     b.h.engine.set_storage_full(false);
     b.send(&jobs(["g"]));
     let name = "jobs".to_owned();
     b.h.engine.set_storage_full(true);
-    let reply = b.admin(AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name,
-    });
+    let reply = b.admin(build::delete_queue(name));
     assert_eq!(reply, AdminReply::Deleted(Ok(())));
 }
 
@@ -57,10 +49,7 @@ fn a_script_change_releases_parked_messages_on_a_full_disk() {
     s.publish(&[msg("a").header("fails", "v1")]);
     assert_eq!(s.counts("jobs").unclassified, 1);
     s.h.engine.set_storage_full(true);
-    let reply = s.update(QueueChanges {
-        on_enqueue: Some(Some("-".repeat(100_000))),
-        ..QueueChanges::default()
-    });
+    let reply = s.update(build::on_enqueue_change(Some("-".repeat(100_000))));
     assert_eq!(reply, AdminReply::Updated(Err(UpdateQueueError::Storage)));
     s.set_script(Some("v2"));
     s.run();

@@ -1,11 +1,10 @@
 //! Throttle keys: which messages share a bucket. A full bucket blocks no other.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, LeaseMode, MaxLength,
-    MissingThrottleKey, Overflow, QueueSpec, SubscribeSpec, VhostId,
+    AdminReply, EngineConfig, KeyKind, LeaseMode, MissingThrottleKey, Overflow, QueueSpec,
 };
 
-use crate::harness::{CONN, Harness, Msg};
+use crate::harness::{CONN, Harness, Msg, build};
 use crate::scenarios::broker::{Broker, job, queue};
 use crate::scenarios::scripted::{Scripted, classified, msg};
 use crate::scenarios::throttles::{by_header, by_key, of, or_free, patient, per};
@@ -235,10 +234,7 @@ fn an_unreadable_throttle_key_is_retried() {
 #[test]
 fn throttled_messages_are_purged_dropped_and_redriven() {
     let mut b = Broker::with(QueueSpec {
-        max_length: Some(MaxLength {
-            messages: 3,
-            overflow: Overflow::DropHead,
-        }),
+        max_length: Some(build::max_length(3, Overflow::DropHead)),
         ..queue("jobs")
     });
     let keyed = by_header(per("api", 1, 1_000), "to");
@@ -250,10 +246,7 @@ fn throttled_messages_are_purged_dropped_and_redriven() {
     assert_eq!(b.counts("jobs").depth, 3);
     b.advance(1_000);
     assert_eq!(b.order(), ["c"]);
-    let purge = AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-    };
+    let purge = build::purge_queue("jobs");
     assert_eq!(b.admin(purge), AdminReply::Purged(Ok(2)));
     assert_eq!(b.counts("jobs").depth, 0);
     for name in ["a", "c"] {
@@ -275,10 +268,7 @@ fn a_purge_empties_throttled_lanes() {
         .collect();
     b.send(&all);
     assert_eq!(b.order(), ["m0", "m1"]);
-    let purge = AdminRequest::PurgeQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-    };
+    let purge = build::purge_queue("jobs");
     assert_eq!(b.admin(purge), AdminReply::Purged(Ok(58)));
     b.send(&[of("x", "new")]);
     b.advance(1_000);
@@ -296,10 +286,7 @@ fn a_deleted_queue_leaves_no_throttle_waiters() {
     let mail = Msg::to("mails").payload("c").header("to", "x");
     b.send(&[mail]);
     assert_eq!(b.order(), ["a"]);
-    let delete = AdminRequest::DeleteQueue {
-        vhost: VhostId::DEFAULT,
-        name: "jobs".to_owned(),
-    };
+    let delete = build::delete_queue("jobs");
     assert_eq!(b.admin(delete), AdminReply::Deleted(Ok(())));
     b.out.clear();
     b.advance(1_000);
@@ -309,18 +296,11 @@ fn a_deleted_queue_leaves_no_throttle_waiters() {
 #[test]
 fn an_attribute_of_the_script_can_be_the_key_also_after_a_restart() {
     let mut throttle = per("api", 1, 60_000);
-    throttle.key.push(KeyPart {
-        kind: KeyKind::Attribute,
-        name: "tier".to_owned(),
-    });
+    throttle
+        .key
+        .push(build::key_part(KeyKind::Attribute, "tier"));
     throttle.missing = MissingThrottleKey::Unthrottled;
-    let spec = || SubscribeSpec {
-        queue: "jobs".to_owned(),
-        credit: None,
-        lease: LeaseMode::Timed,
-        throttles: vec![throttle.clone()],
-        ..SubscribeSpec::default()
-    };
+    let spec = || build::subscribe_spec("jobs", None, LeaseMode::Timed, vec![throttle.clone()]);
     let mut s = Scripted::with(classified("jobs", "v1"));
     let tier = |name: &str, tier: &str| msg(name).header("@tier", tier);
     s.publish(&[tier("a", "x"), tier("b", "x"), tier("c", "y"), msg("d")]);

@@ -5,7 +5,7 @@ use tanda_engine::{
     ThrottleNotFound, ThrottleStats, ThrottleSummary, VhostId,
 };
 
-use crate::harness::Msg;
+use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 use crate::scenarios::throttles::{and, by_header, by_key, of, patient, per};
 
@@ -35,11 +35,7 @@ impl Broker {
     }
 
     fn explained(&mut self, name: &str) -> MessageStatus {
-        let request = AdminRequest::Explain {
-            vhost: VhostId::DEFAULT,
-            name: "jobs".to_owned(),
-            message: Some(self.id(name)),
-        };
+        let request = build::explain("jobs", Some(self.id(name)));
         match self.admin(request) {
             AdminReply::Explained(Ok(explained)) => explained.message.unwrap(),
             other => panic!("not {other:?}"),

@@ -1,12 +1,11 @@
 //! Throttles: at most N deliveries in any window of W, on one queue or several.
 
 use tanda_engine::{
-    ConnRequest, EngineConfig, KeyKind, KeyPart, LeaseMode, MissingThrottleKey, Ordering,
-    QueueSpec, Request, Settlement, SubId, SubRequest, SubscribeError, SubscribeSpec,
-    ThrottleLimit, ThrottleSpec,
+    ConnRequest, EngineConfig, KeyKind, LeaseMode, MissingThrottleKey, QueueSpec, Request,
+    Settlement, SubId, SubRequest, SubscribeError, ThrottleLimit, ThrottleSpec,
 };
 
-use crate::harness::{Harness, Msg};
+use crate::harness::{Harness, Msg, build};
 use crate::scenarios::broker::{Broker, fail, job, jobs, queue};
 
 /// `name`: at most `max` deliveries in any `window_ms`.
@@ -33,19 +32,13 @@ pub(crate) fn and(mut throttle: ThrottleSpec, max: u64, window_ms: u64) -> Throt
 
 /// Keys the throttle by a header.
 pub(crate) fn by_header(mut throttle: ThrottleSpec, name: &str) -> ThrottleSpec {
-    throttle.key.push(KeyPart {
-        kind: KeyKind::Header,
-        name: name.to_owned(),
-    });
+    throttle.key.push(build::key_part(KeyKind::Header, name));
     throttle
 }
 
 /// Keys the throttle by fairness key.
 pub(crate) fn by_key(mut throttle: ThrottleSpec) -> ThrottleSpec {
-    throttle.key.push(KeyPart {
-        kind: KeyKind::FairnessKey,
-        name: String::new(),
-    });
+    throttle.key.push(build::key_part(KeyKind::FairnessKey, ""));
     throttle
 }
 
@@ -301,16 +294,10 @@ fn several_throttles_charge_a_message_together_or_not_at_all() {
 
 #[test]
 fn a_throttled_head_holds_its_ordering_group_and_nothing_else() {
-    let mut b = Broker::with(QueueSpec {
-        ordering: Ordering::Key {
-            key: vec![KeyPart {
-                kind: KeyKind::Header,
-                name: "account".to_owned(),
-            }],
-            missing: tanda_engine::MissingOrderingKey::Unordered,
-        },
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_ordering(build::ordered_by(
+        vec![build::key_part(KeyKind::Header, "account")],
+        tanda_engine::MissingOrderingKey::Unordered,
+    ));
     b.throttled("w", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
     let of =
         |name: &str, account: &str, to: &str| job(name).header("account", account).header("to", to);
@@ -361,13 +348,7 @@ fn refusal(b: &mut Broker, throttles: &[ThrottleSpec]) -> Option<SubscribeError>
         conn: crate::scenarios::broker::CLIENT,
         token: b.h.token(),
     };
-    let spec = SubscribeSpec {
-        queue: "jobs".to_owned(),
-        credit: None,
-        lease: LeaseMode::Timed,
-        throttles: throttles.to_vec(),
-        ..SubscribeSpec::default()
-    };
+    let spec = build::subscribe_spec("jobs", None, LeaseMode::Timed, throttles.to_vec());
     match b
         .h
         .handle(Request::Sub(sub, SubRequest::Subscribe(spec)))
@@ -412,10 +393,7 @@ fn another_key_under_a_declared_name_is_a_conflict() {
 #[test]
 fn an_invalid_throttle_is_rejected_with_a_reason() {
     let mut b = Broker::with(queue("jobs"));
-    let part = |kind, name: &str| KeyPart {
-        kind,
-        name: name.to_owned(),
-    };
+    let part = |kind, name: &str| build::key_part(kind, name);
     let keyed = |kind, name: &str| ThrottleSpec {
         key: vec![part(kind, name)],
         ..per("api", 1, 1_000)

@@ -1,12 +1,12 @@
 //! Transactions are atomic.
 
 use tanda_engine::{
-    Event, MaxLength, MessageId, Output, Overflow, PublishBatch, PublishResult, PublishTarget,
-    QueueEvent, QueueId, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleError,
-    SettleItem, SettleQueue, SettleResult, Settlement, Span,
+    Event, MessageId, Output, Overflow, PublishBatch, PublishResult, PublishTarget, QueueEvent,
+    QueueId, QueueRequest, QueueSpec, Request, SettleBatch, SettleError, SettleItem, SettleQueue,
+    SettleResult, Settlement, Span,
 };
 
-use crate::harness::{Harness, Msg, batch};
+use crate::harness::{Harness, Msg, batch, build};
 use crate::scenarios::broker::{Broker, CLIENT, NOT_LEASED, OK, fail, job, jobs, queue};
 
 type Results = (Vec<String>, Vec<SettleResult>);
@@ -38,10 +38,7 @@ fn commit_batch(
         ..SettleBatch::default()
     };
     let token = b.h.token();
-    let reply = ReplyTo {
-        conn: CLIENT,
-        token,
-    };
+    let reply = build::reply_to(CLIENT, token);
     let mut out = b.h.handle(Request::Queue(
         reply,
         QueueRequest::Transaction(publish, settle),
@@ -72,10 +69,7 @@ fn to(queue: &str, name: &str) -> Msg {
 fn two_queues() -> Broker {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(QueueSpec {
-        max_length: Some(MaxLength {
-            messages: 2,
-            overflow: Overflow::Reject,
-        }),
+        max_length: Some(build::max_length(2, Overflow::Reject)),
         ..queue("full")
     });
     b
@@ -243,10 +237,7 @@ fn a_duplicate_does_not_fail_the_transaction() {
 #[test]
 fn dead_lettering_and_overflow_follow_the_transaction() {
     let mut b = Broker::with(QueueSpec {
-        max_length: Some(MaxLength {
-            messages: 1,
-            overflow: Overflow::DropHead,
-        }),
+        max_length: Some(build::max_length(1, Overflow::DropHead)),
         ..queue("jobs")
     });
     b.worker("w", "jobs", Some(1));

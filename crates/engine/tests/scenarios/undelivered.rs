@@ -1,15 +1,13 @@
 //! Unsent deliveries return to their position without side effects.
 
-use tanda_engine::{Backoff, DeliveryDurability, LeaseMode, Ordering, QueueSpec, Settlement};
+use tanda_engine::{DeliveryDurability, LeaseMode, Ordering, QueueSpec, Settlement};
 
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
 
 #[test]
 fn an_unsent_delivery_is_not_counted_and_keeps_its_position() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     let w = b.worker("w", "jobs", Some(2));
     b.send(&jobs(["a", "b", "c"]));
     b.undelivered(w);
@@ -21,10 +19,7 @@ fn an_unsent_delivery_is_not_counted_and_keeps_its_position() {
 
 #[test]
 fn an_unsent_delivery_is_no_attempt_after_a_restart() {
-    let mut b = Broker::with(QueueSpec {
-        max_attempts: 1,
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_max_attempts(1);
     let w = b.worker("w", "jobs", Some(1));
     b.send(&jobs(["a", "b"]));
     b.undelivered(w);
@@ -60,11 +55,7 @@ fn only_messages_still_leased_are_requeued() {
 
 #[test]
 fn an_unsent_expired_delivery_does_not_revoke_a_later_lease() {
-    let mut b = Broker::with(QueueSpec {
-        lease_ms: 1_000,
-        backoff: Some(Backoff::None),
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_lease(1_000);
     let w = b.worker("w", "jobs", Some(2));
     b.send(&jobs(["a"]));
     let waiting = core::mem::take(&mut b.out);
@@ -105,11 +96,7 @@ fn an_unsent_delivery_does_not_revoke_a_lease_after_a_redrive() {
 
 #[test]
 fn a_stale_unsent_settlement_does_not_revoke_a_later_lease() {
-    let mut b = Broker::with(QueueSpec {
-        lease_ms: 1_000,
-        backoff: Some(Backoff::None),
-        ..queue("jobs")
-    });
+    let mut b = Broker::with_lease(1_000);
     let w = b.worker("w", "jobs", Some(1));
     b.send(&jobs(["a"]));
     let batches = b.batches();
@@ -144,11 +131,7 @@ fn unsent_deliveries_of_a_deleted_queue_are_ignored() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker("w", "jobs", None);
     b.send(&jobs(["a"]));
-    let name = "jobs".to_owned();
-    b.admin(tanda_engine::AdminRequest::DeleteQueue {
-        vhost: tanda_engine::VhostId::DEFAULT,
-        name,
-    });
+    b.admin(build::delete_queue("jobs"));
     b.h.create(queue("jobs"));
     b.undelivered(w);
     b.disconnect(w);
@@ -160,10 +143,7 @@ fn unsent_deliveries_of_a_deleted_queue_are_ignored() {
 fn an_unsent_delivery_frees_its_outbound_budget() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("other"));
-    let conn = b.connect(tanda_engine::ConnLimits {
-        outbound_bytes_max: 1,
-        subscriptions_max: 2,
-    });
+    let conn = b.connect(build::conn_limits(1, 2));
     let one = b.worker_on(conn, "one", "jobs", (None, LeaseMode::Timed));
     b.worker_on(conn, "two", "other", (None, LeaseMode::Timed));
     b.send(&jobs(["a"]));

@@ -3,17 +3,14 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, EngineConfig, Limits, NewTopicPermissions, NewUser,
-    NewVhostPermissions, PasswordChange, PasswordHash, PermissionError, PutUserError,
-    TopicPermissions, User, UserNotFound, UserReply, UserRequest, UserTable, VhostPermissions,
+    AdminReply, AdminRequest, Limits, NewTopicPermissions, NewUser, NewVhostPermissions,
+    PasswordChange, PasswordHash, PermissionError, PutUserError, TopicPermissions, User,
+    UserNotFound, UserReply, UserRequest, UserTable, VhostPermissions,
 };
 
-use crate::harness::Harness;
+use crate::harness::{Harness, build};
 use crate::scenarios::broker::Broker;
-
-fn broker() -> Broker {
-    Broker::over(Harness::new())
-}
+use crate::scenarios::declared::broker;
 
 fn new(name: &str, hash: &str, tags: &[&str]) -> NewUser {
     NewUser {
@@ -240,10 +237,7 @@ fn users_and_permissions_have_limits() {
         topic_permissions_max: 1,
         ..Limits::default()
     };
-    let config = EngineConfig {
-        limits,
-        ..EngineConfig::default()
-    };
+    let config = build::limited_config(limits);
     let mut b = Broker::over(Harness::with_config(config));
     let long = "x".repeat(256);
     for bad in [

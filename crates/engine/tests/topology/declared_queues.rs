@@ -1,10 +1,11 @@
 //! Bindings and routing to AMQP-declared queues.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeclareQueue, Destination,
-    ExchangeSpec, PublishResult, ReplyTo, Request, TopologyCode, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeclareQueue, Destination, ExchangeSpec,
+    PublishResult, Request, TopologyCode, VhostId,
 };
 
+use crate::harness::build;
 use crate::topology::world::{Msg, World, binding, durable};
 
 const OTHER: ConnId = ConnId(2);
@@ -55,18 +56,12 @@ fn another_connections_queue_cannot_be_bound_and_can_be_published_to() {
         ..queue("qx")
     };
     declare(&mut w, exclusive);
-    let limits = ConnLimits {
-        outbound_bytes_max: 1 << 20,
-        subscriptions_max: 8,
-    };
+    let limits = build::conn_limits(1 << 20, 8);
     w.h.handle(Request::Conn(OTHER, ConnRequest::Connect(limits)));
     let bind = AdminRequest::Bind(binding("amq.direct", "qx", "k", &[]));
     let unbind = AdminRequest::Unbind(binding("amq.direct", "qx", "k", &[]));
     for request in [bind, unbind] {
-        let reply = ReplyTo {
-            conn: OTHER,
-            token: 5,
-        };
+        let reply = build::reply_to(OTHER, 5);
         let out = w.h.handle(Request::Admin { reply, request });
         let tanda_engine::Event::Admin { reply, .. } = &out[0].event else {
             panic!("{out:?}");

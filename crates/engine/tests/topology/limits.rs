@@ -1,10 +1,10 @@
 //! Topology limits and a full disk.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, DeclareQueue, EngineConfig, ExchangeSpec, Limits, QueueSpec,
-    TopologyCode, VhostId,
+    AdminReply, AdminRequest, DeclareQueue, ExchangeSpec, Limits, QueueSpec, TopologyCode, VhostId,
 };
 
+use crate::harness::build;
 use crate::topology::vhosts::create;
 use crate::topology::world::{World, binding, durable};
 
@@ -16,10 +16,7 @@ fn topology_limits_reject_additions() {
         vhosts_max: 2,
         ..Limits::default()
     };
-    let mut w = World::with(EngineConfig {
-        limits,
-        ..EngineConfig::default()
-    });
+    let mut w = World::with(build::limited_config(limits));
     w.exchange("x", "fanout");
     let (code, text) = w.declare(durable("y", "fanout")).unwrap_err();
     assert_eq!(code, TopologyCode::PreconditionFailed);
@@ -134,10 +131,7 @@ fn a_virtual_host_leaves_queues_exchanges_and_bindings_to_the_others() {
             bindings_max: 40,
             ..Limits::default()
         };
-        let mut w = World::with(EngineConfig {
-            limits,
-            ..EngineConfig::default()
-        });
+        let mut w = World::with(build::limited_config(limits));
         let [first, second, quiet] = ["first", "second", "quiet"].map(|it| create(&mut w, it));
         for leaky in [first, second] {
             assert!(!(0..40).all(|n| add(&mut w, leaky, format!("n{n}"))));

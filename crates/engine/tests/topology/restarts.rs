@@ -3,6 +3,7 @@
 use tanda_engine::{AdminRequest, ExchangeSpec};
 use tanda_wire::amqp::Value;
 
+use crate::harness::build;
 use crate::topology::world::{World, durable, table};
 
 #[test]
@@ -50,10 +51,7 @@ fn durable_exchanges_and_bindings_between_durable_things_stay() {
 fn a_topology_reply_waits_for_its_record() {
     let mut w = World::new();
     let ask = |w: &mut World, request| {
-        let reply = tanda_engine::ReplyTo {
-            conn: crate::harness::CONN,
-            token: 77,
-        };
+        let reply = build::reply_to(crate::harness::CONN, 77);
         let out = w.h.handle(tanda_engine::Request::Admin { reply, request });
         assert_eq!(out[0].after, w.h.journal.end);
         w.h.journal.records.len()

@@ -3,6 +3,7 @@
 use tanda_engine::{ExchangeSpec, PublishError, PublishResult};
 use tanda_wire::amqp::Value;
 
+use crate::harness::build;
 use crate::topology::world::{Msg, World, durable, table};
 
 #[test]
@@ -211,10 +212,7 @@ fn a_full_queue_refuses_and_the_others_get_it() {
     let mut w = World::new();
     w.h.create(tanda_engine::QueueSpec {
         name: "full".to_owned(),
-        max_length: Some(tanda_engine::MaxLength {
-            messages: 0,
-            overflow: tanda_engine::Overflow::Reject,
-        }),
+        max_length: Some(build::max_length(0, tanda_engine::Overflow::Reject)),
         ..tanda_engine::QueueSpec::default()
     });
     w.bind("amq.fanout", "q1", "");

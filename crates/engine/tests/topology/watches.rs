@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, ExchangeSpec, Lsn, Output,
-    PublishError, PublishResult, PublishTarget, QueueEvent, Request, SubId, TopologyCode, VhostId,
-    WatchEvent, WatchRequest, WatchSpec, WatchedMessage,
+    AdminReply, AdminRequest, ConnId, ConnRequest, Event, ExchangeSpec, Lsn, Output, PublishError,
+    PublishResult, PublishTarget, QueueEvent, Request, SubId, TopologyCode, VhostId, WatchEvent,
+    WatchRequest, WatchSpec, WatchedMessage,
 };
 
-use crate::harness::CONN;
+use crate::harness::{CONN, build};
 use crate::topology::world::{Msg, World, durable};
 
 /// A second connection with a small outbound budget.
@@ -172,10 +172,7 @@ fn a_slow_watcher_drops_messages_and_gets_the_count() {
 #[test]
 fn a_watcher_without_outbound_capacity_drops_messages() {
     let mut w = World::new();
-    let limits = ConnLimits {
-        outbound_bytes_max: 200,
-        subscriptions_max: 1,
-    };
+    let limits = build::conn_limits(200, 1);
     w.h.handle(Request::Conn(NARROW, ConnRequest::Connect(limits)));
     let narrow = |token| SubId {
         conn: NARROW,
@@ -275,10 +272,7 @@ fn a_watch_ends_with_its_exchange() {
         w.delete("t", true).unwrap_err().0,
         TopologyCode::PreconditionFailed
     );
-    let reply = tanda_engine::ReplyTo {
-        conn: CONN,
-        token: 9,
-    };
+    let reply = build::reply_to(CONN, 9);
     let request = AdminRequest::DeleteExchange {
         vhost: VhostId::DEFAULT,
         name: "t".to_owned(),

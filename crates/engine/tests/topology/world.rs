@@ -7,7 +7,7 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
-use crate::harness::{CONN, Harness};
+use crate::harness::{CONN, Harness, build};
 
 /// A request's outcome, with the error's code and text.
 pub(crate) type Done = Result<(), (TopologyCode, String)>;
@@ -103,11 +103,7 @@ impl World {
     }
 
     pub(crate) fn delete_queue(&mut self, name: &str) {
-        let name = name.to_owned();
-        let reply = self.h.admin(AdminRequest::DeleteQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        });
+        let reply = self.h.admin(build::delete_queue(name));
         assert_eq!(reply, AdminReply::Deleted(Ok(())));
     }
 
@@ -128,10 +124,7 @@ impl World {
     }
 
     pub(crate) fn reply(&mut self) -> ReplyTo {
-        ReplyTo {
-            conn: CONN,
-            token: self.h.token(),
-        }
+        build::reply_to(CONN, self.h.token())
     }
 
     /// Replaces bytes in the log with others of equal length and restarts, to test records that no
@@ -149,11 +142,7 @@ impl World {
     pub(crate) fn depths(&mut self) -> Vec<u64> {
         let mut all = Vec::new();
         for name in QUEUES {
-            let name = name.to_owned();
-            let reply = self.h.admin(AdminRequest::InspectQueue {
-                vhost: VhostId::DEFAULT,
-                name,
-            });
+            let reply = self.h.admin(build::inspect_queue(name));
             all.push(match reply {
                 AdminReply::Inspected(Ok(details)) => details.counts.depth,
                 AdminReply::Inspected(Err(_)) => 0,

@@ -1,11 +1,12 @@
 use tanda_engine::manage::policy::SetPolicy;
 use tanda_engine::{
     AdminCall, AdminRequest, AmqpOverflow, AmqpPolicy, ApplyTo, DeclareQueue, Policy, PolicyKind,
-    ReplyTo, Request,
+    Request,
 };
 use tanda_wire::amqp::Value;
 
 use super::{Keys, VHOST, int, policy};
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, CLIENT, queue};
 use crate::scenarios::declared::{args, broker, durable, with_args};
 
@@ -162,10 +163,7 @@ fn a_queue_reports_its_effective_definition_and_unused_keys() {
 #[test]
 fn many_queues_get_a_policy_in_slices_before_the_reply() {
     let mut b = broker();
-    let reply = ReplyTo {
-        conn: CLIENT,
-        token: 0,
-    };
+    let reply = build::reply_to(CLIENT, 0);
     for n in 0..1_000 {
         let spec = DeclareQueue {
             name: format!("jobs-{n}"),

@@ -3,10 +3,11 @@
 
 use proptest::prelude::*;
 use tanda_engine::manage::policy::SetPolicy;
-use tanda_engine::{AdminCall, PolicyKind, ReplyTo, Request};
+use tanda_engine::{AdminCall, PolicyKind, Request};
 use tanda_wire::amqp::Value;
 
 use super::{VHOST, int, policy, small, throttled};
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, CLIENT, job};
 use crate::scenarios::declared::{ACK, REJECT, REQUEUE, args, durable};
 
@@ -34,10 +35,7 @@ fn change_policy(b: &mut Broker, bits: u16) {
         kind: PolicyKind::Regular,
         policy,
     };
-    let reply = ReplyTo {
-        conn: CLIENT,
-        token: 0,
-    };
+    let reply = build::reply_to(CLIENT, 0);
     b.handle(Request::Admin {
         reply,
         request: call.into_request(),
