@@ -20,10 +20,10 @@ mod throttle;
 
 pub use tanda_model::*;
 
-pub use leader::Engine;
 pub use leader::cleanup::Garbage;
+pub use leader::engine::Engine;
+pub use leader::paging::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use leader::policy::preview::PolicyPreview;
-pub use leader::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};
 pub use replica::describe::describe_snapshot;
 pub use replica::expand::{expand_for_replica, expand_state};

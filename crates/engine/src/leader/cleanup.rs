@@ -3,14 +3,16 @@
 //! Log references, pages and throttle registrations are released in slices. Freeing millions of
 //! allocations is slow, so the remaining memory is handed to the caller to drop on another thread.
 
-use super::Cx;
-use super::queue::Queue;
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
 use crate::state::queue::location::ReleaseCursor;
 use crate::{Engine, Millis};
-use tanda_model::ids::QueueIndex;
 
 /// Throttle buckets detached in one slice.
 const SLICE_BUCKETS: usize = 1024;
+
 /// Deleted queues awaiting cleanup.
 #[derive(Debug, Default)]
 pub(crate) struct DeletedQueues {

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use tanda_kv::typed::{DataType, Objects};
 use tanda_kv::{Context, Keyspaces, Reply};
+use tanda_model::ids::ExchangeId;
+use tanda_routing::Topology;
 
-use super::Cx;
-use super::queue::Queue;
-use super::routing::traffic::Traffic;
-use super::watch::Watches;
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::routing::traffic::Traffic;
+use crate::leader::watch::Watches;
 use crate::state::queues::Queues;
-use crate::state::topology::Topology;
 use crate::{
     Engine, Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId,
 };
-use tanda_model::ids::ExchangeId;
 
 /// The queues and exchanges, whose names the published dialect shares with the keys.
 struct Catalog<'a> {

@@ -4,18 +4,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::admin::declare::REPLY_QUEUE;
-use super::queue::Queue;
+use tanda_model::call::ByteLimit;
+use tanda_routing::{Topology, TopologyRecord};
+
+use crate::leader::queue::Queue;
+use crate::leader::queue::memory::Charge;
 use crate::manage::quotas::QuotaStatus;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
-use crate::record::topology::TopologyRecord;
 use crate::record::users::UserRecord;
 use crate::state::State;
 use crate::state::queue::entries::NIL;
-use crate::state::topology::Topology;
 use crate::{Limit, PublishError, Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
-use tanda_model::call::ByteLimit;
+
+/// Name prefix of direct reply-to queues.
+pub(crate) const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to.";
 
 /// The quotas, and an account for each subject that has a queue or a quota.
 #[derive(Debug, Default)]
@@ -41,20 +44,6 @@ struct Account {
     bytes_max: Option<u64>,
     /// The bytes in other groups, as of their last report.
     elsewhere: u64,
-}
-
-/// The accounts of a queue's virtual host and creator, and the bytes that they count for it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Charge {
-    accounts: [u32; 2],
-    bytes: u64,
-}
-
-impl Charge {
-    pub(crate) const NONE: Self = Self {
-        accounts: [NIL; 2],
-        bytes: 0,
-    };
 }
 
 /// The bytes that a step is about to add to each account; negative for those that it removes.

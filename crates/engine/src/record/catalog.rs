@@ -5,11 +5,12 @@ use super::orphan::OrphanRecord;
 use super::parameter::ParameterRecord;
 use super::queue::QueueRecord;
 use super::reader::{Header, Reader};
-use super::topology::{self, TopologyRecord, put_exchanges, read_exchanges};
+use super::topology::{self, put_exchanges, read_exchanges};
 use super::users::UserRecord;
 use super::{Kind, begin, put_long, put_short};
 use crate::{Millis, QueueId, Rebalancing, ReplayError};
 use tanda_model::ids::ExchangeId;
+use tanda_routing::TopologyRecord;
 
 /// One catalog record.
 #[derive(Clone, Debug)]

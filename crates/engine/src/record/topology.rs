@@ -1,7 +1,7 @@
 //! Records of virtual hosts, exchanges and bindings (docs/formats/records.md).
 
 use bytes::Bytes;
-pub(crate) use tanda_routing::{Declaration, TopologyRecord};
+use tanda_routing::{Declaration, TopologyRecord};
 
 use super::reader::Reader;
 use super::{Kind, begin, put_len, put_long, put_short};

@@ -15,9 +15,9 @@ use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
-use crate::record::topology::TopologyRecord;
 use crate::{GroupId, Millis, QueueId, Rebalancing, ReplayError, Replica, VhostId};
 use tanda_model::group::QueuePlacement;
+use tanda_routing::TopologyRecord;
 
 /// The position of the queue's ID in a record's header.
 const QUEUE_ID: core::ops::Range<usize> = 2..6;

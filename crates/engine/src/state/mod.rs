@@ -33,14 +33,13 @@ use self::settings::Settings;
 use self::users::Users;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
-use crate::record::topology::TopologyRecord;
 use crate::record::users::UserRecord;
 use crate::storage::segments::SegmentRefs;
 use crate::{ApiKeyId, EngineConfig, Lsn, ParameterKey, QuotaTable, ReplayError, Subject};
 use tanda_model::ids::QueueIndex;
 use tanda_model::parameter::USER_QUOTA_COMPONENT;
-pub(crate) use tanda_routing as topology;
 use tanda_routing::Topology;
+use tanda_routing::TopologyRecord;
 
 /// The replicated state. `Q` is a queue together with what the node's role keeps for it.
 #[derive(Debug)]

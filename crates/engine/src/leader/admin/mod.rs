@@ -1,27 +1,20 @@
 //! Dispatches administrative requests; creates, updates and deletes queues.
 
-pub(crate) mod api_keys;
-pub(crate) mod bindings;
-pub(crate) mod catalog;
-pub(crate) mod cluster;
-pub(crate) mod declare;
-pub(crate) mod exchanges;
-pub(crate) mod find;
-pub(crate) mod inspect;
-pub(crate) mod jobs;
-pub(crate) mod parameters;
-pub(crate) mod runtime_config;
-pub(crate) mod users;
-pub(crate) mod validate;
-pub(crate) mod vhosts;
+mod declare;
+pub(crate) mod policies;
+mod queues;
+mod remove;
+mod validate;
 
 use std::sync::Arc;
 
-use self::declare::remove::OnlyIf;
-use self::jobs::{Job, Work};
+use tanda_model::ids::QueueIndex;
+
+use self::remove::OnlyIf;
 use self::validate::{check_changes, check_declared_changes, check_spec};
-use super::Cx;
-use super::script::redrive::Redrive;
+use crate::leader::context::{Cx, reply_after};
+use crate::leader::jobs::redrive::Redrive;
+use crate::leader::jobs::{Job, Work};
 use crate::leader::throttle::namespace;
 use crate::record::catalog::CatalogRecord;
 use crate::record::clients::QueueClients;
@@ -31,7 +24,6 @@ use crate::{
     DeliveryDurability, Engine, Event, QueueChanges, QueueId, QueueSpec, Reclassify, RedriveError,
     ReplyTo, UpdateQueueError, VhostCounts, VhostId,
 };
-use tanda_model::ids::QueueIndex;
 
 /// Maximum script size accepted while disk or memory is full.
 const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;
@@ -193,7 +185,9 @@ impl Engine {
                 };
                 return self.on_remove_queue(cx, to, name, only);
             }
-            AdminRequest::Manage(request) => return super::manage::handle(self, cx, to, *request),
+            AdminRequest::Manage(request) => {
+                return crate::leader::engine::admin::handle(self, cx, to, *request);
+            }
             AdminRequest::Group(request) => return self.on_group_request(cx, to, *request),
             AdminRequest::RemoveOwnQueues => return self.on_remove_own_queues(cx, to),
             AdminRequest::Purge { vhost, name } => {
@@ -210,7 +204,7 @@ impl Engine {
             true => self.catalog_lsn,
             false => cx.journal.end(),
         };
-        declare::reply_after(cx, to, after, AdminReply::Bound(result));
+        reply_after(cx, to, after, AdminReply::Bound(result));
     }
 
     /// Sends an admin reply once everything logged so far is durable, and other groups have what

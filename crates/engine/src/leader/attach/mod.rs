@@ -8,12 +8,12 @@ pub(crate) mod grace;
 mod moved;
 
 use bytes::Bytes;
+use tanda_model::ids::QueueIndex;
 
 use self::grace::Timer;
-use super::Cx;
-use super::delivery::budget::outbound::Body;
-use super::delivery::holders::Holder;
-use super::queue::leases::Lease;
+use crate::leader::consumers::budget::outbound::Body;
+use crate::leader::context::Cx;
+use crate::leader::queue::leases::{Holder, Lease};
 use crate::record::catalog::CatalogRecord;
 use crate::record::clients::{QueueClients, SoleConsumer};
 use crate::record::queue::QueueRecord;
@@ -22,7 +22,6 @@ use crate::{
     ExchangeKind, Held, HeldLease, LeaseMode, Millis, Origin, QueueEvent, SubId, SubscriptionEnd,
     WatchEvent,
 };
-use tanda_model::ids::QueueIndex;
 
 /// Graces that end per pass. Each may delete a queue.
 const TIMERS_MAX: usize = 64;
@@ -74,7 +73,7 @@ impl Engine {
         it: &AttachedConsumer,
     ) {
         let token = it.token;
-        let event = if self.would_redirect(&it) {
+        let event = if self.would_redirect(it) {
             QueueEvent::Left(it.number)
         } else if self
             .attach_consumer(cx, SubId { conn, token }, it)

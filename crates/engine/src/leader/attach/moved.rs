@@ -1,9 +1,10 @@
 //! Graces during a move of a queue or of a leadership. The grace of a detached consumer continues
 //! in the next engine, and that of a connected one lasts until it has found its queue.
 
+use tanda_model::ids::QueueIndex;
+
 use crate::leader::queue::Queue;
 use crate::{AttachedConsumer, Engine, Millis, QueueId, RemainingGraces};
-use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// All graces of an engine.

@@ -2,21 +2,23 @@
 
 use std::sync::Arc;
 
-use super::copies::{Copies, Hop};
-use super::death::Reason;
-use super::pending::WORK_STEPS;
-use super::{DeadLetter, Death};
-use crate::leader::Cx;
-use crate::leader::atomic::AtomicBudget;
-use crate::leader::groups::arrivals::arrival_key;
-use crate::leader::publish::incoming::Incoming;
-use crate::leader::publish::targets::{Planned, Target};
-use crate::leader::queue::Queue;
-use crate::leader::routing::Router;
-use crate::state::queues::Queues;
-use crate::{Content, DeadLetterProblem, Engine, MessageId, PublishError, idempotency_hash};
 use tanda_model::call::{Address, Letter, Message};
 use tanda_model::ids::QueueIndex;
+
+use super::pending::WORK_STEPS;
+use crate::leader::context::Cx;
+use crate::leader::enqueue::targets::{Planned, Target};
+use crate::leader::queue::Queue;
+use crate::leader::queue::incoming::Incoming;
+use crate::leader::routing::Router;
+use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::x_death::copies::{Copies, Hop};
+use crate::leader::x_death::death::Reason;
+use crate::leader::x_death::{DeadLetter, Death};
+use crate::state::queues::Queues;
+use crate::{
+    Content, DeadLetterProblem, Engine, MessageId, PublishError, QueueId, idempotency_hash,
+};
 
 /// A message to be dead-lettered.
 pub(super) struct Source<'a> {
@@ -323,4 +325,9 @@ impl DeadLetter {
             _ => None,
         }
     }
+}
+
+/// The key by which a target remembers a message. It is not UTF-8, so no client can choose it.
+pub(crate) fn arrival_key(id: MessageId, source: QueueId) -> Vec<u8> {
+    [&[0xff][..], &id.to_bytes(), &source.0.to_be_bytes()].concat()
 }

@@ -3,14 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use tanda_model::ids::QueueIndex;
+
 use super::address::{Addressed, Source};
-use super::death::Reason;
-use super::waiting::Waiter;
-use crate::leader::Cx;
-use crate::leader::atomic::AtomicBudget;
-use crate::leader::delivery::records::Timed;
+use crate::leader::context::Cx;
 use crate::leader::groups::orphans::OrphanSender;
-use crate::leader::publish::incoming::Incoming;
+use crate::leader::queue::dead_letters::waiting::Waiter;
+use crate::leader::queue::incoming::Incoming;
+use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::store::lease_log::Timed;
+use crate::leader::x_death::death::Reason;
 use crate::manage::monitor::Counter;
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
@@ -19,7 +21,6 @@ use crate::{
     Content, DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports, Engine, Form,
     Millis, PublishError, QueueId,
 };
-use tanda_model::ids::QueueIndex;
 
 /// Work budget of one pass. One unit is one target queue, [`WORK_BYTES`] of content or
 /// [`WORK_STEPS`] routing steps.

@@ -1,13 +1,14 @@
 //! Message expiry.
 
-use crate::leader::Cx;
-use crate::leader::dead_letter::death::Reason;
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::expiry::Expired;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
+use crate::leader::x_death::death::Reason;
 use crate::{Engine, Millis};
-use tanda_model::ids::QueueIndex;
 
 /// Maximum delivery turns for a queue with messages whose TTL is zero.
 const INSTANT_TURNS: usize = 64;

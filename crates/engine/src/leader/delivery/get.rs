@@ -3,20 +3,22 @@
 //! A connection's unacknowledged fetched messages belong to a pseudo-consumer, one per queue, that
 //! exists while it holds any.
 
+use tanda_model::ids::QueueIndex;
+
 use super::batch::{add_item, new_batch};
-use super::budget::outbound::Body;
-use super::consumers::ConsumerOptions;
 use super::pop::Pop;
-use super::{Delivery, PassScratch, Picked, Recipient};
-use crate::leader::Cx;
-use crate::leader::delivery::holders::Holder;
+use super::{Delivery, Picked};
+use crate::leader::consumers::budget::outbound::Body;
+use crate::leader::consumers::options::ConsumerOptions;
+use crate::leader::consumers::turn::{PassScratch, Recipient};
+use crate::leader::context::Cx;
+use crate::leader::queue::leases::Holder;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::{Flags, Location};
 use crate::{
     ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, GetError, GetSpec, Got,
     LeaseMode, Lsn, PoolChange, QueueEvent, ReplyTo, SubId, Take, TopologyCode,
 };
-use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// Runs the queue's pending expiry and deliveries now, so that results do not depend on how

@@ -4,74 +4,28 @@
 //! Within a queue the lanes pick the message and the consumers take turns. A turn's leases form one
 //! record, which its deliveries wait for.
 
-pub(crate) mod batch;
-pub(crate) mod budget;
-mod consumer_options;
-pub(crate) mod consumers;
-pub(crate) mod describe;
-pub(crate) mod expire;
-pub(crate) mod get;
-pub(crate) mod holders;
-pub(crate) mod moves;
-pub(crate) mod pop;
-pub(crate) mod records;
-pub(crate) mod retry;
-pub(crate) mod returns;
-pub(crate) mod settle;
-pub(crate) mod subscribe;
-pub(crate) mod unacked;
-pub(crate) mod unsubscribe;
+mod backlog;
+mod batch;
+mod expire;
+mod get;
+mod pop;
+mod wake;
+
+use tanda_model::ids::QueueIndex;
 
 use self::batch::{add_item, new_batch};
-use self::budget::outbound::Body;
-use self::holders::Holder;
-use self::settle::SettleScratch;
-use super::Cx;
-use super::paging::READS_MAX;
-use super::queue::Queue;
-use super::queue::picks::Taken;
-use super::queue::turns::Turn;
-use super::throttle::admit::{Admission, CONTENT_READS_MAX};
-use super::throttle::wanted::Scratch;
+use crate::leader::consumers::budget::outbound::Body;
+use crate::leader::consumers::turn::{OpenBatch, PassScratch, Recipient};
+use crate::leader::context::Cx;
+use crate::leader::paging::READS_MAX;
+use crate::leader::queue::Queue;
+use crate::leader::queue::picks::Taken;
+use crate::leader::queue::turns::Turn;
+use crate::leader::throttle::admit::Admission;
 use crate::manage::monitor::Counter;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{DeliveryBatch, Engine, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, SubId};
-use tanda_model::ids::QueueIndex;
-
-/// Buffers reused across passes.
-#[derive(Debug, Default)]
-pub(crate) struct PassScratch {
-    pub(crate) positions: Vec<u64>,
-    pub(crate) settle: SettleScratch,
-    /// Queues whose timers are due.
-    pub(crate) due: Vec<QueueIndex>,
-    batches: Vec<OpenBatch>,
-    /// Positions leased without a timeout.
-    pub(crate) untimed: Vec<u64>,
-    /// Expiry times and positions of leases with a client-chosen duration.
-    custom_leases: Vec<(Millis, u64)>,
-    /// One-shot consumers that were served.
-    served: Vec<u32>,
-    /// Messages removed on delivery.
-    pub(crate) gone: Vec<Slot>,
-    /// Pages that this pass may still read.
-    pub(crate) reads: u32,
-    pub(crate) throttle: Scratch,
-}
-
-/// The consumer that a message is taken for.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Recipient {
-    /// The consumer's number; irrelevant without a lease.
-    pub(crate) number: u64,
-    pub(crate) holder: Holder,
-    pub(crate) lease: LeaseMode,
-    /// The largest message the consumer can receive.
-    pub(crate) frame_limit: FrameLimit,
-    /// How long a timed lease lasts; `None` = the queue's visibility timeout.
-    pub(crate) lease_ms: Option<u64>,
-}
+use crate::{Engine, Event, Got, LeaseMode, Millis, QueueEvent};
 
 /// The result of picking a message.
 #[derive(Clone, Copy, Debug)]
@@ -95,14 +49,6 @@ enum Served {
     Nothing,
 }
 
-/// Deliveries gathered for one consumer in one turn.
-#[derive(Debug)]
-struct OpenBatch {
-    sub: SubId,
-    consumer: u32,
-    batch: DeliveryBatch,
-}
-
 /// Maximum deliveries per turn of a queue.
 const TURN_MESSAGES: u32 = 1024;
 /// Turns in one pass.
@@ -115,14 +61,6 @@ pub(crate) struct Delivery {
     /// Its throttle permit; 0 if no throttle applies.
     pub(crate) permit: u32,
     pub(crate) expires_at: Millis,
-}
-
-impl PassScratch {
-    /// Resets the page read budget.
-    pub(crate) const fn allow_reads(&mut self) {
-        self.reads = READS_MAX;
-        self.throttle.reads = CONTENT_READS_MAX;
-    }
 }
 
 impl Engine {

@@ -3,20 +3,22 @@
 //! A one-shot request is scheduled like a subscription that ends after its first delivery, so
 //! waiting is fair in arrival order, also relative to subscriptions.
 
+use tanda_model::ids::QueueIndex;
+
 use super::batch::{add_item, new_batch};
-use super::budget::Shortage;
-use super::consumers::{ConsumerOptions, Once};
-use super::settle::LEASE_MS_MAX;
-use crate::leader::Cx;
+use crate::leader::consumers::Once;
+use crate::leader::consumers::budget::Shortage;
+use crate::leader::consumers::options::ConsumerOptions;
+use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
+use crate::leader::queue::leases::LEASE_MS_MAX;
 use crate::leader::queue::peek::PeekResult;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::Slot;
 use crate::{
-    ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, GetError, Got, Held,
-    LeaseMode, Millis, QueueEvent, ReplyTo, SubId,
+    ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, Got, Held, LeaseMode, Millis,
+    QueueEvent, ReplyTo, SubId,
 };
-use tanda_model::ids::QueueIndex;
 
 /// Maximum expired messages removed before serving a request.
 const EXPIRED_MAX: usize = 1024;
@@ -215,9 +217,4 @@ impl Engine {
         }
         (!batch.items.is_empty()).then_some(batch)
     }
-}
-
-/// The reply to a blocked pop whose queue was deleted.
-pub(crate) const fn queue_deleted_event(token: u32) -> Event {
-    Event::Queue(token, QueueEvent::Got(Err(GetError::NotFound)))
 }

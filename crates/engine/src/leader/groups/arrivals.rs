@@ -3,18 +3,16 @@
 //! The source repeats a message until it hears that the targets have it. Each target therefore
 //! remembers the message like a deduplication key.
 
-use crate::leader::publish::incoming::Incoming;
-use crate::leader::publish::targets::{Planned, Target};
-use crate::leader::{Cx, Engine};
-use crate::manage::browse::Load;
-use crate::{Content, DeadLetterProblem, MessageId, PublishError, QueueId, idempotency_hash};
 use tanda_model::call::{Arrival, Fate};
 use tanda_model::ids::QueueIndex;
 
-/// The key by which a target remembers a message. It is not UTF-8, so no client can choose it.
-pub(crate) fn arrival_key(id: MessageId, source: QueueId) -> Vec<u8> {
-    [&[0xff][..], &id.to_bytes(), &source.0.to_be_bytes()].concat()
-}
+use crate::leader::context::Cx;
+use crate::leader::dead_letter::address::arrival_key;
+use crate::leader::engine::Engine;
+use crate::leader::enqueue::targets::{Planned, Target};
+use crate::leader::queue::incoming::Incoming;
+use crate::manage::browse::Load;
+use crate::{Content, DeadLetterProblem, PublishError, idempotency_hash};
 
 impl Engine {
     pub(super) fn arrive(&mut self, cx: &mut Cx<'_>, arrival: &Arrival) -> Fate {

@@ -3,43 +3,26 @@
 //! A dead letter is first logged as waiting, so that it is never delivered again here, and is
 //! removed once its targets have it. A queue has one batch in flight.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
-use super::Purpose;
-use crate::leader::admin::jobs::{Job, Work};
-use crate::leader::dead_letter::death::Reason;
-use crate::leader::{Cx, Engine, queue::Queue};
-use crate::record::Kind;
-use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
-use crate::{Content, DeadLetterFate, DeadLetterProblem, Form, GroupId, MessageId, QueueId};
 use tanda_model::call::{Address, CallKind, Fate, Letter, Message, ReturnKind};
 use tanda_model::ids::QueueIndex;
 
-pub(crate) const BATCH_LETTERS: usize = 512;
-pub(crate) const BATCH_BYTES: usize = 1 << 20;
+use super::Purpose;
+use crate::leader::context::Cx;
+use crate::leader::dead_letter::departures::{
+    BATCH_BYTES, BATCH_LETTERS, REFUSED_WAITING_MAX, refused_image,
+};
+use crate::leader::engine::Engine;
+use crate::leader::jobs::{Job, Work};
+use crate::leader::queue::Queue;
+use crate::leader::x_death::death::Reason;
+use crate::record::Kind;
+use crate::record::image::{begin_counted, finish_counted};
+use crate::{DeadLetterFate, DeadLetterProblem, Form, GroupId, QueueId};
+
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
-/// A queue with this many waiting dead letters drops its rejected publishes.
-const REFUSED_WAITING_MAX: usize = 1 << 17;
-
-#[derive(Debug, Default)]
-pub(super) struct Departures {
-    queues: BTreeMap<QueueId, Progress>,
-    /// The queues that have a batch to send, in the order of their turns.
-    due: VecDeque<QueueId>,
-    listed: BTreeSet<QueueId>,
-    in_flight_bytes: usize,
-}
-
-#[derive(Debug, Default)]
-struct Progress {
-    /// The positions of the letters that have not been tried.
-    fresh: VecDeque<u64>,
-    /// Retries continue at this position.
-    cursor: u64,
-    is_retrying: bool,
-    is_in_flight: bool,
-}
 
 /// A batch in flight.
 #[derive(Debug)]
@@ -47,18 +30,6 @@ pub(super) struct Departure {
     queue: QueueId,
     positions: Vec<u64>,
     bytes: usize,
-}
-
-impl Departures {
-    pub(super) fn forget(&mut self, id: QueueId) {
-        self.queues.remove(&id);
-    }
-
-    fn list(&mut self, id: QueueId) {
-        if self.listed.insert(id) {
-            self.due.push_back(id);
-        }
-    }
 }
 
 impl Engine {
@@ -258,32 +229,6 @@ pub(super) fn fates(result: Option<ReturnKind>) -> impl Iterator<Item = Fate> {
         Vec::new()
     };
     known.into_iter().chain(core::iter::repeat(Fate::Unknown))
-}
-
-/// A rejected publish as a waiting dead letter of its queue.
-fn refused_image<'a>(queue: &Queue, id: MessageId, form: Form, bytes: &'a [u8]) -> Image<'a> {
-    Image {
-        position: queue.next_position(),
-        id,
-        content: ImageContent::Here { offset: 0, bytes },
-        key: "",
-        priority: 0,
-        weight: 1,
-        key_weight: (queue.keys.find("", 0)).map_or(1, |lane| queue.keys.at(lane).weight),
-        deliveries: 0,
-        failures: 0,
-        redrives: 0,
-        due: Some(Reason::MaxLength.marker()),
-        lease: None,
-        group: None,
-        dedup: false,
-        attributes: Content::new(form, bytes).without_attributes().len() < bytes.len(),
-        unclassified: None,
-        expires: None,
-        form,
-        body_len: queue.measure_body(form, bytes),
-        is_spilled: false,
-    }
 }
 
 /// The next letters that still wait and can be read, with their positions.

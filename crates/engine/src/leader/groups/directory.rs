@@ -4,16 +4,18 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::{Purpose, give_up};
-use crate::leader::{Cx, Engine};
+use tanda_model::call::{Order, ReturnKind};
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
+
+use super::Purpose;
+use crate::leader::context::{Cx, give_up};
+use crate::leader::engine::Engine;
 use crate::record::catalog::CatalogRecord;
 use crate::{
     AdminReply, GroupHint, GroupId, GroupReply, Located, Millis, NodeId, Outcome, Place, QueueId,
     QueueKey, QueuesByGroup, ReplyTo, VhostId,
 };
-use tanda_model::call::{Order, ReturnKind};
-use tanda_model::group::QueuePlacement;
-use tanda_model::ids::QueueIndex;
 
 /// How long a request waits for a queue to be created or moved.
 const WAIT_MS: u64 = 5_000;

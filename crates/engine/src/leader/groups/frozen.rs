@@ -2,19 +2,23 @@
 //! activating it is the same step as starting it on a new leader.
 
 use bytes::Bytes;
+use tanda_model::call::{ExportCursor, MoveChunk, ReturnKind};
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
 
-use crate::leader::{Cx, Engine, queue::Queue};
+use crate::leader::context::Cx;
+use crate::leader::engine::Engine;
+use crate::leader::queue::Queue;
 use crate::record::image::{Image, ImageContent, KeyImage, begin_counted, finish_counted};
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind, POSITIONS_MAX, begin, put_positions};
-use crate::state::{messages::MessageChange, queue::entries::Slot, queues::QueueRole};
+use crate::state::messages::MessageChange;
+use crate::state::queue::entries::Slot;
+use crate::state::queues::QueueRole;
 use crate::{
     ConsumerState, Event, Lsn, Millis, Outcome, QueueEvent, QueueId, RemainingGraces, ReplayError,
 };
-use tanda_model::call::{ExportCursor, MoveChunk, ReturnKind};
-use tanda_model::group::QueuePlacement;
-use tanda_model::ids::QueueIndex;
 
 /// The most content of a queue that moves, for each message that it may have.
 const BYTES_PER_MESSAGE: u64 = 2 << 10;

@@ -5,13 +5,15 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::leader::{Cx, Engine};
+use tanda_model::call::{Ask, Grant, ReturnKind, TokenRequest};
+
+use crate::leader::context::Cx;
+use crate::leader::engine::Engine;
 use crate::throttle::buckets::BucketKey;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::permits::Outcome;
 use crate::throttle::tokens::{SEND_MS, USE_MS};
 use crate::{GroupId, KeyPart, Millis, ThrottleSpec};
-use tanda_model::call::{Ask, Grant, ReturnKind, TokenRequest};
 
 /// After this time no token of a grant can be used or sent any more, even on a slower clock.
 const OPEN_MS: u64 = USE_MS + SEND_MS + 100;

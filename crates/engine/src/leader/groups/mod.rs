@@ -10,8 +10,8 @@
 //! | [`relay`] | [`departures`], [`orphans`], [`arrivals`] | carry dead letters and redrives |
 //! | [`grantor`] | [`tokens`] | hold throttles across groups |
 
-pub(crate) mod arrivals;
-pub(crate) mod departures;
+mod arrivals;
+mod departures;
 mod directory;
 mod frozen;
 mod grantor;
@@ -24,24 +24,26 @@ mod tokens;
 
 use std::collections::BTreeMap;
 
-use self::{
-    departures::{Departure, Departures},
-    directory::Directory,
-    grantor::Grantor,
-    moves::Moves,
-    orphans::{OrphanSchedule, OrphanSender},
-    relay::Relays,
-    sharing::Sharing,
-};
-use crate::leader::{Cx, Engine, admin::jobs::Job};
+use tanda_model::call::{Call, CallKind, Order, Return, ReturnKind};
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
+
+use self::departures::Departure;
+use self::directory::Directory;
+use self::grantor::Grantor;
+use self::moves::Moves;
+use self::orphans::{OrphanSchedule, OrphanSender};
+use self::relay::Relays;
+use self::sharing::Sharing;
+use crate::leader::context::Cx;
+use crate::leader::dead_letter::departures::Departures;
+use crate::leader::engine::Engine;
+use crate::leader::jobs::Job;
 use crate::record::orphan::Orphan;
 use crate::{
     AdminReply, CALLS, Event, GroupHint, GroupId, GroupReply, GroupRequest, Millis, Outcome,
     QueueId, QueueKey, ReplyTo, Request,
 };
-use tanda_model::call::{Call, CallKind, Order, Return, ReturnKind};
-use tanda_model::group::QueuePlacement;
-use tanda_model::ids::QueueIndex;
 
 /// How long a [`GroupRequest::Hold`] lasts.
 const HOLD_MS: u64 = 60_000;
@@ -359,13 +361,4 @@ impl Engine {
         ];
         times.into_iter().flatten().min()
     }
-}
-
-/// Answers a request that has waited too long for another group.
-fn give_up(cx: &mut Cx<'_>, ReplyTo { conn, token }: ReplyTo, outcome: Outcome) {
-    cx.emit(
-        conn,
-        cx.journal.end(),
-        Event::Unavailable { token, outcome },
-    );
 }

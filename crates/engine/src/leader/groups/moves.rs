@@ -6,15 +6,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tanda_model::call::{ExportCursor, Order, ReturnKind};
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
+
 use super::Purpose;
-use crate::leader::{Cx, Engine};
+use crate::leader::context::Cx;
+use crate::leader::engine::Engine;
 use crate::{
     AdminReply, ClusterChangeError, GroupId, GroupReply, Millis, NodeId, QueueId, QueueMove,
     ReplyTo, VhostId,
 };
-use tanda_model::call::{ExportCursor, Order, ReturnKind};
-use tanda_model::group::QueuePlacement;
-use tanda_model::ids::QueueIndex;
 
 /// The most messages of a queue that an operator moves. The queue is paused while they are copied.
 const MESSAGES_MAX: u64 = 100_000;

@@ -3,17 +3,18 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use tanda_model::call::{Order, Return, ReturnKind, Shared, Survey};
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
+use tanda_routing::TopologyRecord;
 
-use crate::leader::{Cx, Engine};
+use crate::leader::context::Cx;
+use crate::leader::engine::Engine;
 use crate::record::catalog::CatalogRecord;
 use crate::record::parameter::ParameterRecord;
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
-use crate::record::topology::TopologyRecord;
 use crate::{GroupReply, ParameterKey, ReplyTo, VhostId};
-use tanda_model::call::{Order, Return, ReturnKind, Shared, Survey};
-use tanda_model::group::QueuePlacement;
-use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// `None` if the answer follows later.

@@ -5,15 +5,18 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use tanda_model::call::{CallKind, Fate};
+use tanda_model::ids::QueueIndex;
+
 use super::Purpose;
-use super::departures::{BATCH_BYTES, BATCH_LETTERS};
-use crate::leader::{Cx, Engine, queue::Queue};
+use crate::leader::context::Cx;
+use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS};
+use crate::leader::engine::Engine;
+use crate::leader::queue::Queue;
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::state::orphans::Orphans;
 use crate::{DeadLetterFate, DeadLetterReport, GroupId, Millis, QueueId};
-use tanda_model::call::{CallKind, Fate};
-use tanda_model::ids::QueueIndex;
 
 const RETRY_MS: u64 = 200;
 const BATCHES_IN_FLIGHT_MAX: usize = 16;

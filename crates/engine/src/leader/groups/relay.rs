@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{Purpose, departures::fates};
-use crate::leader::{Cx, Engine};
-use crate::{DeadLetterProblem, GroupId, GroupReply, ReplyTo};
 use tanda_model::call::{Address, Arrival, CallKind, Fate, Letter, Return, ReturnKind};
 use tanda_model::ids::QueueIndex;
+
+use super::Purpose;
+use super::departures::fates;
+use crate::leader::context::Cx;
+use crate::leader::engine::Engine;
+use crate::{DeadLetterProblem, GroupId, GroupReply, ReplyTo};
 
 #[derive(Debug, Default)]
 pub(super) struct Relays {

@@ -3,14 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::Purpose;
-use crate::leader::{Cx, Engine};
-use crate::manage::{self, policy, quotas};
-use crate::record::catalog::CatalogRecord;
-use crate::record::topology::TopologyRecord;
-use crate::{AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject};
 use tanda_model::call::{ByteLimit, Order, ReturnKind, Shared};
 use tanda_model::group::QueuePlacement;
+use tanda_routing::TopologyRecord;
+
+use super::Purpose;
+use crate::leader::context::Cx;
+use crate::leader::engine::Engine;
+use crate::manage::{policy, quotas};
+use crate::record::catalog::CatalogRecord;
+use crate::{AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject, manage};
 
 /// How long the reply to a change waits for a group that has a leader.
 const WAIT_MS: u64 = 2_000;

@@ -1,9 +1,11 @@
 //! A data group's calls to the grantor of throttle tokens.
 
-use super::Purpose;
-use crate::leader::{Cx, Engine};
-use crate::{GroupId, Millis};
 use tanda_model::call::{CallKind, ReturnKind};
+
+use super::Purpose;
+use crate::leader::context::Cx;
+use crate::leader::engine::Engine;
+use crate::{GroupId, Millis};
 
 impl Engine {
     pub(super) fn run_tokens(&mut self, cx: &mut Cx<'_>) {

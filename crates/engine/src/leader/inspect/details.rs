@@ -5,9 +5,11 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 
+use tanda_model::ids::QueueIndex;
+
 use super::Inspector;
-use crate::leader::Cx;
-use crate::leader::delivery::describe::Describer;
+use super::describe::Describer;
+use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::storage::page::PagedMessage;
@@ -15,7 +17,6 @@ use crate::{
     BucketStats, Content, DeadLetterCause, ExplanationDetails, HeldGroup, KeyKind, KeyPart,
     MessageId, MessageStatus, OldestLease, Ordering,
 };
-use tanda_model::ids::QueueIndex;
 
 /// Entries that one search visits.
 pub(super) const VISITS_MAX: u32 = 16 << 10;

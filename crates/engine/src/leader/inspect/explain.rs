@@ -1,17 +1,18 @@
 //! Explains why a queue or a message is not being delivered.
 
+use tanda_model::ids::QueueIndex;
+
 use super::Inspector;
 use super::details::VISITS_MAX;
-use crate::leader::Cx;
-use crate::leader::delivery::budget::Shortage;
-use crate::leader::delivery::consumers::Conn;
+use crate::leader::consumers::Conn;
+use crate::leader::consumers::budget::Shortage;
+use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::Found;
 use crate::leader::queue::parking::NextTry;
 use crate::leader::throttle::wanted::BucketFinder;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{FrameLimit, MessageStatus, Millis, QueueExplanation, QueueMemory, Restriction};
-use tanda_model::ids::QueueIndex;
 
 /// Upper bound when counting the messages ahead of another.
 const AHEAD_MAX: u64 = 10_000;

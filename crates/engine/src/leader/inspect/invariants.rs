@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::ids::QueueIndex;
+
 use super::Inspector;
-use crate::leader::attach::grace::DETACHED;
 use crate::leader::queue::Queue;
+use crate::leader::queue::awaited::DETACHED;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{ConsumerState, LeaseMode};
-use tanda_model::ids::QueueIndex;
 
 impl Inspector<'_> {
     /// Panics if buckets and queues disagree about waiters.

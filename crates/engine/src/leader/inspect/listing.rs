@@ -1,11 +1,11 @@
 //! Lists a virtual host's queues for the management API, in slices.
 
 use bytes::Bytes;
+use tanda_model::ids::QueueIndex;
 
 use super::Inspector;
 use crate::leader::queue::Queue;
 use crate::{AdminReply, QueueInfo, QueueKind, QueueOrigin, VhostId};
-use tanda_model::ids::QueueIndex;
 
 /// Queues visited per slice; takes well under a millisecond.
 const SLICE_QUEUES: QueueIndex = 1024;

@@ -1,22 +1,30 @@
 //! Read-only views of the leader: statistics, listings, explanations and invariant checks.
 
+pub(crate) mod consumers;
+mod describe;
 pub(crate) mod details;
-pub(crate) mod explain;
-pub(crate) mod invariants;
+mod exchanges;
+mod explain;
+mod invariants;
 pub(crate) mod listing;
+pub(crate) mod metrics;
+pub(crate) mod routes;
+mod sampler;
 pub(crate) mod stats;
+pub(crate) mod throttle_list;
 pub(crate) mod throttles;
 
-use super::agenda::Agenda;
-use super::cleanup::DeletedQueues;
-use super::delivery::consumers::Consumers;
-use super::pressure::Pressure;
-use super::publish::key_limits::KeyLimits;
-use super::queue::Queue;
-use super::quota::Quotas;
-use super::routing::traffic::Traffic;
+use tanda_routing::Topology;
+
+use crate::leader::agenda::Agenda;
+use crate::leader::cleanup::DeletedQueues;
+use crate::leader::consumers::Consumers;
+use crate::leader::enqueue::key_limits::KeyLimits;
+use crate::leader::pressure::Pressure;
+use crate::leader::queue::Queue;
+use crate::leader::quota::Quotas;
+use crate::leader::routing::traffic::Traffic;
 use crate::state::queues::Queues;
-use crate::state::topology::Topology;
 use crate::throttle::registry::Throttles;
 use crate::{Engine, EngineConfig};
 

@@ -1,8 +1,9 @@
 //! Queue statistics and listings, gathered in slices.
 
+use tanda_model::ids::QueueIndex;
+
 use super::Inspector;
 use crate::{AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, VhostId};
-use tanda_model::ids::QueueIndex;
 
 /// Lanes visited per slice; takes well under a millisecond.
 const SLICE_LANES: u32 = 4096;

@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
+use tanda_model::ids::QueueIndex;
+
 use super::Inspector;
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::buckets::{Bucket, BucketKey};
@@ -11,7 +13,6 @@ use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttle;
 use crate::throttle::values;
 use crate::{AdminReply, BucketStats, Millis, ThrottleNotFound, ThrottleStats, ThrottleSummary};
-use tanda_model::ids::QueueIndex;
 
 /// Progress of collecting a throttle's statistics.
 #[derive(Debug, Default)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tanda_model::parameter::definition::{Definition, Effect, lower_limit};
 use tanda_wire::amqp::{Table, Value};
 
 use super::set::Matched;
@@ -9,7 +10,6 @@ use crate::{
     AmqpOverflow, AmqpPolicy, Backoff, Defaults, KeyKind, KeyPart, MaxLength, MissingOrderingKey,
     Ordering, Overflow, QueueConfig, QueueKind, RetryPolicy,
 };
-use tanda_model::parameter::definition::{Definition, Effect, lower_limit};
 
 /// Keys that the argument of the same name overrides. `overflow` depends on the queue type.
 const ARGUMENT_WINS: [&str; 6] = [
@@ -23,14 +23,14 @@ const ARGUMENT_WINS: [&str; 6] = [
 
 /// A queue's effective configuration under its policies.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Overlay {
-    pub(super) matched: Arc<Matched>,
-    pub(super) config: QueueConfig,
-    pub(super) without_effect: Vec<&'static str>,
+pub(crate) struct Overlay {
+    pub(crate) matched: Arc<Matched>,
+    pub(crate) config: QueueConfig,
+    pub(crate) without_effect: Vec<&'static str>,
 }
 
 impl Overlay {
-    pub(super) fn new(own: &QueueConfig, matched: Arc<Matched>, defaults: &Defaults) -> Self {
+    pub(crate) fn new(own: &QueueConfig, matched: Arc<Matched>, defaults: &Defaults) -> Self {
         let definition = &matched.definition;
         let mut config = own.clone();
         let without_effect = match &mut config.amqp {
@@ -65,7 +65,7 @@ impl Overlay {
 }
 
 /// The ordering that a policy, or the lack of one, asks for; `None` if the queue sets its own.
-pub(super) fn wanted_ordering(own: &QueueConfig, matched: Option<&Matched>) -> Option<Ordering> {
+pub(crate) fn wanted_ordering(own: &QueueConfig, matched: Option<&Matched>) -> Option<Ordering> {
     if argument(own.amqp.as_ref()?, "ordering-key").is_some() {
         return None;
     }
@@ -155,7 +155,7 @@ fn max_length(messages: Option<u64>, overflow: AmqpOverflow) -> Option<MaxLength
     messages.map(|messages| MaxLength { messages, overflow })
 }
 
-pub(super) const fn sets_retry(policy: &Definition) -> bool {
+pub(crate) const fn sets_retry(policy: &Definition) -> bool {
     policy.backoff.is_some() || policy.retry_initial_ms.is_some() || policy.retry_max_ms.is_some()
 }
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::manage::policy::{PolicyEntry, QueueTypes, SCOPE_PARAMETERS_MAX};
-use crate::{AppliedPolicy, PolicyKind, QueueKind, TopologyError};
 use tanda_model::parameter::definition::Definition;
 use tanda_model::parameter::pattern::Pattern;
 use tanda_model::policy::arguments::refused;
+
+use crate::manage::policy::{PolicyEntry, QueueTypes, SCOPE_PARAMETERS_MAX};
+use crate::{AppliedPolicy, PolicyKind, QueueKind, TopologyError};
 
 /// Backtracking patterns per virtual host. Every new queue is matched against all of them.
 const BACKTRACKING_MAX: usize = 16;
@@ -18,7 +19,7 @@ const MERGED_MAX: usize = 1024;
 
 /// The type of the object to match.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Object {
+pub(crate) enum Object {
     Queue(QueueKind),
     Exchange,
 }
@@ -27,13 +28,13 @@ pub(super) enum Object {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Matched {
     names: Names,
-    pub(super) definition: Definition,
+    pub(crate) definition: Definition,
 }
 
 type Names = [Option<Arc<str>>; 2];
 
 impl Matched {
-    pub(super) fn describe(&self, without_effect: &[&str]) -> AppliedPolicy {
+    pub(crate) fn describe(&self, without_effect: &[&str]) -> AppliedPolicy {
         let [policy, operator_policy] = self.names.clone();
         AppliedPolicy {
             policy,
@@ -80,7 +81,7 @@ impl Compiled {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct PolicySet {
+pub(crate) struct PolicySet {
     /// By falling priority, then by name.
     policies: Vec<Compiled>,
     /// Shared by all objects that match the same policies.
@@ -93,7 +94,7 @@ impl PolicySet {
     }
 
     /// Compiles policies, and checks that the set has room for all of them together.
-    pub(super) fn prepare(&self, entries: &[PolicyEntry]) -> Result<Vec<Compiled>, TopologyError> {
+    pub(crate) fn prepare(&self, entries: &[PolicyEntry]) -> Result<Vec<Compiled>, TopologyError> {
         let count = entries.len();
         if count > SCOPE_PARAMETERS_MAX {
             return Err(refused(format!(
@@ -120,21 +121,21 @@ impl PolicySet {
         Ok(new)
     }
 
-    pub(super) fn insert(&mut self, new: Compiled) {
+    pub(crate) fn insert(&mut self, new: Compiled) {
         self.remove(new.kind, &new.name);
         let precedes = |it: &Compiled| (new.priority, &it.name) < (it.priority, &new.name);
         self.policies
             .insert(self.policies.partition_point(precedes), new);
     }
 
-    pub(super) fn remove(&mut self, kind: PolicyKind, name: &str) {
+    pub(crate) fn remove(&mut self, kind: PolicyKind, name: &str) {
         self.policies
             .retain(|it| it.kind != kind || &*it.name != name);
         self.merged.clear();
     }
 
     /// The policies of an object in `vhost`. Adds the cost of the patterns that it tried to `work`.
-    pub(super) fn find(
+    pub(crate) fn find(
         &mut self,
         vhost: &str,
         object: Object,

@@ -6,15 +6,16 @@ mod usage;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tanda_model::ids::QueueIndex;
+use tanda_routing::Topology;
+
 use self::share::{Share, User};
 use self::usage::Usage;
-use super::Cx;
-use super::queue::Queue;
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
 use crate::state::State;
 use crate::state::queues::Queues;
-use crate::state::topology::Topology;
 use crate::{Engine, Journal, Limit, MemoryUser, Millis, Output, Restriction, Size, VhostId};
-use tanda_model::ids::QueueIndex;
 
 /// The restrictions are updated whenever queues have changed by this fraction of the limit.
 const STEP_FRACTION: usize = 256;

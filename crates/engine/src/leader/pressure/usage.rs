@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::ids::QueueIndex;
+
 use crate::VhostId;
 use crate::leader::queue::Queue;
 use crate::state::queues::Queues;
-use tanda_model::ids::QueueIndex;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Usage {

@@ -1,19 +1,18 @@
 //! Publishes to queues of other groups. The meta group only routes such a message, and the
 //! publisher's node then sends it to the groups of its queues.
 
-use super::BatchItem;
-use crate::leader::script::replies::ReplyBuilder;
-use crate::leader::{Cx, Engine};
-use crate::{Event, PublishBatch, PublishError, PublishResult, QueueEvent, QueueId, ReplyTo};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
-/// The result of a message that only other groups store.
-pub(crate) const DIVERTED: PublishResult = PublishResult::Sent { receivers: 0 };
+use super::BatchItem;
+use crate::leader::context::Cx;
+use crate::leader::deferred::ReplyBuilder;
+use crate::leader::engine::Engine;
+use crate::{Event, PublishBatch, PublishError, PublishResult, QueueEvent, QueueId, ReplyTo};
 
 impl Engine {
     /// Notes that another group must store the item at index `at`, if that group has the queue.
-    pub(super) fn divert(&mut self, batch: &PublishBatch, at: usize, index: QueueIndex) -> bool {
+    pub(crate) fn divert(&mut self, batch: &PublishBatch, at: usize, index: QueueIndex) -> bool {
         let queue = self.state.queues.at(index);
         // After a failed move, a publish that is stored at once could overtake a diverted one.
         let has_returned = batch.as_of.is_none() && queue.placement() != QueuePlacement::default();
@@ -27,7 +26,7 @@ impl Engine {
         is_elsewhere
     }
 
-    pub(super) fn emit_diverted(&mut self, cx: &mut Cx<'_>, to: ReplyTo) {
+    pub(crate) fn emit_diverted(&mut self, cx: &mut Cx<'_>, to: ReplyTo) {
         if !self.routes.diverted.is_empty() {
             let routed = QueueEvent::Routed(core::mem::take(&mut self.routes.diverted));
             cx.emit(to.conn, cx.journal.end(), Event::Queue(to.token, routed));
@@ -35,7 +34,7 @@ impl Engine {
     }
 
     /// A target of a batch with [`crate::PublishBatch::as_of`].
-    pub(super) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
+    pub(crate) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
         let serves = |it: &QueueIndex| matches!(self.placement(*it), QueuePlacement::Here { since } if since <= as_of);
         let index = self.state.queues.index_of(id).filter(serves);
         let index = index.ok_or(PublishError::QueueNotFound)?;

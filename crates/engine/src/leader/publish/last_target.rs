@@ -1,7 +1,8 @@
 //! Finds the queue that an item of a publish names.
 
-use crate::{Engine, PublishBatch, PublishError, Span};
 use tanda_model::ids::QueueIndex;
+
+use crate::{Engine, PublishBatch, PublishError, Span};
 
 /// Caches the previous item's queue, since most batches target only one.
 #[derive(Debug)]

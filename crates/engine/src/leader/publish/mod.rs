@@ -1,40 +1,25 @@
 //! Handles publish requests.
 
-pub(crate) mod blocked;
-pub(crate) mod diverted;
-pub(crate) mod incoming;
-pub(crate) mod key_limits;
-mod last_target;
-pub(crate) mod limits;
-pub(crate) mod message_ids;
+mod diverted;
+pub(crate) mod last_target;
 pub(crate) mod routed;
-pub(crate) mod store;
-pub(crate) mod targets;
-pub(crate) mod transaction;
 
-use std::borrow::Cow;
+use tanda_model::ids::QueueIndex;
+use tanda_routing::LastRoute;
 
-use self::diverted::DIVERTED;
-use self::incoming::{Incoming, Intake, MessageKeys};
-pub(crate) use self::last_target::LastTarget;
-use self::store::{RECORD_BYTES, SharedBody};
-use super::Cx;
-use super::queue::Queue;
-use super::routing::LastRoute;
-use super::script::replies::{ReplyBuilder, UNDECIDED};
+use self::last_target::LastTarget;
+use crate::leader::context::Cx;
+use crate::leader::deferred::{DIVERTED, ReplyBuilder, UNDECIDED};
+use crate::leader::enqueue::writer::SharedBody;
+use crate::leader::queue::incoming::{Incoming, Intake, MessageKeys};
+use crate::leader::store::RECORD_BYTES;
 use crate::manage::monitor::Counter;
 use crate::record::stored::{StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
 use crate::{
-    Content, Engine, Event, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, QueueEvent, QueueId, QueueKind, ReplyTo, Span,
+    Engine, Event, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult,
+    PublishTarget, QueueEvent, QueueId, ReplyTo, Span,
 };
-use tanda_model::ids::QueueIndex;
-
-/// The limit of the record format.
-const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;
-/// The lowest priority that counts as high in a quorum queue, as in RabbitMQ 4.0.
-const QUORUM_HIGH_PRIORITY: u8 = 5;
 
 impl Engine {
     /// The id of the earlier message with this deduplication key.
@@ -343,59 +328,6 @@ const fn is_taken(result: &PublishResult) -> bool {
         result,
         PublishResult::Stored(_) | PublishResult::Sent { .. }
     )
-}
-
-impl Queue {
-    /// The message's own fairness key, or else the value of the queue's `x-fairness-key` header.
-    pub(crate) fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
-        let name = match &self.config().amqp {
-            _ if !new.key.is_empty() => None,
-            Some(declared) => declared.fairness_key.as_ref(),
-            None => self.policy.fairness_key(),
-        };
-        let content = Content::new(new.form, new.content);
-        let key = match name.and_then(|name| content.header(name.as_bytes())) {
-            Some(Cow::Borrowed(value)) => String::from_utf8_lossy(value),
-            Some(Cow::Owned(value)) => String::from_utf8_lossy(&value).into_owned().into(),
-            None => Cow::Borrowed(new.key),
-        };
-        // Truncate long header values; those with the same prefix share a key.
-        let len = key.floor_char_boundary(FAIRNESS_KEY_BYTES_MAX);
-        match key {
-            Cow::Borrowed(key) => Cow::Borrowed(key.get(..len).unwrap_or_default()),
-            Cow::Owned(mut key) => {
-                key.truncate(len);
-                Cow::Owned(key)
-            }
-        }
-    }
-
-    /// Whether a new message is transient. A quorum queue persists every message.
-    fn takes_as_transient(&self, new: &Incoming<'_>) -> bool {
-        match &self.config().amqp {
-            Some(policy) if policy.kind == QueueKind::Quorum => false,
-            Some(policy) => new.transient || policy.is_transient(),
-            None => new.transient,
-        }
-    }
-
-    /// The effective priority. Declared queues clamp it to `x-max-priority` (default 0); quorum
-    /// queues without that argument have two levels.
-    fn priority(&self, new: &Incoming<'_>) -> u8 {
-        match &self.config().amqp {
-            None => new.priority,
-            Some(policy) if policy.kind == QueueKind::Quorum && policy.max_priority.is_none() => {
-                u8::from(new.priority >= QUORUM_HIGH_PRIORITY)
-            }
-            Some(policy) => new.priority.min(policy.max_priority.unwrap_or(0)),
-        }
-    }
-
-    /// Whether new messages must wait for a script, or behind others that do.
-    pub(crate) fn holds_publishes(&self) -> bool {
-        let hooks = self.hooks.as_ref();
-        hooks.is_some_and(|hooks| hooks.holds_publishes())
-    }
 }
 
 /// One message of a publish request.

@@ -1,18 +1,17 @@
 //! Publishes through exchanges.
 
+use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_routing::{LastRoute, WatchMatch};
+
 use super::BatchItem;
-use super::diverted::DIVERTED;
-use super::incoming::Incoming;
-use super::store::SharedBody;
-use crate::leader::Cx;
-use crate::leader::routing::LastRoute;
-use crate::leader::script::replies::{ReplyBuilder, UNDECIDED};
-use crate::leader::watch::index::WatchMatch;
+use crate::leader::context::Cx;
+use crate::leader::deferred::{DIVERTED, ReplyBuilder, UNDECIDED};
+use crate::leader::enqueue::writer::SharedBody;
+use crate::leader::queue::incoming::Incoming;
 use crate::{
     Content, Engine, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
     PublishTarget,
 };
-use tanda_model::ids::{ExchangeId, QueueIndex};
 
 impl Engine {
     pub(crate) fn publish_routed(
@@ -104,7 +103,7 @@ impl Engine {
 
     /// Counts a message that `exchange` routed to `copies` queues and watches.
     #[inline]
-    pub(super) fn count_publish(
+    pub(crate) fn count_publish(
         &mut self,
         cx: &Cx<'_>,
         BatchItem { item, batch, .. }: BatchItem<'_>,

@@ -1,12 +1,14 @@
 //! A view of a message that does not depend on where it is stored, for scans of a queue.
 
+use super::Queue;
+use crate::leader::context::Cx;
 use crate::record::image::Image;
-use crate::state::queue::entries::{Location, Slot};
+use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::state::queue::{QueueState, mixed};
 use crate::storage::Storage;
 use crate::storage::page::{PageKind, PagedMessage};
 use crate::storage::page_ref::PageRef;
-use crate::{Journal, Millis};
+use crate::{ContentRead, Journal, Millis};
 
 /// A message in memory or in a page.
 #[derive(Clone, Copy, Debug)]
@@ -107,5 +109,26 @@ impl PageReader<'_> {
             Some(Found::in_mixed_page(page, lane, image))
         });
         found.collect()
+    }
+}
+
+impl Queue {
+    /// Appends a message's content, with its attributes, to `into`.
+    pub(crate) fn read_whole(
+        &self,
+        cx: &mut Cx<'_>,
+        slot: Slot,
+        into: &mut Vec<u8>,
+    ) -> ContentRead {
+        let entry = self.entries.at(slot);
+        if !entry.flags.has(Flags::TRANSIENT) {
+            return cx.journal.read_content(entry.at, entry.len, into);
+        }
+        self.transient
+            .of(entry)
+            .map_or(ContentRead::Unavailable, |body| {
+                into.extend_from_slice(body);
+                ContentRead::Cached
+            })
     }
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use ahash::RandomState;
 use tanda_base::collections::{ChunkedDeque, IncrementalMap};
 
-use crate::leader::delivery::holders::Holder;
 use crate::state::queue::entries::{Entries, Location, Slot};
 use crate::{MessageId, Millis};
 
@@ -182,3 +181,19 @@ impl Leases {
         assert_eq!(leased, self.len(), "leases without a message");
     }
 }
+
+/// The connection that holds a lease. It is a hash, which fits in the padding of a [`Lease`] and
+/// stays the same when a cluster node attaches the connection again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Holder(pub(crate) u32);
+
+impl Holder {
+    /// A connection that counts as open: that of an inherited lease, or of one that ends with it.
+    pub(crate) const UNKNOWN: Self = Self(0);
+    /// Like `UNKNOWN`; see [`Lease::is_reclaim`].
+    pub(crate) const RECLAIM: Self = Self(1);
+    pub(crate) const FIRST: Self = Self(2);
+}
+
+/// The longest lease or extension: about 317 years, so that it never ends at `Millis::NEVER`.
+pub(crate) const LEASE_MS_MAX: u64 = 10_000_000_000_000;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::Queue;
-use crate::leader::publish::incoming::Incoming;
+use super::incoming::Incoming;
 use crate::manage::browse::Load;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{AmqpOverflow, Content, Form, Overflow, ReachedLimit};

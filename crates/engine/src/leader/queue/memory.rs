@@ -5,21 +5,21 @@ use std::collections::VecDeque;
 use tanda_base::collections::IncrementalMap;
 
 use super::Queue;
+use super::dead_letters::backlog::PendingDeadLetters;
 use super::delayed::Delayed;
 use super::expiry::Expiry;
-use super::groups::Groups;
 use super::lanes::{LaneRules, Lanes};
 use super::leases::{Lease, Leases};
 use super::limits::BodyLens;
+use super::ordering::Groups;
 use super::page_index::PageIndex;
 use super::parking::Parking;
 use super::throttled::Throttled;
 use super::turns::Turns;
 use super::windows::Windows;
 use crate::Millis;
-use crate::leader::dead_letter::backlog::PendingDeadLetters;
 use crate::state::lazy::part;
-use crate::state::queue::entries::Slot;
+use crate::state::queue::entries::{NIL, Slot};
 
 /// Approximate per-element overhead of a tree or hash table.
 const NODE_BYTES: usize = 16;
@@ -31,19 +31,33 @@ const _: () = assert!(
 );
 
 part!(Lanes, LaneRules, |rules| Lanes::new(rules));
+
 part!(Groups, Groups::new);
+
 part!(Leases, Leases::new);
+
 part!(IncrementalMap<Slot, Option<Millis>>, IncrementalMap::new);
+
 part!(IncrementalMap<Slot, Millis>, IncrementalMap::new);
+
 part!(Expiry, (), |()| Expiry::new());
+
 part!(PendingDeadLetters);
+
 part!(Delayed);
+
 part!(PageIndex);
+
 part!(Parking);
+
 part!(Windows);
+
 part!(Turns);
+
 part!(Throttled);
+
 part!(VecDeque<(Millis, u32)>);
+
 part!(BodyLens);
 
 impl Queue {
@@ -92,4 +106,18 @@ impl Queue {
             self.turns.free_if(|it| it.front(|_| true).is_none());
         }
     }
+}
+
+/// The accounts of a queue's virtual host and creator, and the bytes that they count for it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Charge {
+    pub(crate) accounts: [u32; 2],
+    pub(crate) bytes: u64,
+}
+
+impl Charge {
+    pub(crate) const NONE: Self = Self {
+        accounts: [NIL; 2],
+        bytes: 0,
+    };
 }

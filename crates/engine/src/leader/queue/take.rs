@@ -2,9 +2,8 @@
 
 use super::Queue;
 use super::delayed::DueKey;
-use super::leases::Lease;
+use super::leases::{Holder, Lease};
 use super::picks::Taken;
-use crate::leader::delivery::holders::Holder;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{FrameLimit, MessageId, Millis};
 

@@ -286,9 +286,7 @@ impl Queue {
             self.lanes.unblock(lane);
         }
     }
-}
 
-impl Queue {
     pub(crate) fn assert_throttled(&self) {
         let it = &self.throttled;
         let name = &self.identity().name;

@@ -1,19 +1,17 @@
 //! Routes messages to this engine's queues and watches.
 
-pub(crate) mod listing;
 mod trace;
 pub(crate) mod traffic;
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
-pub(crate) use tanda_routing::LastRoute;
 use tanda_routing::budget::COPY_STEPS;
 use tanda_routing::{
-    Destinations, Matches, RouteSearch, SearchScratch, Topology, WatchIndex, WatchMatch,
+    Destinations, LastRoute, Matches, RouteSearch, SearchScratch, Topology, WatchIndex, WatchMatch,
 };
 
 use self::traffic::Traffic;
-use super::queue::Queue;
-use super::watch::Watches;
+use crate::leader::queue::Queue;
+use crate::leader::watch::Watches;
 use crate::state::State;
 use crate::state::queues::Queues;
 use crate::{

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use tanda_model::ids::ExchangeId;
+
 use super::Router;
 use crate::manage::routing::RouteTrace;
 use crate::{PublishBatch, PublishError};
-use tanda_model::ids::ExchangeId;
 
 impl Router<'_> {
     /// Routes the first message of `batch`.

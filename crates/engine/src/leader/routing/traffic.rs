@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
-use crate::state::topology::Topology;
-use crate::state::topology::exchange::{Exchange, NAME_BYTES_MAX};
-use crate::{Engine, Meter, Millis, QueueId, Reading, VhostId};
 use tanda_model::binding::Target;
 use tanda_model::ids::ExchangeId;
+use tanda_routing::Topology;
+use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
+
+use crate::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
+use crate::{Engine, Meter, Millis, QueueId, Reading, VhostId};
 
 /// Distinct unroutable routing keys kept per exchange.
 const RECENT_KEYS_MAX: usize = 5;

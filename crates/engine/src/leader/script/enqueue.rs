@@ -2,24 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use super::classify::Faulted;
-use super::hooks::Waiting;
-use super::replies::ReplyBuilder;
-use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
-use crate::leader::Cx;
-use crate::leader::dead_letter::causes::Causes;
-use crate::leader::delivery::moves::Move;
-use crate::leader::publish::incoming::Incoming;
-use crate::leader::publish::{BatchItem, LastTarget, routes_of};
-use crate::leader::routing::LastRoute;
+use tanda_model::claims::attributes_of;
+use tanda_model::ids::QueueIndex;
+use tanda_routing::LastRoute;
+
+use super::Purpose;
+use crate::leader::classify;
+use crate::leader::classify::causes::Causes;
+use crate::leader::classify::{Faulted, JOB_BYTES, JOB_CALLS, no_result};
+use crate::leader::context::Cx;
+use crate::leader::deferred::ReplyBuilder;
+use crate::leader::publish::last_target::LastTarget;
+use crate::leader::publish::{BatchItem, routes_of};
+use crate::leader::queue::hooks::{Waiting, next_try};
+use crate::leader::queue::incoming::Incoming;
+use crate::leader::store::messages::Move;
 use crate::record::MoveReason;
 use crate::{
     CallContent, Classification, DeadLetterReason, Engine, EnqueueCall, Form, MessageId,
     PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, QueueId, Reasons,
     ScriptFailure, ScriptFault, ScriptJob, ScriptTask, Span,
 };
-use tanda_model::claims::attributes_of;
-use tanda_model::ids::QueueIndex;
 
 /// Memory overhead per waiting message.
 const WAITING_BYTES: usize = 256;
@@ -261,7 +264,7 @@ impl Engine {
         let timeouts = u32::from(faulted.timed_out);
         (parked.known.tries, parked.known.timeouts) = (1, timeouts);
         parked.known.version = version;
-        parked.next = classify::next_try(self.state.queues.at(index), version, timeouts, cx.now);
+        parked.next = next_try(self.state.queues.at(index), version, timeouts, cx.now);
         parked.error = faulted.error;
         new.parked = Some(parked);
         let id = self.store_message(cx, index, &new, &keys, None);
@@ -304,7 +307,7 @@ impl Engine {
         self.scripts.too_many_tries = slots;
     }
 
-    pub(super) fn note_script_error(&mut self, index: QueueIndex, error: &str) {
+    pub(crate) fn note_script_error(&mut self, index: QueueIndex, error: &str) {
         if let Some(hooks) = &mut self.state.queues.at_mut(index).hooks {
             hooks.note_error(error);
         }

@@ -1,18 +1,18 @@
 //! Runs `on_failure` to decide what happens after a failed delivery.
 
-use super::classify::Faulted;
-use super::hooks::Failing;
-use super::{JOB_BYTES, JOB_CALLS, Purpose, no_result};
-use crate::leader::Cx;
-use crate::leader::delivery::moves::Retry;
-use crate::leader::delivery::settle::SettleScratch;
-use crate::leader::queue::Queue;
+use tanda_model::ids::QueueIndex;
+
+use super::Purpose;
+use crate::leader::classify::{Faulted, JOB_BYTES, JOB_CALLS, no_result};
+use crate::leader::context::Cx;
+use crate::leader::queue::hooks::Failing;
+use crate::leader::settle::SettleScratch;
+use crate::leader::store::messages::Retry;
 use crate::state::queue::entries::{Flags, Location};
 use crate::{
-    DeadLetterReason, Decision, Engine, FailureCall, FailureReason, Millis, QueueId, ScriptFault,
-    ScriptOutcome, ScriptTask, SettleError,
+    DeadLetterReason, Decision, Engine, FailureReason, Millis, QueueId, ScriptFault, ScriptOutcome,
+    ScriptTask, SettleError,
 };
-use tanda_model::ids::QueueIndex;
 
 impl Engine {
     /// Sends the next failures to the host, or applies the retry policy if there is no script.
@@ -138,34 +138,5 @@ impl Engine {
             None => self.set_dead(index, slot, reason, &failing.error, scratch),
         }
         true
-    }
-}
-
-impl Queue {
-    fn failure_call(&self, failing: &Failing) -> FailureCall {
-        let entry = self.entries.at(failing.slot);
-        FailureCall {
-            content: self.call_content(failing.slot),
-            form: entry.flags.form(),
-            id: failing.id,
-            attempts: entry.failures.saturating_add(1),
-            redrives: u32::from(entry.redrives),
-            reason: failing.reason,
-            error: failing.error.clone(),
-        }
-    }
-
-    /// Whether the queue has an `on_failure` script.
-    pub(crate) fn decides_failures(&self) -> bool {
-        let hooks = self.hooks.as_ref();
-        hooks.is_some_and(|hooks| hooks.decides_failures())
-    }
-
-    /// Queues a failed delivery for `on_failure`.
-    pub(crate) fn defer_failure_to_script(&mut self, failing: Failing) {
-        self.begin_deciding(failing.slot);
-        if let Some(hooks) = &mut self.hooks {
-            hooks.failures.push_back(failing);
-        }
     }
 }

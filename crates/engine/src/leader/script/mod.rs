@@ -13,36 +13,27 @@
 //! Failed deliveries and unclassified messages wait outside the lanes. A queue has at most one job
 //! of each kind in flight, so a slow script delays only its own queue.
 
-pub(crate) mod check;
-pub(crate) mod classify;
-pub(crate) mod enqueue;
-pub(crate) mod failure;
-pub(crate) mod hooks;
-pub(crate) mod reclassify;
-pub(crate) mod redrive;
-pub(crate) mod replies;
+mod enqueue;
+mod failure;
+mod reclassify;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use self::check::AfterCheck;
-use self::hooks::{Failing, Waiting};
-use self::redrive::{Candidate, FinishedJob};
-use self::replies::DeferredReplies;
-use super::Cx;
-use super::admin::jobs::Job;
-use super::queue::Queue;
-use crate::state::queue::entries::Slot;
-use crate::{
-    Classification, Engine, MessageId, PublishError, PublishResult, QueueId, QueueScripts, ReplyTo,
-    ScriptFault, ScriptJob, ScriptOutcome, ScriptTask, SettleError,
-};
 use tanda_model::ids::QueueIndex;
 
-/// Calls per job. If every call times out, the job occupies a host thread for about two seconds.
-const JOB_CALLS: usize = 256;
-/// Content bytes per job, unless it has a single call.
-const JOB_BYTES: usize = 4 << 20;
+use crate::leader::context::Cx;
+use crate::leader::deferred::DeferredReplies;
+use crate::leader::jobs::Job;
+use crate::leader::jobs::redrive::{Candidate, FinishedJob};
+use crate::leader::queue::hooks::{Failing, Waiting};
+use crate::state::queue::entries::Slot;
+use crate::{
+    Classification, Engine, MessageId, PublishError, PublishResult, QueueChanges, QueueId,
+    QueueScripts, QueueSpec, ReplyTo, ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
+    SettleError, VhostId,
+};
+
 /// Queues served per step.
 const STEP_QUEUES: usize = 64;
 /// Messages handled without a script in one step.
@@ -68,7 +59,7 @@ pub(crate) struct Scripts {
 
 /// What to do with a job's result.
 #[derive(Debug)]
-enum Purpose {
+pub(crate) enum Purpose {
     /// Continue this request if the scripts are valid.
     Check(ReplyTo, AfterCheck),
     Publish(QueueId, Vec<Waiting>),
@@ -94,7 +85,7 @@ impl Scripts {
         self.deferred_replies.memory_bytes()
     }
 
-    const fn next_version(&mut self) -> u64 {
+    pub(crate) const fn next_version(&mut self) -> u64 {
         self.newest_version += 1;
         self.newest_version
     }
@@ -211,7 +202,7 @@ impl Engine {
         }
     }
 
-    fn send_job(
+    pub(crate) fn send_job(
         &mut self,
         queue_id: QueueId,
         queue: Arc<str>,
@@ -233,7 +224,7 @@ impl Engine {
     }
 
     /// Sends a job with the queue's current scripts.
-    fn send_job_of(&mut self, index: QueueIndex, task: ScriptTask, purpose: Purpose) {
+    pub(crate) fn send_job_of(&mut self, index: QueueIndex, task: ScriptTask, purpose: Purpose) {
         let queue = self.state.queues.at(index);
         if let Some(hooks) = &queue.hooks {
             let scripts = Arc::clone(&hooks.scripts);
@@ -301,19 +292,6 @@ impl Engine {
     }
 }
 
-impl Queue {
-    /// Whether the queue has script work, or stopped messages to release.
-    pub(crate) fn wants_script(&self) -> bool {
-        let Some(hooks) = &self.hooks else {
-            return false;
-        };
-        (!hooks.waiting.is_empty() && !hooks.out.publish)
-            || (!hooks.failures.is_empty() && !hooks.out.failure)
-            || (self.parking.has_soon() && !hooks.out.reclassify)
-            || self.parking.has_passable()
-    }
-}
-
 fn enqueue_results(outcome: ScriptOutcome) -> Vec<Result<Classification, ScriptFault>> {
     match outcome {
         ScriptOutcome::Enqueue(results) => results,
@@ -321,7 +299,10 @@ fn enqueue_results(outcome: ScriptOutcome) -> Vec<Result<Classification, ScriptF
     }
 }
 
-/// The fault used when the host omits a result.
-fn no_result() -> ScriptFault {
-    ScriptFault::Failed("the script host returned no result".to_owned())
+/// The action to perform once the scripts are validated.
+#[derive(Debug)]
+pub(crate) enum AfterCheck {
+    Create(Box<QueueSpec>),
+    Update((VhostId, String), Box<QueueChanges>),
+    Nothing,
 }

@@ -1,19 +1,23 @@
 //! Retries unclassified messages after a script change or a timeout.
 
-use super::classify::{ClassifiedRecord, Faulted, MessageRef, NewValues};
-use super::{JOB_BYTES, JOB_CALLS, Purpose, STEP_MESSAGES, classify, no_result};
-use crate::leader::Cx;
-use crate::leader::publish::incoming::{Incoming, MessageKeys};
-use crate::leader::queue::Queue;
-use crate::leader::queue::parking::NextTry;
-use crate::record::classified::FailedTry;
-use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{
-    CallContent, Classification, Content, Engine, EnqueueCall, Form, MessageId, PublishError,
-    QueueId, ScriptFault, ScriptJob, ScriptTask,
-};
 use tanda_model::claims::reclassified;
 use tanda_model::ids::QueueIndex;
+
+use super::{Purpose, STEP_MESSAGES};
+use crate::leader::classify;
+use crate::leader::classify::{
+    ClassifiedRecord, Faulted, JOB_BYTES, JOB_CALLS, MessageRef, NewValues, no_result, with_content,
+};
+use crate::leader::context::Cx;
+use crate::leader::queue::hooks::next_try;
+use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::queue::parking::NextTry;
+use crate::record::classified::FailedTry;
+use crate::state::queue::entries::Slot;
+use crate::{
+    Classification, Content, Engine, EnqueueCall, MessageId, PublishError, QueueId, ScriptFault,
+    ScriptJob, ScriptTask,
+};
 
 /// The accumulated results of one job.
 #[derive(Debug, Default)]
@@ -158,7 +162,7 @@ impl Engine {
     }
 
     /// Computes a stored message's keys from its new values.
-    pub(super) fn late_keys(
+    pub(crate) fn late_keys(
         &self,
         index: QueueIndex,
         key: &str,
@@ -236,7 +240,7 @@ impl Engine {
         self.record_try(cx, index, slot, failed, record);
         let queue = self.state.queues.at_mut(index);
         let known = queue.unclassified(slot);
-        let next = classify::next_try(queue, version, known.timeouts, cx.now);
+        let next = next_try(queue, version, known.timeouts, cx.now);
         queue.parking.set_next(position, next);
         let after = queue.config().park_dead_letter_after;
         if after > 0 && known.tries >= after {
@@ -251,65 +255,5 @@ impl Engine {
         queue.parking.late_duplicates += tried.duplicates.len() as u64;
         self.remove_all(cx, index, &tried.duplicates);
         self.touch(index);
-    }
-}
-
-/// Pairs a result with its content; an unreadable content makes it a fault.
-pub(super) fn with_content(
-    result: Result<Classification, ScriptFault>,
-    call: Option<&EnqueueCall>,
-) -> (Result<Classification, ScriptFault>, Content<'_>) {
-    match call.map(|call| (&call.content, call.form)) {
-        Some((CallContent::Here(bytes), form)) => (result, Content::new(form, bytes)),
-        Some((CallContent::Log { .. } | CallContent::Unreadable, _)) | None => {
-            let nothing = Content::new(Form::Fila, &[]);
-            (Err(ScriptFault::Unreadable), nothing)
-        }
-    }
-}
-
-impl Queue {
-    /// Builds the `on_enqueue` call for a stored message.
-    pub(super) fn call_of(&self, slot: Slot) -> EnqueueCall {
-        let (key, weight) = self.producers_values(slot);
-        EnqueueCall {
-            content: self.call_content(slot),
-            form: self.entries.at(slot).flags.form(),
-            fairness_key: key.into(),
-            weight,
-        }
-    }
-
-    pub(super) fn call_content(&self, slot: Slot) -> CallContent {
-        let entry = self.entries.at(slot);
-        if entry.flags.has(Flags::TRANSIENT) {
-            let body = self.transient.of(entry);
-            return body.map_or(CallContent::Unreadable, |body| {
-                CallContent::Here(bytes::Bytes::copy_from_slice(body))
-            });
-        }
-        CallContent::Log {
-            at: entry.at,
-            len: entry.len,
-        }
-    }
-
-    /// The message's current fairness key and weight.
-    pub(super) fn producers_values(&self, slot: Slot) -> (String, u32) {
-        let entry = self.entries.at(slot);
-        let key = self.keys.at(entry.lane).name.to_string();
-        (key, entry.weight)
-    }
-
-    /// Whether deduplication had to wait for the script's result. Redriven messages are not
-    /// checked.
-    fn checks_dedup_late(&self, slot: Slot) -> bool {
-        let entry = self.entries.at(slot);
-        debug_assert!(
-            entry.location == Location::Parked,
-            "{} is not parked",
-            entry.id
-        );
-        entry.redrives == 0 && !entry.flags.has(Flags::DEDUP)
     }
 }

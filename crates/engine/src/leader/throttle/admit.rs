@@ -3,9 +3,11 @@
 //! Keys are evaluated when a message's turn comes, so declaring a throttle reads no backlog. A
 //! message is charged to all its buckets or to none.
 
+use tanda_model::ids::QueueIndex;
+
 use super::namespace;
 use super::wanted::{BucketFinder, Scratch, Wanted};
-use crate::leader::Cx;
+use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
@@ -14,7 +16,6 @@ use crate::state::queues::Queues;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::registry::{Scope, Throttles};
 use crate::{ContentRead, Engine, EngineConfig, FrameLimit, Millis, ThrottleSpec};
-use tanda_model::ids::QueueIndex;
 
 /// The result of checking the next message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

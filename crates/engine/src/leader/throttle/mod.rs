@@ -2,5 +2,4 @@
 
 pub(crate) mod admit;
 pub(crate) mod namespace;
-pub(crate) mod wake;
 pub(crate) mod wanted;

@@ -1,9 +1,10 @@
 //! Chooses the namespace of a queue's throttles: its virtual host, or `None` for the whole broker.
 
+use tanda_model::ids::QueueIndex;
+
 use crate::leader::queue::Queue;
 use crate::throttle::registry::Throttles;
 use crate::{Engine, EngineConfig, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
-use tanda_model::ids::QueueIndex;
 
 /// Queues that one pass of [`migrate`] visits.
 const MIGRATE_QUEUES: u32 = 64;
@@ -41,7 +42,7 @@ pub(crate) fn check(
 }
 
 /// After a change of the cluster version, moves some declarations to their new namespace.
-pub(super) fn migrate(engine: &mut Engine, now: Millis) {
+pub(crate) fn migrate(engine: &mut Engine, now: Millis) {
     // The queues of the previous pass release their waiting messages first.
     let is_drained = engine.throttles.draining.is_empty();
     let Some(from) = engine.throttles.migrate_from.filter(|_| is_drained) else {

@@ -2,7 +2,9 @@
 
 use core::ops::Range;
 
-use crate::leader::Cx;
+use tanda_model::content::fila::Pairs;
+
+use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::{Flags, Slot};
@@ -11,7 +13,6 @@ use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::{Scope, Throttles};
 use crate::throttle::values;
 use crate::{Content, ContentRead, Form, KeyKind, Lsn, MissingThrottleKey};
-use tanda_model::content::fila::Pairs;
 
 /// Size of the content prefix read first to find the headers.
 const HEADER_BYTES: u32 = 4096;

@@ -3,25 +3,22 @@
 //! A watch is notified in the step that routes a message; nothing is queued, logged or awaited for
 //! it. Watches are leader state and end with their connection or their exchange.
 
-pub(crate) mod index;
-
 use std::collections::BTreeMap;
 
 use ahash::RandomState;
 use bytes::Bytes;
+use tanda_model::ids::ExchangeId;
+use tanda_routing::exchange::NAME_BYTES_MAX;
+use tanda_routing::topic::check_pattern;
+use tanda_routing::{Topology, WatchId, WatchIndex, WatchMatch};
 
-use self::index::{WatchId, WatchIndex, WatchMatch};
-use super::Cx;
-use super::delivery::budget::outbound::Body;
-use super::delivery::consumers::{Conn, Consumers};
-use crate::state::topology::Topology;
-use crate::state::topology::exchange::NAME_BYTES_MAX;
-use crate::state::topology::topic::check_pattern;
+use crate::leader::consumers::budget::outbound::Body;
+use crate::leader::consumers::{Conn, Consumers};
+use crate::leader::context::Cx;
 use crate::{
     ConnId, Content, Event, Limits, Lsn, SubId, TopologyCode, TopologyError, WatchEvent, WatchSpec,
     WatchedMessage,
 };
-use tanda_model::ids::ExchangeId;
 
 #[derive(Debug)]
 struct Watch {

@@ -1,0 +1,158 @@
+//! Handles requests that create, revoke and authorize API keys.
+
+use std::sync::Arc;
+
+use super::Decision;
+use crate::leader::context::Space;
+use crate::record::api_keys::ApiKeyRecord;
+use crate::state::api_keys::ApiKeys;
+use crate::{
+    AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
+    CreateApiKeyError, Grant, Limits, Millis, NewApiKey, SetAclError,
+};
+
+const NAME_BYTES_MAX: usize = 255;
+
+const BOOTSTRAP_NAME: &str = "bootstrap";
+
+pub(crate) struct ApiKeyAdmin<'a> {
+    pub(super) keys: &'a ApiKeys,
+    pub(super) limits: &'a Limits,
+    pub(super) space: Space,
+}
+
+impl ApiKeyAdmin<'_> {
+    pub(crate) fn create(
+        &self,
+        now: Millis,
+        new: &NewApiKey,
+    ) -> Result<Decision<ApiKeyInfo>, CreateApiKeyError> {
+        check_name(&new.name)?;
+        self.check_capacity()?;
+        let key = self.new_key(now, new)?;
+        let info = ApiKeyInfo::from(&key);
+        Ok(Decision::new([ApiKeyRecord::Created(key.into())], info))
+    }
+
+    /// Creates the bootstrap key if its secret is new, replacing the previous one. A revoked
+    /// bootstrap key stays revoked.
+    pub(crate) fn bootstrap(
+        &self,
+        now: Millis,
+        hash: ApiKeyHash,
+    ) -> Result<Decision<Bootstrapped>, CreateApiKeyError> {
+        let table = self.keys.table();
+        if table.bootstrap.is_some_and(|last| last.is_same(&hash)) {
+            let is_revoked = !table.has_hash(&hash);
+            return Ok(Decision::unchanged(Bootstrapped::Known { is_revoked }));
+        }
+        let replaced = table.iter().find(|key| key.is_bootstrap).map(|key| key.id);
+        if replaced.is_none() {
+            self.check_capacity()?;
+        }
+        let new = NewApiKey {
+            name: BOOTSTRAP_NAME.to_owned(),
+            expires_at: None,
+            is_superadmin: true,
+            hash,
+        };
+        let mut key = self.new_key(now, &new)?;
+        key.is_bootstrap = true;
+        let reply = Bootstrapped::Made {
+            key: ApiKeyInfo::from(&key),
+            replaced,
+        };
+        let mut records = vec![ApiKeyRecord::Created(key.into())];
+        records.extend(replaced.map(ApiKeyRecord::Revoked));
+        Ok(Decision::new(records, reply))
+    }
+
+    pub(crate) fn revoke(&self, id: &str) -> Result<Decision<ApiKeyInfo>, ApiKeyNotFound> {
+        let key = self.find(id).ok_or(ApiKeyNotFound)?;
+        Ok(Decision::new([ApiKeyRecord::Revoked(key.id)], key.into()))
+    }
+
+    pub(crate) fn set_acl(
+        &self,
+        id: &str,
+        grants: Vec<Grant>,
+    ) -> Result<Decision<ApiKeyInfo>, SetAclError> {
+        let key = self.find(id).ok_or(SetAclError::NotFound)?;
+        let max = self.limits.permissions_max;
+        if grants.len() > max {
+            return Err(SetAclError::TooMany { max });
+        }
+        let max = self.limits.pattern_bytes_max;
+        let lengths = grants.iter().map(|grant| grant.pattern.len());
+        if let Some(len) = lengths.clone().find(|len| *len == 0 || *len > max) {
+            return Err(SetAclError::BadPattern { len, max });
+        }
+        let max = self.limits.pattern_total_bytes_max;
+        if self.keys.pattern_bytes() - key.pattern_bytes() + lengths.sum::<usize>() > max {
+            return Err(SetAclError::TooManyBytes { max });
+        }
+        let record = ApiKeyRecord::Acl(key.id, grants.into());
+        Ok(Decision::new([record], key.into()))
+    }
+
+    pub(crate) fn acl(&self, id: &str) -> Result<AclOf, ApiKeyNotFound> {
+        let key = self.find(id).ok_or(ApiKeyNotFound)?;
+        Ok(AclOf {
+            key: key.into(),
+            grants: Arc::clone(&key.grants),
+        })
+    }
+
+    pub(crate) fn list(&self) -> Vec<ApiKeyInfo> {
+        let keys = self.keys.table().iter();
+        keys.map(|key| ApiKeyInfo::from(&**key)).collect()
+    }
+
+    fn find(&self, id: &str) -> Option<&ApiKey> {
+        self.keys
+            .table()
+            .find(ApiKeyId::parse(id)?)
+            .map(|key| &**key)
+    }
+
+    fn check_capacity(&self) -> Result<(), CreateApiKeyError> {
+        if self.space.is_full {
+            return Err(CreateApiKeyError::Storage);
+        }
+        let max = self.limits.api_keys_max;
+        if self.keys.table().len() >= max as usize {
+            return Err(CreateApiKeyError::TooMany { max });
+        }
+        Ok(())
+    }
+
+    fn new_key(&self, now: Millis, new: &NewApiKey) -> Result<ApiKey, CreateApiKeyError> {
+        if self.keys.table().has_hash(&new.hash) {
+            return Err(CreateApiKeyError::SecretInUse);
+        }
+        Ok(ApiKey {
+            id: self.keys.next_id(),
+            name: new.name.as_str().into(),
+            created_at: now,
+            // The record encodes "never" as 0.
+            expires_at: new.expires_at.map(|at| at.max(Millis(1))),
+            is_superadmin: new.is_superadmin,
+            is_bootstrap: false,
+            grants: [].into(),
+            hash: new.hash,
+        })
+    }
+}
+
+fn check_name(name: &str) -> Result<(), CreateApiKeyError> {
+    let len = name.len();
+    let bad = name.chars().find(|c| c.is_control());
+    let problem = if len > NAME_BYTES_MAX {
+        format!("an API key name may have at most {NAME_BYTES_MAX} bytes, but this one has {len}")
+    } else if let Some(bad) = bad {
+        format!("an API key name must not contain control characters, but this one has {bad:?}")
+    } else {
+        return Ok(());
+    };
+    Err(CreateApiKeyError::BadName { problem })
+}

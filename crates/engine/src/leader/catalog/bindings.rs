@@ -1,0 +1,250 @@
+//! Creates, lists and removes bindings.
+
+use tanda_model::args;
+use tanda_model::binding::{Binding, Target};
+use tanda_routing::consistent_hash::{stable_hash, weight_of};
+use tanda_routing::exchange::NAME_BYTES_MAX;
+use tanda_routing::headers::Rule;
+use tanda_routing::topic::check_pattern;
+use tanda_routing::{Topology, TopologyRecord};
+
+use super::Decision;
+use super::exchanges::{check_vhost, exchange_text, no_exchange, refuse_default};
+use crate::leader::context::Space;
+use crate::leader::pressure::Pressure;
+use crate::leader::queue::Queue;
+use crate::leader::store::lookup::locked_error;
+use crate::state::queues::Queues;
+use crate::{
+    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, QueueKind, TopologyCode,
+    TopologyError, VhostId,
+};
+
+pub(crate) struct BindingAdmin<'a> {
+    pub(super) topology: &'a Topology,
+    pub(super) queues: &'a Queues<Queue>,
+    pub(super) limits: &'a Limits,
+    pub(super) space: Space,
+    pub(super) pressure: &'a Pressure,
+}
+
+impl BindingAdmin<'_> {
+    pub(crate) fn bind(&self, conn: ConnId, spec: &BindingSpec) -> Result<Decision, TopologyError> {
+        refuse_defaults(spec)?;
+        let Some(source) = self.topology.find(spec.vhost, &spec.source) else {
+            return Err(no_exchange(self.topology, spec.vhost, &spec.source));
+        };
+        let (id, kind, durable) = (
+            source.declaration.id,
+            source.routes_as,
+            source.declaration.durable,
+        );
+        let target = self.destination(spec);
+        let target = target.ok_or_else(|| self.no_destination(spec))?;
+        let table = args::table(&spec.args)?;
+        let mut binding = Binding::new(target, spec.key.as_str().into(), args::canonical(table));
+        let rule = (kind == ExchangeKind::Headers).then(|| Rule::new(&binding.args));
+        let rule = rule.transpose()?;
+        self.check_access(conn, target)?;
+        if source.equivalents(&binding).next().is_some() {
+            return Ok(Decision::unchanged(()));
+        }
+        let durable = durable && self.outlives_restart(target);
+        self.check_binding(spec)?;
+        if let Some(rule) = rule {
+            rule.check_size()?;
+        } else if kind == ExchangeKind::Topic {
+            check_pattern(&spec.key)?;
+        } else if kind == ExchangeKind::ConsistentHash {
+            weight_of(&spec.key)?;
+            let (Destination::Queue(name) | Destination::Exchange(name)) = &spec.destination;
+            binding = binding.with_seed(stable_hash(name.as_bytes()));
+        } else if kind == ExchangeKind::LocalRandom {
+            self.check_random_binding(spec, target)?;
+        }
+        let record = TopologyRecord::Bound {
+            source: id,
+            binding,
+            durable,
+        };
+        Ok(Decision::new([record], ()))
+    }
+
+    pub(crate) fn is_to_transient_queue(&self, spec: &BindingSpec) -> bool {
+        matches!(self.destination(spec), Some(it @ Target::Queue(_)) if !self.outlives_restart(it))
+    }
+
+    /// RabbitMQ binds an `x-local-random` exchange only to classic queues, and without a key.
+    fn check_random_binding(&self, spec: &BindingSpec, to: Target) -> Result<(), TopologyError> {
+        let queue = match to {
+            Target::Queue(id) => self.queues.index_of(id).map(|it| self.queues.at(it)),
+            Target::Exchange(_) => None,
+        };
+        let kind = queue.map(|it| it.config().amqp.as_ref().map(|it| it.kind));
+        let problem = match kind {
+            _ if !spec.key.is_empty() => format!("an empty binding key, not '{}'", spec.key),
+            None => "a queue as destination, not an exchange".to_owned(),
+            Some(Some(QueueKind::Quorum)) => "a classic queue, not a quorum queue".to_owned(),
+            Some(_) => return Ok(()),
+        };
+        let text = format!("a binding of an x-local-random exchange needs {problem}");
+        Err(TopologyError::new(TopologyCode::PreconditionFailed, text))
+    }
+
+    /// Checks the limits for a new binding.
+    fn check_binding(&self, spec: &BindingSpec) -> Result<(), TopologyError> {
+        let refused = |code, text| Err(TopologyError::new(code, text));
+        let len = spec.key.len();
+        if len > NAME_BYTES_MAX {
+            let text = format!("a binding key has at most {NAME_BYTES_MAX} bytes, not {len}");
+            return refused(TopologyCode::PreconditionFailed, text);
+        }
+        if self.space.is_full {
+            return refused(TopologyCode::Storage, self.space.shortage.to_owned());
+        }
+        if let Err(problem) = self.pressure.check_topology(self.topology, spec.vhost) {
+            return refused(TopologyCode::Storage, problem);
+        }
+        let max = self.limits.bindings_max;
+        let limit = self.topology.shared_limit(max);
+        if let Err(reached) = limit.check(self.topology.binding_counts(), &spec.vhost, 1) {
+            let of = exchange_text(self.topology, spec.vhost, &spec.source);
+            let text = format!("cannot bind to {of}: {}", reached.describe("binding", max));
+            return refused(TopologyCode::ResourceError, text);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn unbind(
+        &self,
+        conn: ConnId,
+        spec: &BindingSpec,
+    ) -> Result<Decision, TopologyError> {
+        refuse_defaults(spec)?;
+        let table = args::table(&spec.args)?;
+        let Some(source) = self.topology.find(spec.vhost, &spec.source) else {
+            return Ok(Decision::unchanged(()));
+        };
+        let id = source.declaration.id;
+        let Some(target) = self.destination(spec) else {
+            return Ok(Decision::unchanged(()));
+        };
+        self.check_access(conn, target)?;
+        let requested = Binding::new(target, spec.key.as_str().into(), args::canonical(table));
+        let records = source
+            .equivalents(&requested)
+            .zip(1..)
+            .map(|((binding, _), removed)| TopologyRecord::Unbound {
+                source: id,
+                binding: binding.clone(),
+                exchanges: self.topology.cascade([(id, removed)].into(), Vec::new()),
+            });
+        Ok(Decision::new(records, ()))
+    }
+
+    pub(crate) fn list(&self, vhost: VhostId) -> Result<Vec<BindingInfo>, TopologyError> {
+        check_vhost(self.topology, vhost)?;
+        let mut all = Vec::new();
+        for exchange in self.topology.exchanges_in(vhost) {
+            for (binding, _) in exchange.bindings() {
+                let Some(destination) = self.name_of(binding.target) else {
+                    continue;
+                };
+                all.push(BindingInfo {
+                    source: exchange.declaration.name.to_string(),
+                    destination,
+                    key: binding.key.to_string(),
+                    args: bytes::Bytes::copy_from_slice(&binding.args),
+                });
+            }
+        }
+        all.sort_by(|a, b| {
+            let order = (&a.source, &a.destination, &a.key);
+            order.cmp(&(&b.source, &b.destination, &b.key))
+        });
+        Ok(all)
+    }
+
+    fn name_of(&self, target: Target) -> Option<Destination> {
+        Some(match target {
+            Target::Queue(id) => {
+                let queue = self.queues.at(self.queues.index_of(id)?);
+                Destination::Queue(queue.identity().name.to_string())
+            }
+            Target::Exchange(id) => {
+                Destination::Exchange(self.topology.at(id)?.declaration.name.to_string())
+            }
+        })
+    }
+
+    fn destination(&self, spec: &BindingSpec) -> Option<Target> {
+        match &spec.destination {
+            Destination::Queue(name) => {
+                let index = self.queues.find_in(spec.vhost, name)?;
+                Some(Target::Queue(self.queues.at(index).identity().id))
+            }
+            Destination::Exchange(name) => {
+                let exchange = self.topology.find(spec.vhost, name)?;
+                Some(Target::Exchange(exchange.declaration.id))
+            }
+        }
+    }
+
+    fn no_destination(&self, spec: &BindingSpec) -> TopologyError {
+        match &spec.destination {
+            Destination::Queue(name) => {
+                let text = format!("no {}", self.queue_text(spec.vhost, name));
+                TopologyError::new(TopologyCode::NotFound, text)
+            }
+            Destination::Exchange(name) => no_exchange(self.topology, spec.vhost, name),
+        }
+    }
+
+    /// Formats a queue's name for error messages.
+    fn queue_text(&self, vhost: VhostId, name: &str) -> String {
+        let vhost = self.topology.vhost_name(vhost);
+        format!("queue '{name}' in vhost '{}'", vhost.map_or("", |it| it))
+    }
+
+    /// Rejects bindings to another connection's exclusive queue or to a dead-letter queue.
+    fn check_access(&self, conn: ConnId, target: Target) -> Result<(), TopologyError> {
+        let Target::Queue(id) = target else {
+            return Ok(());
+        };
+        let Some(index) = self.queues.index_of(id) else {
+            return Ok(());
+        };
+        let queue = self.queues.at(index);
+        let describe = || self.queue_text(queue.identity().vhost, &queue.identity().name);
+        if queue.owner.is_some_and(|owner| owner != conn) {
+            return Err(locked_error(&describe()));
+        }
+        if queue.is_dead_letter() {
+            let of = describe();
+            let text = format!("{of} takes the dead letters of one queue only");
+            return Err(TopologyError::new(TopologyCode::AccessRefused, text));
+        }
+        Ok(())
+    }
+
+    fn outlives_restart(&self, target: Target) -> bool {
+        match target {
+            Target::Queue(id) => {
+                let index = self.queues.index_of(id);
+                index.is_some_and(|index| !self.queues.at(index).is_transient())
+            }
+            Target::Exchange(id) => self
+                .topology
+                .at(id)
+                .is_some_and(|it| it.declaration.durable),
+        }
+    }
+}
+
+fn refuse_defaults(spec: &BindingSpec) -> Result<(), TopologyError> {
+    refuse_default(&spec.source)?;
+    match &spec.destination {
+        Destination::Queue(_) => Ok(()),
+        Destination::Exchange(name) => refuse_default(name),
+    }
+}

@@ -1,0 +1,247 @@
+//! Validates script results, schedules retries and logs classifications.
+
+pub(crate) mod causes;
+
+use std::sync::Arc;
+
+use tanda_model::content::fila::Pairs;
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::queue::parking::NextTry;
+use crate::leader::store::RECORD_BYTES;
+use crate::record::Kind;
+use crate::record::classified::{Classified, ClassifiedFields, FailedTry, add_classified};
+use crate::record::image::{begin_counted, finish_counted};
+use crate::state::messages::MessageChange;
+use crate::state::queue::entries::{Entry, Flags, Slot};
+use crate::{
+    CallContent, Classification, Content, Engine, EnqueueCall, Form, Lsn, Millis, QueueScripts,
+    ScriptFault,
+};
+
+/// Error texts are truncated to this.
+const ERROR_BYTES: usize = 512;
+
+/// Retry delay for an unreadable message.
+const UNREADABLE_MS: u64 = 60_000;
+
+/// A call without a usable result.
+#[derive(Clone, Debug)]
+pub(crate) struct Faulted {
+    pub(crate) error: String,
+    pub(crate) timed_out: bool,
+    /// The script never ran, so this does not count as an attempt.
+    pub(crate) unreadable: bool,
+}
+
+impl Faulted {
+    pub(crate) fn of(fault: ScriptFault) -> Self {
+        let (mut error, timed_out, unreadable) = match fault {
+            ScriptFault::Failed(error) => (error, false, false),
+            ScriptFault::TimedOut => ("the script did not end in time".to_owned(), true, false),
+            ScriptFault::Unreadable => ("the message cannot be read now".to_owned(), true, true),
+        };
+        error.truncate(error.floor_char_boundary(ERROR_BYTES));
+        Self {
+            error,
+            timed_out,
+            unreadable,
+        }
+    }
+}
+
+/// Checks a result against the size limits.
+pub(super) fn checked(it: Classification) -> Result<Classification, ScriptFault> {
+    let max = usize::from(u16::MAX);
+    let key = it.fairness_key.as_ref().map_or(0, String::len);
+    if key > max {
+        let reason = format!("on_enqueue returned a fairness key of {key} bytes, more than {max}");
+        return Err(ScriptFault::Failed(reason));
+    }
+    let bytes = it
+        .attributes
+        .iter()
+        .map(|(name, value)| name.len() + value.len() + 4);
+    let bytes = bytes.sum::<usize>();
+    let max = Classification::ATTRIBUTE_BYTES_MAX;
+    if bytes > max {
+        let reason = format!("on_enqueue returned attributes of {bytes} bytes, more than {max}");
+        return Err(ScriptFault::Failed(reason));
+    }
+    Ok(it)
+}
+
+/// The version of the script that a job ran; 0 if it has since been replaced.
+pub(super) fn version_of(queue: &Queue, ran: &QueueScripts) -> u64 {
+    let present = queue
+        .hooks
+        .as_ref()
+        .and_then(|it| it.scripts.on_enqueue.as_ref());
+    match (present, &ran.on_enqueue) {
+        (Some(a), Some(b)) if Arc::ptr_eq(a, b) => queue.config().script_version,
+        _ => 0,
+    }
+}
+
+pub(super) fn unreadable_try(now: Millis) -> NextTry {
+    NextTry::At(now.after_ms(UNREADABLE_MS))
+}
+
+/// The `Classified` record under construction.
+#[derive(Debug, Default)]
+pub(crate) struct ClassifiedRecord {
+    record: Vec<u8>,
+    count: u32,
+    /// Messages with new contents, and the offsets of these in the record.
+    contents: Vec<(Slot, usize)>,
+}
+
+/// The new values of a stored message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NewValues<'a> {
+    pub(super) key: &'a str,
+    pub(super) weight: u32,
+    pub(super) group: Option<u128>,
+    pub(super) dedup: Option<u128>,
+    /// Encoded attributes; empty = none.
+    pub(super) attributes: &'a [u8],
+}
+
+impl Engine {
+    /// Counts and logs a failed attempt.
+    pub(super) fn record_try(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slot: Slot,
+        failed: FailedTry,
+        out: &mut ClassifiedRecord,
+    ) {
+        let entry = &Classified::Failed(failed);
+        self.apply(index, MessageChange::Classified(slot, entry));
+        self.add_classified(cx, index, slot, entry, out);
+    }
+
+    /// Applies and logs a classification. Without `content` the message keeps its current one,
+    /// which must have no attributes.
+    pub(super) fn record_classified(
+        &mut self,
+        cx: &mut Cx<'_>,
+        MessageRef { index, slot }: MessageRef,
+        new: NewValues<'_>,
+        content: Option<Content<'_>>,
+        out: &mut ClassifiedRecord,
+    ) {
+        let queue = self.state.queues.at_mut(index);
+        let Entry { lane, flags, .. } = *queue.entries.at(slot);
+        let mut bytes = Vec::new();
+        let mut attributes = flags.has(Flags::ATTRIBUTES);
+        // Rewrite the content only if the attributes changed.
+        if let Some(content) = content
+            && !content.attributes().eq(Pairs::new(new.attributes))
+        {
+            bytes.extend_from_slice(content.without_attributes());
+            bytes.extend_from_slice(new.attributes);
+            attributes = !new.attributes.is_empty();
+        }
+        let entry = &Classified::Done(ClassifiedFields {
+            key: new.key,
+            weight: new.weight.max(1),
+            group: new.group,
+            dedup: new.dedup,
+            attributes,
+            content: (!bytes.is_empty()).then_some((0, &bytes)),
+        });
+        // The message changes lanes.
+        queue.lanes.remove_pending(lane);
+        queue.lanes.release(lane, &queue.state.keys);
+        self.apply(index, MessageChange::Classified(slot, entry));
+        let queue = self.state.queues.at_mut(index);
+        queue
+            .lanes
+            .add_pending(queue.state.entries.at(slot).lane, &queue.state.keys);
+        self.add_classified(cx, index, slot, entry, out);
+    }
+
+    pub(crate) fn add_classified(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slot: Slot,
+        entry: &Classified<'_>,
+        out: &mut ClassifiedRecord,
+    ) {
+        let queue = self.state.queues.at(index);
+        let Some(position) = queue.logged_position(slot) else {
+            return;
+        };
+        if out.count == 0 {
+            let id = queue.identity().id;
+            begin_counted(&mut out.record, Kind::Classified, id, cx.now);
+        }
+        let offset = add_classified(&mut out.record, position, entry);
+        out.count += 1;
+        out.contents.extend(offset.map(|offset| (slot, offset)));
+        if out.record.len() >= RECORD_BYTES {
+            self.finish_classified(cx, index, out);
+        }
+    }
+
+    /// Appends the record and updates its messages' content locations.
+    pub(crate) fn finish_classified(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        out: &mut ClassifiedRecord,
+    ) {
+        if out.count == 0 {
+            return;
+        }
+        finish_counted(&mut out.record, out.count);
+        out.count = 0;
+        let at = cx.journal.append(&out.record);
+        let queue = self.state.queues.at_mut(index);
+        let end = cx.journal.end();
+        queue.last_lsn = end;
+        queue.stored_lsn = end;
+        for (slot, offset) in out.contents.drain(..) {
+            queue
+                .state
+                .locate(slot, Lsn(at.0 + offset as u64), &mut self.storage.segments);
+        }
+    }
+}
+
+/// A message in memory.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MessageRef {
+    pub(super) index: QueueIndex,
+    pub(super) slot: Slot,
+}
+
+/// Calls per job. If every call times out, the job occupies a host thread for about two seconds.
+pub(crate) const JOB_CALLS: usize = 256;
+
+/// Content bytes per job, unless it has a single call.
+pub(crate) const JOB_BYTES: usize = 4 << 20;
+
+/// The fault used when the host omits a result.
+pub(crate) fn no_result() -> ScriptFault {
+    ScriptFault::Failed("the script host returned no result".to_owned())
+}
+
+/// Pairs a result with its content; an unreadable content makes it a fault.
+pub(crate) fn with_content(
+    result: Result<Classification, ScriptFault>,
+    call: Option<&EnqueueCall>,
+) -> (Result<Classification, ScriptFault>, Content<'_>) {
+    match call.map(|call| (&call.content, call.form)) {
+        Some((CallContent::Here(bytes), form)) => (result, Content::new(form, bytes)),
+        Some((CallContent::Log { .. } | CallContent::Unreadable, _)) | None => {
+            let nothing = Content::new(Form::Fila, &[]);
+            (Err(ScriptFault::Unreadable), nothing)
+        }
+    }
+}

@@ -1,0 +1,493 @@
+//! Connections and their subscriptions.
+
+pub(crate) mod budget;
+mod holders;
+pub(crate) mod options;
+pub(crate) mod subscribe;
+pub(crate) mod turn;
+mod unacked;
+
+use std::collections::BTreeMap;
+
+use ahash::RandomState;
+use hashbrown::HashMap;
+use tanda_model::ids::QueueIndex;
+
+use self::budget::outbound::{Body, Outbound};
+use self::budget::waiters::Place;
+use self::budget::{Budgets, Shortage};
+use self::holders::Holders;
+use self::options::ConsumerOptions;
+use self::turn::Recipient;
+use self::unacked::Unacked;
+use crate::leader::queue::Queue;
+use crate::leader::queue::leases::Holder;
+use crate::state::queues::Queues;
+use crate::{
+    ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, PoolChange, QueueId, SubId,
+};
+
+/// An attached consumer's number is below this, so that the next numbers cannot overflow.
+const NUMBER_MAX: u64 = 1 << 62;
+
+/// The scheduler's view of a connection.
+#[derive(Debug)]
+pub(crate) struct Conn {
+    id: ConnId,
+    pub(crate) holder: Holder,
+    /// Set in a cluster.
+    pub(crate) origin: Option<Origin>,
+    pub(crate) limits: ConnLimits,
+    /// Deliveries not yet written to the socket.
+    pub(crate) outbound: Outbound,
+    /// A consumer waits until the connection has written some of them.
+    pub(crate) has_waiters: bool,
+    /// Consumers in any state.
+    pub(crate) consumers: Vec<u32>,
+    /// Number of active subscriptions.
+    pub(crate) subscriptions: u32,
+    /// Total deliveries so far.
+    deliveries: u64,
+    pub(crate) watches: u32,
+    /// Exclusive queues.
+    pub(crate) owned: Vec<QueueId>,
+    /// The shared prefetch pools. Unlimited pools have no entry.
+    pools: BTreeMap<u32, Pool>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Pool {
+    limit: u32,
+    /// The remaining credit.
+    left: i64,
+}
+
+/// A one-shot consumer, which ends after the first turn that delivers to it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Once {
+    /// Lease duration; `None` = the queue's visibility timeout.
+    pub(crate) lease_ms: Option<u64>,
+}
+
+/// A subscription, or a holder of unacknowledged messages.
+#[derive(Debug)]
+pub(crate) struct Consumer {
+    pub(crate) sub: SubId,
+    /// Index of the connection.
+    conn: u32,
+    pub(crate) queue: QueueIndex,
+    /// Public id; never reused.
+    pub(crate) number: u64,
+    /// `None` = unlimited.
+    pub(crate) credit: Option<u32>,
+    pub(crate) options: ConsumerOptions,
+    pub(crate) state: ConsumerState,
+    /// The connection's delivery count at this consumer's last delivery; 0 = none yet.
+    pub(crate) last_delivery: u64,
+    /// Whether the consumer is in its queue's `turns`.
+    pub(crate) is_ready: bool,
+    /// Index of the consumer's batch in this pass; `NIL` = none.
+    pub(crate) batch: u32,
+    /// Messages whose lease ends with the connection.
+    pub(crate) holds: Unacked,
+    /// The number of its timed leases.
+    pub(crate) timed: u32,
+    /// The budget that keeps the consumer out of its queue's `turns`.
+    pub(crate) shortage: Option<Shortage>,
+    /// Its latest place in the line of [`Budgets::waiters`].
+    pub(crate) place: Option<Place>,
+    /// When to next check the acknowledgement timeout.
+    pub(crate) ack_timer: Option<Millis>,
+}
+
+/// All connections and subscriptions.
+#[derive(Debug)]
+pub(crate) struct Consumers {
+    /// Index of each connection in `conns`.
+    by_conn: HashMap<ConnId, u32, RandomState>,
+    by_origin: BTreeMap<Origin, ConnId>,
+    conns: Vec<Option<Conn>>,
+    free_conns: Vec<u32>,
+    slots: Vec<Option<Consumer>>,
+    free: Vec<u32>,
+    by_number: HashMap<u64, u32, RandomState>,
+    by_sub: HashMap<SubId, u32, RandomState>,
+    next_number: u64,
+    /// The distance between this engine's numbers. A consumer keeps its number when its queue
+    /// moves, so each group has its own remainder.
+    number_step: u64,
+    pub(crate) budgets: Budgets,
+    pub(crate) holders: Holders,
+}
+
+impl Consumers {
+    pub(crate) fn new(config: &EngineConfig, numbers_used: u64) -> Self {
+        let hasher = config.hasher();
+        let number_step = match config.has_groups {
+            true => crate::GroupId::COUNT_MAX as u64,
+            false => 1,
+        };
+        let first_number = (numbers_used.min(NUMBER_MAX) + 1).next_multiple_of(number_step);
+        Self {
+            by_conn: HashMap::with_hasher(hasher.clone()),
+            by_origin: BTreeMap::new(),
+            conns: Vec::new(),
+            free_conns: Vec::new(),
+            slots: Vec::new(),
+            free: Vec::new(),
+            by_number: HashMap::with_hasher(hasher.clone()),
+            by_sub: HashMap::with_hasher(hasher),
+            next_number: first_number + u64::from(config.group.0),
+            number_step,
+            budgets: Budgets::new(config),
+            holders: Holders::new(config.hasher()),
+        }
+    }
+
+    pub(crate) fn connect(&mut self, conn: ConnId, limits: ConnLimits, origin: Option<Origin>) {
+        self.by_origin.extend(origin.map(|it| (it, conn)));
+        let fresh = Conn {
+            id: conn,
+            holder: self.holders.on_connect(conn, origin),
+            origin,
+            limits,
+            outbound: Outbound::default(),
+            has_waiters: false,
+            consumers: Vec::new(),
+            subscriptions: 0,
+            watches: 0,
+            deliveries: 0,
+            owned: Vec::new(),
+            pools: BTreeMap::new(),
+        };
+        let number = self.free_conns.pop().unwrap_or_else(|| {
+            self.conns.push(None);
+            u32::try_from(self.conns.len() - 1).unwrap_or(u32::MAX)
+        });
+        let before = self.by_conn.insert(conn, number);
+        assert!(before.is_none(), "{conn:?} connects twice");
+        if let Some(location) = self.conns.get_mut(number as usize) {
+            *location = Some(fresh);
+        }
+    }
+
+    pub(crate) fn disconnect(&mut self, conn: ConnId) -> Option<Conn> {
+        self.release(conn, u64::MAX);
+        let number = self.by_conn.remove(&conn)?;
+        self.free_conns.push(number);
+        let gone = self.conns.get_mut(number as usize)?.take()?;
+        self.holders.on_disconnect(gone.holder);
+        if let Some(origin) = gone
+            .origin
+            .filter(|it| self.attached_from(*it) == Some(conn))
+        {
+            self.by_origin.remove(&origin);
+        }
+        Some(gone)
+    }
+
+    /// The newest attachment of a cluster node's connection.
+    pub(crate) fn attached_from(&self, origin: Origin) -> Option<ConnId> {
+        self.by_origin.get(&origin).copied()
+    }
+
+    pub(crate) fn conn(&self, conn: ConnId) -> Option<&Conn> {
+        let number = self.by_conn.get(&conn)?;
+        self.conns.get(*number as usize)?.as_ref()
+    }
+
+    pub(crate) fn conn_mut(&mut self, conn: ConnId) -> Option<&mut Conn> {
+        let number = self.by_conn.get(&conn)?;
+        self.conns.get_mut(*number as usize)?.as_mut()
+    }
+
+    pub(crate) fn at(&self, consumer: u32) -> Option<&Consumer> {
+        self.slots.get(consumer as usize)?.as_ref()
+    }
+
+    pub(crate) fn at_mut(&mut self, consumer: u32) -> Option<&mut Consumer> {
+        self.slots.get_mut(consumer as usize)?.as_mut()
+    }
+
+    pub(crate) fn with_conn(&mut self, consumer: u32) -> Option<(&mut Consumer, &mut Conn)> {
+        self.with_budgets(consumer).map(|(it, conn, _)| (it, conn))
+    }
+
+    #[inline]
+    pub(crate) fn with_budgets(
+        &mut self,
+        consumer: u32,
+    ) -> Option<(&mut Consumer, &mut Conn, &mut Budgets)> {
+        let it = self.slots.get_mut(consumer as usize)?.as_mut()?;
+        let conn = self.conns.get_mut(it.conn as usize)?.as_mut()?;
+        // The connection may have closed and its slot been reused.
+        (conn.id == it.sub.conn).then_some((it, conn, &mut self.budgets))
+    }
+
+    /// Counts a delivery that no consumer's turn produced.
+    pub(crate) fn charge(&mut self, conn: ConnId, budget_bytes: u64, body: Body<'_>) {
+        let number = self.by_conn.get(&conn);
+        if let Some(Some(conn)) = number.and_then(|it| self.conns.get_mut(*it as usize)) {
+            let outbound = &mut self.budgets.outbound;
+            outbound.charge(&mut conn.outbound, budget_bytes, body);
+        }
+    }
+
+    /// Releases written or withdrawn deliveries. Returns whether a shared content was freed.
+    pub(crate) fn release(&mut self, conn: ConnId, budget_bytes: u64) -> bool {
+        let number = self.by_conn.get(&conn);
+        let conn = number.and_then(|it| self.conns.get_mut(*it as usize)?.as_mut());
+        let outbound = &mut self.budgets.outbound;
+        conn.is_some_and(|conn| outbound.release(&mut conn.outbound, budget_bytes))
+    }
+
+    /// Notes that one of a consumer's leases has ended.
+    #[inline(always)]
+    pub(crate) fn on_lease_ended(&mut self, number: u64) -> Option<(u32, &mut Consumer)> {
+        let consumer = self.index_of(number)?;
+        let it = self.slots.get_mut(consumer as usize)?.as_mut()?;
+        it.timed = it.timed.saturating_sub(1);
+        if it.shortage == Some(Shortage::Leases) {
+            self.budgets.waiters.on_settled(number);
+        }
+        Some((consumer, it))
+    }
+
+    /// Checks the budgets again for a consumer in the line of waiters.
+    pub(crate) fn keeps_waiting(&mut self, consumer: u32, queues: &Queues<Queue>) -> bool {
+        let Some((it, conn, budgets)) = self.with_budgets(consumer) else {
+            return false;
+        };
+        let waits = it.shortage.is_some() && it.can_take(conn);
+        let queue = queues.get(it.queue).filter(|_| waits);
+        it.shortage = queue.and_then(|queue| budgets.shortage(queue, it, conn));
+        conn.has_waiters |= it.shortage == Some(Shortage::Connection);
+        it.shortage.is_some()
+    }
+
+    pub(crate) fn assert_invariants<'a>(&self, queues: impl Iterator<Item = &'a Queue>) {
+        self.budgets.leases.assert_invariants(queues);
+        let conns = self.conns.iter().flatten().map(|it| &it.outbound);
+        self.budgets.outbound.assert_invariants(conns);
+        for it in self.slots.iter().flatten() {
+            let is_checked = self.budgets.waiters.contains(it) && !it.is_ready;
+            let number = it.number;
+            assert!(it.shortage.is_none() || is_checked, "{number} never wakes");
+        }
+    }
+
+    /// Returns a scheduled consumer's delivery parameters, or marks it not ready if it cannot take
+    /// the queue's next message.
+    pub(crate) fn ready(&mut self, now: Millis, consumer: u32, queue: &Queue) -> Option<Recipient> {
+        let (it, conn, budgets) = self.with_budgets(consumer)?;
+        if !it.can_take(conn) {
+            it.is_ready = false;
+            return None;
+        }
+        if let Some(shortage) = budgets.shortage(queue, it, conn) {
+            (it.is_ready, it.shortage) = (false, Some(shortage));
+            conn.has_waiters |= shortage == Shortage::Connection;
+            budgets.waiters.push(now, it);
+            return None;
+        }
+        Some(Recipient {
+            holder: conn.holder,
+            number: it.number,
+            lease: it.options.lease,
+            frame_limit: it.options.frame_limit,
+            lease_ms: it.options.once.and_then(|once| once.lease_ms),
+        })
+    }
+
+    pub(crate) fn find(&self, sub: SubId) -> Option<u32> {
+        self.by_sub.get(&sub).copied()
+    }
+
+    /// The connection's waiting one-shot consumers.
+    pub(crate) fn one_shot_consumers_of(&self, conn: ConnId) -> Vec<u32> {
+        let all = self.conn(conn).map_or(&[][..], |it| &it.consumers);
+        let asks = |consumer: &u32| {
+            self.at(*consumer)
+                .is_some_and(|it| it.options.once.is_some())
+        };
+        all.iter().copied().filter(asks).collect()
+    }
+
+    pub(crate) fn index_of(&self, number: u64) -> Option<u32> {
+        self.by_number.get(&number).copied()
+    }
+
+    /// Adds a consumer and returns its index and number.
+    pub(crate) fn insert(
+        &mut self,
+        sub: SubId,
+        queue: QueueIndex,
+        options: ConsumerOptions,
+        state: ConsumerState,
+    ) -> (u32, u64) {
+        let number = self.next_number;
+        self.next_number += self.number_step;
+        (
+            self.insert_numbered(sub, queue, options, state, number),
+            number,
+        )
+    }
+
+    /// Reserves the number of an attached consumer. Returns false if it is in use or invalid.
+    pub(crate) fn reserve_number(&mut self, number: u64) -> bool {
+        let is_free = (1..NUMBER_MAX).contains(&number) && !self.by_number.contains_key(&number);
+        if is_free && number % self.number_step == self.next_number % self.number_step {
+            self.next_number = self.next_number.max(number + self.number_step);
+        }
+        is_free
+    }
+
+    /// Adds a consumer with an unused number, and returns its index.
+    pub(crate) fn insert_numbered(
+        &mut self,
+        sub: SubId,
+        queue: QueueIndex,
+        options: ConsumerOptions,
+        state: ConsumerState,
+        number: u64,
+    ) -> u32 {
+        let consumer = Consumer {
+            sub,
+            conn: self.by_conn.get(&sub.conn).copied().unwrap_or(u32::MAX),
+            queue,
+            number,
+            credit: options.credit,
+            options,
+            state,
+            is_ready: false,
+            batch: u32::MAX,
+            holds: Unacked::default(),
+            timed: 0,
+            shortage: None,
+            place: None,
+            ack_timer: None,
+            last_delivery: 0,
+        };
+        let index = if let Some(index) = self.free.pop() {
+            if let Some(slot) = self.slots.get_mut(index as usize) {
+                *slot = Some(consumer);
+            }
+            index
+        } else {
+            #[expect(
+                clippy::cast_possible_truncation,
+                reason = "bounded by connections and limits"
+            )]
+            let index = self.slots.len() as u32;
+            self.slots.push(Some(consumer));
+            index
+        };
+        self.by_number.insert(number, index);
+        if state == ConsumerState::Live {
+            self.by_sub.insert(sub, index);
+        }
+        if let Some(conn) = self.conn_mut(sub.conn) {
+            conn.consumers.push(index);
+            conn.subscriptions += u32::from(state == ConsumerState::Live);
+        }
+        index
+    }
+
+    /// Cancels a subscription that still has unacknowledged messages. Its token may be reused.
+    pub(crate) fn keep(&mut self, consumer: u32) {
+        let Some((it, conn)) = self.with_conn(consumer) else {
+            return;
+        };
+        it.state = ConsumerState::Kept;
+        it.credit = Some(0);
+        conn.subscriptions -= 1;
+        let sub = it.sub;
+        self.by_sub.remove(&sub);
+    }
+
+    pub(crate) fn remove(&mut self, consumer: u32) -> Option<Consumer> {
+        let it = self.slots.get_mut(consumer as usize)?.take()?;
+        let is_live = it.state == ConsumerState::Live;
+        self.by_number.remove(&it.number);
+        if is_live {
+            self.by_sub.remove(&it.sub);
+        }
+        self.free.push(consumer);
+        if let Some(conn) = self.conn_mut(it.sub.conn) {
+            conn.subscriptions -= u32::from(is_live);
+            if let Some(at) = conn.consumers.iter().position(|index| *index == consumer) {
+                conn.consumers.remove(at);
+            }
+        }
+        Some(it)
+    }
+}
+
+impl Consumer {
+    pub(crate) fn is_live(&self) -> bool {
+        self.state == ConsumerState::Live
+    }
+
+    /// The number of messages that the consumer has not settled.
+    pub(crate) const fn unacked(&self) -> u32 {
+        self.holds.len() + self.timed
+    }
+
+    /// Whether the consumer has credit and its connection has capacity.
+    pub(crate) fn can_take(&self, conn: &Conn) -> bool {
+        self.credit != Some(0)
+            && conn.has_room()
+            && self
+                .options
+                .pool
+                .is_none_or(|pool| conn.pool_has_room(pool))
+    }
+
+    /// Charges one delivery.
+    pub(crate) fn take_credit(&mut self, conn: &mut Conn) {
+        conn.deliveries += 1;
+        self.last_delivery = conn.deliveries;
+        self.credit = self.credit.map(|left| left.saturating_sub(1));
+        if let Some(pool) = self.options.pool {
+            conn.change_pool(pool, PoolChange::Add(-1));
+        }
+    }
+
+    /// Refunds `count` deliveries that were never sent. Cancelled consumers and getters regain only
+    /// pool credit.
+    pub(crate) fn refund_credit(&mut self, conn: &mut Conn, count: u32) {
+        if self.state == ConsumerState::Live {
+            self.credit = self.credit.map(|left| left.saturating_add(count));
+        }
+        if let Some(pool) = self.options.pool {
+            conn.change_pool(pool, PoolChange::Add(i64::from(count)));
+        }
+    }
+}
+
+impl Conn {
+    /// Whether the outbound budget allows more deliveries.
+    pub(crate) const fn has_room(&self) -> bool {
+        self.outbound.bytes() < self.limits.outbound_bytes_max
+    }
+
+    pub(crate) fn pool_has_room(&self, pool: u32) -> bool {
+        self.pools.is_empty() || self.pools.get(&pool).is_none_or(|it| it.left > 0)
+    }
+
+    pub(crate) fn pool_limit(&self, pool: u32) -> Option<u32> {
+        self.pools.get(&pool).map(|it| it.limit)
+    }
+
+    pub(crate) fn change_pool(&mut self, pool: u32, change: PoolChange) {
+        match change {
+            PoolChange::Unlimited => _ = self.pools.remove(&pool),
+            PoolChange::Set { limit, left } => _ = self.pools.insert(pool, Pool { limit, left }),
+            PoolChange::Add(more) => {
+                if let Some(Pool { left, .. }) = self.pools.get_mut(&pool) {
+                    *left = left.saturating_add(more);
+                }
+            }
+        }
+    }
+}

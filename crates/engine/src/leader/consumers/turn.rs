@@ -1,0 +1,61 @@
+//! What the scheduler collects for consumers during the turn of one queue.
+
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::paging::READS_MAX;
+use crate::leader::queue::leases::Holder;
+use crate::leader::settle::SettleScratch;
+use crate::leader::throttle::admit::CONTENT_READS_MAX;
+use crate::leader::throttle::wanted::Scratch;
+use crate::state::queue::entries::Slot;
+use crate::{DeliveryBatch, FrameLimit, LeaseMode, Millis, SubId};
+
+/// Buffers reused across passes.
+#[derive(Debug, Default)]
+pub(crate) struct PassScratch {
+    pub(crate) positions: Vec<u64>,
+    pub(crate) settle: SettleScratch,
+    /// Queues whose timers are due.
+    pub(crate) due: Vec<QueueIndex>,
+    pub(crate) batches: Vec<OpenBatch>,
+    /// Positions leased without a timeout.
+    pub(crate) untimed: Vec<u64>,
+    /// Expiry times and positions of leases with a client-chosen duration.
+    pub(crate) custom_leases: Vec<(Millis, u64)>,
+    /// One-shot consumers that were served.
+    pub(crate) served: Vec<u32>,
+    /// Messages removed on delivery.
+    pub(crate) gone: Vec<Slot>,
+    /// Pages that this pass may still read.
+    pub(crate) reads: u32,
+    pub(crate) throttle: Scratch,
+}
+
+impl PassScratch {
+    /// Resets the page read budget.
+    pub(crate) const fn allow_reads(&mut self) {
+        self.reads = READS_MAX;
+        self.throttle.reads = CONTENT_READS_MAX;
+    }
+}
+
+/// Deliveries gathered for one consumer in one turn.
+#[derive(Debug)]
+pub(crate) struct OpenBatch {
+    pub(crate) sub: SubId,
+    pub(crate) consumer: u32,
+    pub(crate) batch: DeliveryBatch,
+}
+
+/// The consumer that a message is taken for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Recipient {
+    /// The consumer's number; irrelevant without a lease.
+    pub(crate) number: u64,
+    pub(crate) holder: Holder,
+    pub(crate) lease: LeaseMode,
+    /// The largest message the consumer can receive.
+    pub(crate) frame_limit: FrameLimit,
+    /// How long a timed lease lasts; `None` = the queue's visibility timeout.
+    pub(crate) lease_ms: Option<u64>,
+}

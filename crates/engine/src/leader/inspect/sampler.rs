@@ -1,0 +1,163 @@
+//! Samples queues for the management API, one bounded slice per request.
+
+use crate::leader::metrics::Monitor;
+use crate::leader::queue::Queue;
+use crate::leader::queue::activity::trend::Level;
+use crate::leader::queue::found::PageReader;
+use crate::leader::queue::oldest::Subset;
+use crate::manage::monitor::{Depths, QueueSample, Slice};
+use crate::state::queues::Queues;
+use crate::storage::Storage;
+use crate::{Journal, Millis, QueueKind, VhostId};
+
+/// The work of one slice, about a millisecond, in the units of the costs below.
+const SLICE_BUDGET: usize = 16 * 1024;
+const QUEUE_COST: usize = 16;
+const PAGE_COST: usize = 2048;
+/// Lanes, and heads of wait lists, searched for a queue's oldest message; each costs 1.
+const LANES_MAX: u32 = 4096;
+/// Leases whose sizes are added up; each costs 1.
+const LEASES_MAX: usize = 256;
+
+/// The queues that a walk visits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// This engine has their messages.
+    Held,
+    /// The meta group has only their names and settings.
+    Directory,
+}
+
+pub(crate) struct Sampler<'a> {
+    pub(crate) queues: &'a Queues<Queue>,
+    pub(crate) monitor: &'a Monitor,
+    pub(crate) group: crate::GroupId,
+    pub(crate) storage: &'a mut Storage,
+    pub(crate) journal: &'a mut dyn Journal,
+    /// Work done so far.
+    pub(crate) spent: usize,
+}
+
+impl<'a> Sampler<'a> {
+    pub(crate) fn sum(&mut self, from: u32) -> Slice<Depths> {
+        let mut part = Depths::default();
+        let next = self.walk(Scope::Held, from, |this, queue| {
+            part = part + Depths::of(&queue.counts(), this.trend(queue).0);
+        });
+        Slice { part, next }
+    }
+
+    pub(crate) fn slice(
+        &mut self,
+        scope: Scope,
+        vhost: Option<VhostId>,
+        from: u32,
+    ) -> Slice<Vec<QueueSample>> {
+        let left = self.queues.end().saturating_sub(from) as usize;
+        let mut part = Vec::with_capacity(left.min(SLICE_BUDGET / QUEUE_COST));
+        let next = self.walk(scope, from, |this, queue| {
+            if vhost.is_none_or(|it| it == queue.identity().vhost) {
+                part.push(this.sample(queue));
+            }
+        });
+        part.shrink_to_fit();
+        Slice { part, next }
+    }
+
+    /// Visits queues until the budget is spent, and returns the index to continue at.
+    fn walk(
+        &mut self,
+        scope: Scope,
+        from: u32,
+        mut visit: impl FnMut(&mut Self, &'a Queue),
+    ) -> Option<u32> {
+        let queues = self.queues;
+        let is_in_scope = |it: &&Queue| it.is_listed() == (scope == Scope::Held);
+        for index in from..queues.end() {
+            if self.spent >= SLICE_BUDGET {
+                return Some(index);
+            }
+            self.spent += 1;
+            if let Some(queue) = queues.get(index).filter(is_in_scope) {
+                self.spent += QUEUE_COST - 1;
+                visit(self, queue);
+            }
+        }
+        None
+    }
+
+    pub(crate) fn sample(&mut self, queue: &Queue) -> QueueSample {
+        let (identity, declared) = (queue.identity(), queue.config().amqp.as_ref());
+        let (now, activity) = (self.monitor.now, queue.activity.as_deref());
+        let (rates, utilisation) = self.trend(queue);
+        QueueSample {
+            group: queue.placement().group(self.group),
+            id: identity.id,
+            vhost: identity.vhost,
+            name: identity.name.clone(),
+            durable: declared.is_none_or(|it| it.durable),
+            exclusive: declared.is_some_and(|it| it.exclusive),
+            auto_delete: declared.is_some_and(|it| it.auto_delete),
+            kind: declared.map_or(QueueKind::Classic, |it| it.kind),
+            args: declared.map(|it| it.args.clone()).unwrap_or_default(),
+            policy: queue.policy.describe(queue.awaits_empty),
+            depths: Depths::of(&queue.counts(), rates),
+            unacked_bytes: self.unacked_bytes(queue),
+            memory_bytes: queue.memory_counted.max(size_of::<Queue>()) as u64,
+            oldest_at: self.oldest_at(queue),
+            active_at: queue.active_at.max(self.monitor.started_at),
+            at: now,
+            utilisation: if queue.consumers.is_empty() {
+                0.0
+            } else {
+                utilisation
+            },
+            has_served_keys: activity.is_some_and(|it| it.has_served_keys()),
+            readings: activity.map(|it| Box::new(it.meters.read(now))),
+        }
+    }
+
+    fn trend(&self, queue: &Queue) -> ([f64; 3], f64) {
+        let activity = queue.activity.as_ref();
+        activity.map_or(([0.0; 3], 1.0), |it| {
+            it.trend.read(self.monitor.now, Level::of(queue))
+        })
+    }
+
+    fn unacked_bytes(&mut self, queue: &Queue) -> u64 {
+        let count = queue.leases.len().min(LEASES_MAX);
+        self.spent += count;
+        let leases = queue.leases.iter().take(count);
+        let sizes = leases.map(|(_, it)| u64::from(queue.entries.at(it.slot).len));
+        let estimate = sizes.sum::<u64>().saturating_mul(queue.in_flight()) / count.max(1) as u64;
+        estimate.min(queue.bytes())
+    }
+
+    fn oldest_at(&mut self, queue: &Queue) -> Option<Millis> {
+        let in_lanes = self.oldest_in_lanes(queue);
+        let heads = queue.wait_list_heads().take(LANES_MAX as usize);
+        let times = heads.map(|slot| queue.entries.at(slot).id.enqueued_at());
+        times.inspect(|_| self.spent += 1).chain(in_lanes).min()
+    }
+
+    fn oldest_in_lanes(&mut self, queue: &Queue) -> Option<Millis> {
+        if queue.lanes.ready() == 0 {
+            return None;
+        }
+        self.spent += queue.lanes.lanes.len().min(LANES_MAX as usize);
+        let (lane, slot) = queue.lanes.scan_for_oldest(&queue.entries, LANES_MAX)?;
+        if let Some(slot) = slot {
+            return Some(queue.entries.at(slot).id.enqueued_at());
+        }
+        // Only read the page: loading it would write a record.
+        self.spent += PAGE_COST;
+        let page = match queue.lanes.next_mixed_page(lane, Subset::All) {
+            Some(id) => queue.mixed.get(id)?,
+            None => queue.keys.at(lane).pages().front()?,
+        };
+        let (storage, journal) = (&mut *self.storage, &mut *self.journal);
+        let found = PageReader { storage, journal }.read(queue, lane, page)?;
+        let of_lane = found.iter().filter(|it| it.lane == lane);
+        of_lane.map(|it| it.message.id.enqueued_at()).min()
+    }
+}

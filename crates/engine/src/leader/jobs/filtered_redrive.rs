@@ -1,0 +1,411 @@
+//! One step of a redrive with a filter.
+//!
+//! A Fila dead letter that returns to its own queue keeps its id and may pass through the queue's
+//! script ([`crate::leader::script::redrive`]). Any other message is a [`Transfer`]. Only pages
+//! with a message to move are loaded, and the step pages their other messages out again.
+
+use tanda_model::call::Fate;
+use tanda_model::ids::QueueIndex;
+
+use super::SliceResult;
+use super::filter::{Matcher, state_of};
+use super::redrive::{Candidates, Redrive};
+use super::relayed::Relayed;
+use super::scan::{Scan, WINDOW_MESSAGES};
+use super::transfer::Transfer;
+use crate::leader::context::Cx;
+use crate::leader::paging::READS_MAX;
+use crate::leader::paging::pager::LoadedPage;
+use crate::leader::queue::Queue;
+use crate::leader::queue::extract::{Extracted, Extractor};
+use crate::leader::queue::found::Found;
+use crate::leader::x_death::origin::Origins;
+use crate::manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveStep, Reply, Skip};
+use crate::state::queue::entries::{Flags, Location};
+use crate::state::queues::Queues;
+use crate::{AdminReply, Content, Engine, Reclassify, ReplyTo};
+
+/// A step ends once it has loaded this many pages.
+const LOADED_PAGES_MAX: usize = 256;
+
+#[derive(Debug)]
+pub(crate) struct Redriving {
+    request: RedriveStep,
+    from: QueueIndex,
+    /// The queue whose Fila dead-letter queue this is.
+    parent: Option<(QueueIndex, String)>,
+    scan: Scan,
+    extractor: Extractor,
+    loaded: Vec<LoadedPage>,
+    /// The results of the dead letters that went to the parent.
+    pub(crate) to_parent: Redrive,
+    /// Dead letters that go to the parent at the end of this slice.
+    batch: Candidates,
+    /// The other messages that moved.
+    moved: u64,
+    progress: RedriveProgress,
+    is_over: bool,
+    /// The messages for other groups.
+    relayed: Relayed,
+}
+
+/// Why a message has not moved.
+enum Stay {
+    Filtered,
+    Skipped(Skip, Option<String>),
+    /// The message is visited again, in this slice or the next.
+    Again,
+    /// The next step visits the message again.
+    EndOfStep,
+}
+
+impl Redriving {
+    pub(crate) fn start(
+        queues: &mut Queues<Queue>,
+        from: QueueIndex,
+        owner: ReplyTo,
+        request: RedriveStep,
+    ) -> Self {
+        let parent = queues.source_of(from);
+        let positions = request.positions.clone();
+        Self {
+            from,
+            parent: parent.map(|it| (it, queues.at(it).identity().name.to_string())),
+            progress: RedriveProgress {
+                next: positions.start,
+                ..RedriveProgress::default()
+            },
+            to_parent: Redrive::new(positions.end, request.count, request.reclassify),
+            scan: Scan::open(queues.at_mut(from), owner, positions, WINDOW_MESSAGES),
+            request,
+            extractor: Extractor::default(),
+            loaded: Vec::new(),
+            batch: Candidates::default(),
+            moved: 0,
+            is_over: false,
+            relayed: Relayed::default(),
+        }
+    }
+
+    pub(crate) fn slice(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> SliceResult {
+        let queue = engine.state.queues.at_mut(self.from);
+        while let Some(slot) = self.to_parent.held_for_redrive.pop_front() {
+            queue.put_back(slot);
+        }
+        let result = match self.is_over {
+            true => self.finish(engine, cx),
+            false => self.move_some(engine, cx),
+        };
+        engine.touch(self.from);
+        result
+    }
+
+    /// The reply for the work done so far.
+    pub(crate) fn reply(&self, failure: Option<BrowseError>) -> AdminReply {
+        let mut progress = self.progress.clone();
+        progress.failure = progress.failure.or(failure);
+        let done = self.to_parent.done;
+        if let Some((_, parent)) = &self.parent {
+            if done.redriven > 0 {
+                progress.moved.entry(parent.clone()).or_default().messages += done.redriven;
+            }
+            if done.rejected_by_script > 0 {
+                let key = (Skip::ScriptFailed, Some(parent.clone()));
+                progress.skipped.insert(key, done.rejected_by_script);
+            }
+        }
+        Reply::RedriveStep(Ok(progress)).into()
+    }
+
+    fn move_some(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> SliceResult {
+        let queue = engine.state.queues.at_mut(self.from);
+        // The window holds every message, so that `examined` shows the progress.
+        match (self.scan).begin_slice(cx, queue, &mut engine.storage, &Filter::default()) {
+            Ok(true) => {}
+            Ok(false) => return SliceResult::More,
+            Err(error) => {
+                self.scan.close(queue);
+                return SliceResult::done(self.reply(Some(error)));
+            }
+        }
+        self.is_over = self.visit_some(engine, cx);
+        let batch = core::mem::take(&mut self.batch);
+        let result = engine.move_or_classify(cx, self.from, batch, &mut self.to_parent);
+        // A step has either a parent or other destinations.
+        self.relayed
+            .take_letters()
+            .map_or(result, SliceResult::Relay)
+    }
+
+    /// Returns true at the end of the step.
+    fn visit_some(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> bool {
+        while self.moved + self.to_parent.done.redriven + self.batch.len() + self.relayed.len()
+            < self.request.count
+            && let Some(found) = self.scan.current(engine.state.queues.at_mut(self.from))
+        {
+            if self.scan.is_slice_over() || self.batch.is_full() || self.relayed.is_full() {
+                return self.scan.is_last_slice();
+            }
+            match self.visit(engine, cx, &found) {
+                Ok(()) | Err(Stay::Filtered) => {}
+                Err(Stay::Skipped(reason, to)) => {
+                    *self.progress.skipped.entry((reason, to)).or_default() += 1;
+                }
+                Err(Stay::Again) => continue,
+                Err(Stay::EndOfStep) => return true,
+            }
+            self.progress.examined += 1;
+            self.scan.advance(engine.state.queues.at_mut(self.from));
+        }
+        true
+    }
+
+    fn visit(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, found: &Found) -> Result<(), Stay> {
+        let (queues, filter) = (&engine.state.queues, &self.request.filter);
+        let queue = queues.at(self.from);
+        if !Matcher(filter).matches_metadata(
+            queue,
+            found.lane,
+            state_of(queue, found.lane, found.location),
+        ) {
+            return Err(Stay::Filtered);
+        }
+        let to = self.request.to.as_ref();
+        let parent = (self.parent.clone()).filter(|(_, name)| to.is_none_or(|to| to == name));
+        let mut bytes = Vec::new();
+        if parent.is_none() || Matcher(filter).needs_content() {
+            let read = self.scan.read(cx, queue, found);
+            bytes = read.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
+        }
+        let content = Content::new(Flags::from_bits(found.message.flags).form(), &bytes);
+        if !Matcher(filter).matches_content(queues, self.from, content) {
+            return Err(Stay::Filtered);
+        }
+        let waits = [Location::Ready, Location::Delayed, Location::Behind];
+        if !waits.contains(&found.location) {
+            return Err(Stay::Skipped(Skip::InUse, None));
+        }
+        match parent {
+            Some((index, name)) => self.return_to_parent(engine, cx, found, (index, &name)),
+            None => self.transfer(engine, cx, found, content),
+        }
+    }
+
+    fn return_to_parent(
+        &mut self,
+        engine: &mut Engine,
+        cx: &mut Cx<'_>,
+        found: &Found,
+        to: (QueueIndex, &str),
+    ) -> Result<(), Stay> {
+        let load = Load {
+            messages: 1,
+            bytes: 0,
+        };
+        self.check_destination(engine, to, load)?;
+        let is_unclassified = Flags::from_bits(found.message.flags).has(Flags::UNCLASSIFIED);
+        if is_unclassified && self.request.reclassify == Reclassify::None {
+            return Err(Stay::Skipped(Skip::Unclassified, None));
+        }
+        if self.request.dry_run.is_some() {
+            self.count(to.1, load);
+            return Ok(());
+        }
+        let slot = self.take(engine, cx, found)?;
+        let queue = engine.state.queues.at_mut(self.from);
+        let is_delayed = queue.entries.at(slot).location == Location::Delayed;
+        queue.hold_for_redrive(slot, queue.due(slot).filter(|_| is_delayed));
+        let queues = &engine.state.queues;
+        let (from, to) = (queues.at(self.from), queues.at(to.0));
+        self.batch.push(from, to, slot, self.request.reclassify);
+        Ok(())
+    }
+
+    fn transfer(
+        &mut self,
+        engine: &mut Engine,
+        cx: &mut Cx<'_>,
+        found: &Found,
+        content: Content<'_>,
+    ) -> Result<(), Stay> {
+        let latest = || Some(Origins::of(content).latest()?.0.to_owned());
+        let name = self.request.to.clone().or_else(latest);
+        let name = name.ok_or(Stay::Skipped(Skip::NoDestination, None))?;
+        let skipped = |reason| Stay::Skipped(reason, Some(name.clone()));
+        let queue = engine.state.queues.at(self.from);
+        let index = engine.state.queues.find_in(queue.identity().vhost, &name);
+        if engine.is_elsewhere(index) {
+            return self.relay(engine, cx, found, content, name);
+        }
+        let to = (index.ok_or_else(|| skipped(Skip::Missing))?, name.as_str());
+        let load = Load {
+            messages: 1,
+            bytes: content.payload().map_or(0, |it| it.len() as u64),
+        };
+        self.check_destination(engine, to, load)?;
+        self.scan.charge_transfer();
+        let transfer = Transfer::new(cx.now, queue, found, content, &name);
+        transfer.check(engine, to.0).map_err(skipped)?;
+        let bytes = transfer.content_bytes() as u64;
+        let mut moved = engine.quotas.plan_move(queue, bytes);
+        let destination = engine.state.queues.at_mut(to.0);
+        let fits = engine
+            .quotas
+            .check_bytes(destination, bytes, Some(&mut moved));
+        fits.map_err(|_limited| skipped(Skip::Full))?;
+        if self.request.dry_run.is_none() {
+            // A move needs no memory, and may let a consumer end a shortage of it.
+            let is_full = engine.space.is_full && !engine.space.lacks_only_memory;
+            if is_full || !cx.journal.has_room_for(transfer.content_bytes()) {
+                self.progress.failure = Some(BrowseError::Storage);
+                return Err(Stay::EndOfStep);
+            }
+            let slot = self.take(engine, cx, found)?;
+            transfer.commit(engine, cx, (self.from, to.0), slot);
+        }
+        self.count(&name, load);
+        Ok(())
+    }
+
+    fn relay(
+        &mut self,
+        engine: &mut Engine,
+        cx: &mut Cx<'_>,
+        found: &Found,
+        content: Content<'_>,
+        name: String,
+    ) -> Result<(), Stay> {
+        if !self.is_permitted(&name)? {
+            return Err(Stay::Skipped(Skip::Forbidden, Some(name)));
+        }
+        // A message that fails to leave could not regain its place in its ordering group.
+        if found.location == Location::Behind {
+            return Err(Stay::Skipped(Skip::InUse, Some(name)));
+        }
+        self.scan.charge_transfer();
+        let slot = match self.request.dry_run {
+            Some(_) => None,
+            None => Some(self.take(engine, cx, found)?),
+        };
+        let queue = engine.state.queues.at_mut(self.from);
+        let transfer = Transfer::new(cx.now, queue, found, content, &name);
+        let bytes = content.payload().map_or(0, |it| it.len() as u64);
+        self.relayed
+            .push(queue, (slot, found.message.id), transfer, (name, bytes));
+        Ok(())
+    }
+
+    /// Takes the fates of the messages that went to other groups.
+    pub(crate) fn on_relayed(
+        &mut self,
+        engine: &mut Engine,
+        cx: &mut Cx<'_>,
+        fates: impl Iterator<Item = Fate>,
+    ) {
+        for (name, result) in self.relayed.finish(engine, cx, self.from, fates) {
+            match result {
+                Ok(load) => self.count(&name, load),
+                Err(Some(reason)) => {
+                    *self
+                        .progress
+                        .skipped
+                        .entry((reason, Some(name)))
+                        .or_default() += 1
+                }
+                Err(None) => {
+                    (self.progress.failure, self.is_over) = (Some(BrowseError::Unavailable), true)
+                }
+            }
+        }
+    }
+
+    fn is_permitted(&mut self, name: &str) -> Result<bool, Stay> {
+        self.request.permitted.get(name).copied().ok_or_else(|| {
+            self.progress.unchecked = Some(name.to_owned());
+            Stay::EndOfStep
+        })
+    }
+
+    fn check_destination(
+        &mut self,
+        engine: &Engine,
+        (index, name): (QueueIndex, &str),
+        mut added: Load,
+    ) -> Result<(), Stay> {
+        let is_permitted = self.is_permitted(name)?;
+        added.messages += self.batch.len();
+        if let Some(earlier) = &self.request.dry_run {
+            for moved in [earlier, &self.progress.moved] {
+                added.add(moved.get(name).copied().unwrap_or_default());
+            }
+        }
+        let queue = engine.state.queues.at(index);
+        // A queue and its dead-letter queue are one user of memory.
+        let queues = &engine.state.queues;
+        let may_move =
+            queues.dedup_owner(self.from) == index || engine.pressure.allows_move(queues, index);
+        let reason = if !is_permitted {
+            Skip::Forbidden
+        } else if index == self.from || queue.is_dead_letter() {
+            Skip::Refused
+        } else if !queue.has_room_for(added) || !may_move {
+            Skip::Full
+        } else {
+            return Ok(());
+        };
+        Err(Stay::Skipped(reason, Some(name.to_owned())))
+    }
+
+    /// Takes a message out of its lane or list, loading its page first.
+    fn take(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, found: &Found) -> Result<u32, Stay> {
+        let Some(slot) = found.slot else {
+            if self.loaded.len() >= LOADED_PAGES_MAX {
+                return Err(Stay::EndOfStep);
+            }
+            self.scan.charge_disk();
+            if let Some(page) = found.mixed_page {
+                let slots = engine.pager().load_mixed(cx, self.from, page);
+                return Err(slots.map_or(Stay::Skipped(Skip::Unreadable, None), |_| Stay::Again));
+            }
+            let page =
+                engine
+                    .pager()
+                    .load_page_of(cx, self.from, found.lane, found.message.position);
+            let page = page.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
+            self.loaded.push(page);
+            return Err(Stay::Again);
+        };
+        let queue = engine.state.queues.at_mut(self.from);
+        match self.extractor.take(queue, slot) {
+            Extracted::Taken => {
+                engine.gate().unwake(cx.now, self.from, slot);
+                Ok(slot)
+            }
+            Extracted::Later => {
+                self.scan.charge_walk();
+                Err(Stay::Again)
+            }
+            Extracted::InUse => Err(Stay::Skipped(Skip::InUse, None)),
+        }
+    }
+
+    fn count(&mut self, to: &str, load: Load) {
+        self.moved += 1;
+        self.progress
+            .moved
+            .entry(to.to_owned())
+            .or_default()
+            .add(load);
+    }
+
+    fn finish(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> SliceResult {
+        for _ in 0..READS_MAX {
+            let Some(page) = self.loaded.pop() else {
+                self.progress.next = self.scan.close(engine.state.queues.at_mut(self.from));
+                return SliceResult::done(self.reply(None));
+            };
+            engine.pager().page_out_rest(cx, self.from, &page);
+        }
+        SliceResult::More
+    }
+}

@@ -1,0 +1,146 @@
+//! Copies one page of messages.
+
+use tanda_model::ids::QueueIndex;
+
+use super::filter::{Matcher, dead_letter_of, state_of};
+use super::scan::{Scan, WINDOW_MESSAGES};
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::queue::found::Found;
+use crate::manage::browse::{MessageState, Page, Peek, Peeked, Reply};
+use crate::record::put_long;
+use crate::state::queue::entries::Flags;
+use crate::state::queues::Queues;
+use crate::storage::Storage;
+use crate::{AdminReply, Content, Millis, ReplyTo};
+
+/// A page ends with the message that reaches this size.
+const PAGE_BYTES_MAX: usize = 4 << 20;
+
+#[derive(Debug)]
+pub(crate) struct Peeking {
+    request: Peek,
+    scan: Scan,
+    /// The queue's next position when the request arrived.
+    end: u64,
+    messages: Vec<Peeked>,
+    bytes: usize,
+}
+
+impl Peeking {
+    pub(crate) fn start(queue: &mut Queue, owner: ReplyTo, request: Peek) -> Self {
+        let capacity = match Matcher(&request.filter).needs_content() {
+            true => WINDOW_MESSAGES,
+            false => request.limit.min(WINDOW_MESSAGES),
+        };
+        let end = queue.next_position();
+        Self {
+            scan: Scan::open(queue, owner, request.from..end, capacity),
+            request,
+            end,
+            messages: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    /// Runs one slice, and returns the reply after the last.
+    pub(crate) fn slice(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queues: &mut Queues<Queue>,
+        storage: &mut Storage,
+        index: QueueIndex,
+    ) -> Option<AdminReply> {
+        let filter = &self.request.filter;
+        let filled = (self.scan).begin_slice(cx, queues.at_mut(index), storage, filter);
+        if filled == Ok(false) || (filled.is_ok() && !self.visit_some(cx, queues, index)) {
+            return None;
+        }
+        let next = self.scan.close(queues.at_mut(index));
+        let page = filled.map(|_| Page {
+            messages: core::mem::take(&mut self.messages),
+            next: (next < self.end).then_some(next),
+        });
+        Some(Reply::Peek(page).into())
+    }
+
+    /// Returns true when the page is complete.
+    fn visit_some(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queues: &mut Queues<Queue>,
+        index: QueueIndex,
+    ) -> bool {
+        while self.messages.len() < self.request.limit
+            && self.bytes < PAGE_BYTES_MAX
+            && let Some(found) = self.scan.current(queues.at_mut(index))
+        {
+            if self.scan.is_slice_over() {
+                return self.scan.is_last_slice();
+            }
+            if let Some(message) = self.copy(cx, queues, index, &found) {
+                self.bytes += message.weight_bytes();
+                self.messages.push(message);
+            }
+            self.scan.advance(queues.at_mut(index));
+        }
+        true
+    }
+
+    /// Copies a message that matches the filter.
+    fn copy(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queues: &Queues<Queue>,
+        index: QueueIndex,
+        found: &Found,
+    ) -> Option<Peeked> {
+        let (queue, filter) = (queues.at(index), &self.request.filter);
+        let state = state_of(queue, found.lane, found.location);
+        if !Matcher(filter).matches_metadata(queue, found.lane, state) {
+            return None;
+        }
+        let flags = Flags::from_bits(found.message.flags);
+        let bytes = self.scan.read(cx, queue, found);
+        let content = bytes.as_ref().map(|it| Content::new(flags.form(), it));
+        let matches = |it| Matcher(filter).matches_content(queues, index, it);
+        if !content.map_or_else(|| !Matcher(filter).needs_content(), matches) {
+            return None;
+        }
+        let (key, message) = (queue.keys.at(found.lane), &found.message);
+        let payload = content.and_then(|it| it.payload().ok());
+        Some(Peeked {
+            position: message.position,
+            id: message.id,
+            wall_offset: crate::WallOffset::ZERO,
+            state,
+            fairness_key: key.name.to_string(),
+            weight: message.weight,
+            priority: key.priority,
+            deliveries: message.deliveries,
+            failures: message.failures,
+            redrives: u32::from(message.redrives),
+            due_at: found.due.filter(|_| state == MessageState::Delayed),
+            leased_until: (queue.leases.find(message.id).map(|it| it.expires_at))
+                .filter(|at| *at != Millis::NEVER),
+            is_transient: found.is_transient,
+            form: flags.form(),
+            content: content
+                .and_then(|it| Some(truncated(it, self.request.payload_bytes_max)?.into())),
+            payload_bytes: payload.map_or(0, |it| it.len() as u64),
+            dead_letter: content.and_then(|it| dead_letter_of(queues, index, it)),
+        })
+    }
+}
+
+/// Every layout ends with the payload's length and the payload.
+fn truncated(content: Content<'_>, payload_bytes_max: usize) -> Option<Vec<u8>> {
+    let (whole, payload) = (content.without_attributes(), content.payload().ok()?);
+    let head_bytes = whole.len().checked_sub(payload.len() + size_of::<u32>())?;
+    let mut out = whole.get(..head_bytes)?.to_vec();
+    put_long(
+        &mut out,
+        payload.get(..payload_bytes_max).unwrap_or(payload),
+    );
+    Some(out)
+}

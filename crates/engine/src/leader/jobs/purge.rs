@@ -1,0 +1,210 @@
+//! Purges a queue's pending messages in slices.
+
+use tanda_model::ids::QueueIndex;
+
+use super::{Job, Work};
+use crate::leader::context::{Cx, reply_after};
+use crate::leader::paging::{Next, READS_MAX, TakeResult};
+use crate::leader::queue::delayed::DueKey;
+use crate::leader::queue::extract::{Extracted, Extractor};
+use crate::leader::queue::ordering::PurgeCursor;
+use crate::leader::queue::picks::LaneWalk;
+use crate::state::queue::entries::Slot;
+use crate::{AdminReply, Engine, PurgeQueueError, ReplyTo, VhostId};
+
+/// Maximum lanes, groups and delayed messages (each) visited per slice.
+const VISITS_MAX: u32 = 16 * 1024;
+
+/// A purge in progress. It affects only positions below `limit`: the messages present when it was
+/// requested.
+#[derive(Debug)]
+pub(crate) struct Purge {
+    limit: u64,
+    done: u64,
+    purged_for: PurgedFor,
+    round: Round,
+}
+
+/// One scan of all the queue's lists. Messages may move between lists between slices, so rounds
+/// repeat until one finds nothing.
+#[derive(Debug, Default)]
+struct Round {
+    slices: u32,
+    found: u64,
+    groups: PurgeCursor,
+    lanes: LaneWalk,
+    delayed_after: Option<DueKey>,
+    /// The id of the last mixed page visited.
+    pages_after: u64,
+}
+
+/// Selects the reply variant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PurgedFor {
+    /// Fila, or an operator.
+    Operator,
+    /// AMQP or FireMQ.
+    Amqp,
+}
+
+impl Purge {
+    /// The reply for the messages purged so far.
+    pub(crate) const fn reply(&self) -> AdminReply {
+        match self.purged_for {
+            PurgedFor::Operator => AdminReply::Purged(Ok(self.done)),
+            PurgedFor::Amqp => AdminReply::QueuePurged(Ok(self.done)),
+        }
+    }
+}
+
+impl Engine {
+    /// Purges a queue for Fila or an operator.
+    pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
+        match self.state.queues.find_in(vhost, name) {
+            None => self.answer(cx, to, AdminReply::Purged(Err(PurgeQueueError::NotFound))),
+            Some(index) if self.check_owner(index, to.conn).is_err() => {
+                self.answer(cx, to, AdminReply::Purged(Err(PurgeQueueError::Exclusive)));
+            }
+            Some(index) => {
+                let job = self.purge_job(to, index, PurgedFor::Operator);
+                self.agenda.jobs.push_back(job);
+            }
+        }
+    }
+
+    /// Purges a queue for AMQP or FireMQ.
+    pub(crate) fn purge_named(&mut self, cx: &mut Cx<'_>, to: ReplyTo, name: (VhostId, &str)) {
+        match self.named_queue(to.conn, name) {
+            Err(error) => {
+                let after = self.catalog_lsn;
+                reply_after(cx, to, after, AdminReply::QueuePurged(Err(error)));
+            }
+            Ok(index) => {
+                self.catch_up(cx, index);
+                let job = self.purge_job(to, index, PurgedFor::Amqp);
+                self.start_job(cx, job);
+            }
+        }
+    }
+
+    /// Messages published later are not purged.
+    fn purge_job(&self, reply: ReplyTo, index: QueueIndex, purged_for: PurgedFor) -> Job {
+        let queue = self.state.queues.at(index);
+        let work = Work::Purge(Purge {
+            limit: queue.next_position(),
+            done: 0,
+            purged_for,
+            round: Round::default(),
+        });
+        Job {
+            reply,
+            queue: Some(queue.identity().id),
+            work,
+        }
+    }
+
+    /// Deletes one slice of messages; returns the reply when done.
+    pub(crate) fn purge_slice(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        work: &mut Purge,
+    ) -> Option<AdminReply> {
+        let mut slots = Vec::new();
+        work.round.slices += 1;
+        let is_over = self.find_purged(cx, index, &mut work.round, work.limit, &mut slots);
+        work.round.found += slots.len() as u64;
+        work.done += slots.len() as u64;
+        self.remove_all(cx, index, &slots);
+        self.touch(index);
+        if !is_over {
+            return None;
+        }
+        let round = core::mem::take(&mut work.round);
+        // No message moves within a single slice.
+        (round.found == 0 || round.slices == 1).then(|| work.reply())
+    }
+
+    /// Takes the next messages to delete out of their lists. Returns true at the end of a round.
+    fn find_purged(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        round: &mut Round,
+        limit: u64,
+        slots: &mut Vec<Slot>,
+    ) -> bool {
+        (round.groups.visits, round.lanes.visits) = (VISITS_MAX, VISITS_MAX);
+        let most = self.config.slice();
+        if !self.purge_mixed_pages(cx, index, round, limit, slots) {
+            return false;
+        }
+        let queue = self.state.queues.at_mut(index);
+        while slots.len() < most
+            && let Some(slot) =
+                queue
+                    .groups
+                    .purge_next(&mut queue.state.entries, &mut round.groups, limit)
+        {
+            slots.push(slot);
+        }
+        let (mut next, mut reads) = (Next::Any(&mut round.lanes), READS_MAX);
+        while slots.len() < most {
+            match self.take_ready(cx, index, limit, &mut next, &mut reads) {
+                TakeResult::Message(slot) => slots.push(slot),
+                TakeResult::Nothing => break,
+                TakeResult::OutOfReads => return false,
+            }
+        }
+        let mut visits = VISITS_MAX;
+        let queue = self.state.queues.at_mut(index);
+        while slots.len() < most
+            && let Some(slot) =
+                queue.take_delayed_after(&mut round.delayed_after, limit, &mut visits)
+        {
+            slots.push(slot);
+        }
+        while slots.len() < most
+            && let Some(slot) = queue.pending_dead_letters.waiting.take_before(limit)
+        {
+            slots.push(slot);
+        }
+        slots.extend(queue.parked_below(limit, most.saturating_sub(slots.len())));
+        let may_look = round.groups.visits > 0 && round.lanes.visits > 0 && visits > 0;
+        slots.len() < most && may_look
+    }
+
+    /// Takes the messages of the next mixed pages. Returns true if no page is left.
+    fn purge_mixed_pages(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        round: &mut Round,
+        limit: u64,
+        slots: &mut Vec<Slot>,
+    ) -> bool {
+        for _ in 0..READS_MAX {
+            let next = self
+                .state
+                .queues
+                .at(index)
+                .mixed
+                .after(round.pages_after)
+                .next();
+            let Some((id, first)) = next.map(|page| (page.id, page.first)) else {
+                return true;
+            };
+            if slots.len() >= self.config.slice() {
+                break;
+            }
+            round.pages_after = id;
+            let loaded = (first < limit).then(|| self.pager().load_mixed(cx, index, id));
+            let queue = self.state.queues.at_mut(index);
+            slots.extend(loaded.flatten().into_iter().flatten().filter(|slot| {
+                queue.entries.at(*slot).position < limit
+                    && Extractor::default().take(queue, *slot) == Extracted::Taken
+            }));
+        }
+        false
+    }
+}

@@ -1,0 +1,205 @@
+//! Fills a window of a queue and reads its messages, in slices. Pages are read but not loaded.
+
+use std::ops::Range;
+
+use super::filter::{Matcher, state_of};
+use crate::leader::context::{Cx, SLICE_SLOTS};
+use crate::leader::paging::READS_MAX;
+use crate::leader::queue::Queue;
+use crate::leader::queue::found::{Found, PageReader, location_in};
+use crate::leader::queue::windows::Place;
+use crate::manage::browse::{BrowseError, Filter};
+use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queue::keys::PageCursor;
+use crate::storage::Storage;
+use crate::storage::page::PageKind;
+use crate::{ContentRead, ReplyTo};
+
+/// The most messages that one request examines.
+pub(super) const WINDOW_MESSAGES: usize = 16 * 1024;
+/// The most slices in which it examines them.
+const SLICES_MAX: u32 = 64;
+/// Work is measured in content bytes: the budget of a slice, and the least that a message and a
+/// disk access cost.
+const SLICE_BYTES: usize = 4 << 20;
+const MESSAGE_BYTES: usize = 4 << 10;
+/// Storing a copy decodes the headers several times and writes a record.
+const TRANSFER_BYTES: usize = 12 << 10;
+const DISK_BYTES: usize = 256 << 10;
+
+#[derive(Debug)]
+pub(super) struct Scan {
+    owner: ReplyTo,
+    stage: Stage,
+    slices: u32,
+    spent_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// Memory comes first: it has the oldest messages, which often make page reads unnecessary.
+    Memory(Slot),
+    Pages(PageCursor),
+    Filled,
+}
+
+impl Scan {
+    pub(super) fn open(
+        queue: &mut Queue,
+        owner: ReplyTo,
+        positions: Range<u64>,
+        capacity: usize,
+    ) -> Self {
+        queue.windows.open(owner, positions, capacity);
+        Self {
+            owner,
+            stage: Stage::Memory(0),
+            slices: 0,
+            spent_bytes: 0,
+        }
+    }
+
+    /// Returns the position to continue at, which is meaningful only for a filled window.
+    pub(super) fn close(&self, queue: &mut Queue) -> u64 {
+        queue.windows.close(self.owner).unwrap_or(u64::MAX)
+    }
+
+    /// Begins a slice. Returns true if the window is filled, so that its messages can be visited.
+    /// Messages that fail `filter` by their state or fairness key may be left out.
+    pub(super) fn begin_slice(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queue: &mut Queue,
+        storage: &mut Storage,
+        filter: &Filter,
+    ) -> Result<bool, BrowseError> {
+        if let Stage::Memory(from) = self.stage {
+            self.fill_from_memory(queue, from, filter);
+        }
+        if let Stage::Pages(cursor) = self.stage {
+            self.stage = self.fill_from_pages(cx, queue, storage, cursor, filter)?;
+        }
+        let is_filled = matches!(self.stage, Stage::Filled);
+        self.slices += u32::from(is_filled);
+        self.spent_bytes = 0;
+        Ok(is_filled)
+    }
+
+    fn fill_from_memory(&mut self, queue: &mut Queue, from: Slot, filter: &Filter) {
+        let slots = queue.entries.live_slots(from, SLICE_SLOTS);
+        let wanted = slots.filter_map(|slot| {
+            let entry = queue.entries.at(slot);
+            let state = state_of(queue, entry.lane, entry.location);
+            let is_wanted = Matcher(filter).matches_metadata(queue, entry.lane, state);
+            is_wanted.then_some((entry.position, slot))
+        });
+        let wanted: Vec<_> = wanted.collect();
+        if let Some(window) = queue.windows.of(self.owner) {
+            for (position, slot) in wanted {
+                window.offer(position, Place::Memory(slot));
+            }
+        }
+        let next = from.saturating_add(SLICE_SLOTS);
+        self.stage = match (next < queue.entries.slots(), queue.paged()) {
+            (true, _) => Stage::Memory(next),
+            (false, 0) => Stage::Filled,
+            (false, _) => Stage::Pages(PageCursor::default()),
+        };
+    }
+
+    fn fill_from_pages(
+        &self,
+        cx: &mut Cx<'_>,
+        queue: &mut Queue,
+        storage: &mut Storage,
+        mut cursor: PageCursor,
+        filter: &Filter,
+    ) -> Result<Stage, BrowseError> {
+        let (mut visits, mut reads) = (SLICE_SLOTS, READS_MAX);
+        while reads > 0 {
+            let Some(page) = queue.state.next_page(&mut cursor, &mut visits, |_| true) else {
+                return Ok(match visits {
+                    0 => Stage::Pages(cursor),
+                    _ => Stage::Filled,
+                });
+            };
+            let (lane, location) = (cursor.lane, location_in(page));
+            let is_wanted = match page.kind {
+                PageKind::Lane => {
+                    Matcher(filter).matches_metadata(queue, lane, state_of(queue, lane, location))
+                }
+                PageKind::Ready | PageKind::Delayed | PageKind::Behind => {
+                    Matcher(filter).may_match(location)
+                }
+            };
+            let window = queue.windows.of(self.owner);
+            if !is_wanted || !window.is_some_and(|it| it.overlaps(page.first, page.last)) {
+                continue;
+            }
+            reads -= 1;
+            let journal = &mut *cx.journal;
+            let found = PageReader { storage, journal }.read(queue, lane, page);
+            let mut found = found.ok_or(BrowseError::Unreadable)?;
+            found.retain(|it| {
+                Matcher(filter).matches_metadata(
+                    queue,
+                    it.lane,
+                    state_of(queue, it.lane, it.location),
+                )
+            });
+            if let Some(window) = queue.windows.of(self.owner) {
+                found.into_iter().for_each(|it| window.offer_paged(it));
+            }
+        }
+        Ok(Stage::Pages(cursor))
+    }
+
+    /// The message to visit; `None` after the last.
+    pub(super) fn current(&self, queue: &mut Queue) -> Option<Found> {
+        queue.windows.of(self.owner)?.first(&queue.state)
+    }
+
+    pub(super) fn advance(&mut self, queue: &mut Queue) {
+        self.spent_bytes += MESSAGE_BYTES;
+        if let Some(window) = queue.windows.of(self.owner) {
+            window.advance();
+        }
+    }
+
+    /// A message's content with its attributes; `None` if it is unreadable.
+    pub(super) fn read(&mut self, cx: &mut Cx<'_>, queue: &Queue, it: &Found) -> Option<Vec<u8>> {
+        self.spent_bytes += it.message.len as usize;
+        if Flags::from_bits(it.message.flags).has(Flags::TRANSIENT) {
+            return (queue.transient.of(queue.entries.at(it.slot?))).map(<[u8]>::to_vec);
+        }
+        let mut bytes = Vec::new();
+        let read = (cx.journal).read_content(it.message.at, it.message.len, &mut bytes);
+        if read != ContentRead::Cached {
+            self.charge_disk();
+        }
+        read.is_read().then_some(bytes)
+    }
+
+    pub(super) const fn charge_transfer(&mut self) {
+        self.spent_bytes += TRANSFER_BYTES;
+    }
+
+    pub(super) const fn charge_disk(&mut self) {
+        self.spent_bytes += DISK_BYTES;
+    }
+
+    /// Charges a part of a walk through a lane. The walk does not count towards the request's
+    /// limit, because the next request would have to start it again.
+    pub(super) const fn charge_walk(&mut self) {
+        self.spent_bytes = SLICE_BYTES;
+        self.slices = self.slices.saturating_sub(1);
+    }
+
+    pub(super) const fn is_slice_over(&self) -> bool {
+        self.spent_bytes >= SLICE_BYTES
+    }
+
+    pub(super) const fn is_last_slice(&self) -> bool {
+        self.slices >= SLICES_MAX
+    }
+}

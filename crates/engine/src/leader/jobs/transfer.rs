@@ -1,0 +1,154 @@
+//! Moves a message to any other queue, by storing a copy and removing the original in one record.
+
+use tanda_model::call::Message;
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::context::Cx;
+use crate::leader::enqueue::writer::SharedBody;
+use crate::leader::queue::Queue;
+use crate::leader::queue::found::Found;
+use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::x_death::origin::Origins;
+use crate::manage::browse::Skip;
+use crate::state::queue::entries::Slot;
+use crate::{Content, Engine, Form, MessageId, Millis, QueueId};
+
+/// A message as its destination will store it.
+#[derive(Debug)]
+pub(super) struct Transfer {
+    form: Form,
+    content: Vec<u8>,
+    key: String,
+    weight: u32,
+    priority: u8,
+    transient: bool,
+    delay_ms: u64,
+    ttl_ms: Option<u64>,
+}
+
+impl Transfer {
+    pub(super) fn new(
+        now: Millis,
+        source: &Queue,
+        found: &Found,
+        content: Content<'_>,
+        name: &str,
+    ) -> Self {
+        let header = |name: &str| {
+            let value = content.header(name.as_bytes())?;
+            Some(String::from_utf8_lossy(&value).into_owned())
+        };
+        // A declared queue derives the key and the priority by its own rules, so the message's own
+        // values count.
+        let lane = source.keys.at(found.lane);
+        let (key, priority) = match source.config().amqp {
+            None => (lane.name.to_string(), None),
+            Some(_) => (
+                header("x-fairness-key").unwrap_or_default(),
+                header("amqp.priority").and_then(|it| it.parse().ok()),
+            ),
+        };
+        let (due, expiry) = (found.due, found.expires);
+        Self {
+            form: content.form(),
+            content: Origins::of(content).restore(content, name),
+            key,
+            weight: found.message.weight,
+            priority: priority.unwrap_or(lane.priority),
+            transient: found.is_transient && header("amqp.delivery_mode").as_deref() != Some("2"),
+            delay_ms: due.map_or(0, |due| now.until(due)),
+            // Only the message's own TTL follows it, not the one of the source queue.
+            ttl_ms: expiry
+                .filter(|_| source.config().amqp.is_none() || header("amqp.expiration").is_some())
+                .map(|at| now.max(due.unwrap_or(now)).until(at)),
+        }
+    }
+
+    /// The message for a queue of another group.
+    pub(super) fn into_message(self, id: MessageId, source: QueueId) -> Message {
+        Message {
+            id,
+            source,
+            form: self.form,
+            content: self.content.into(),
+            key: self.key,
+            weight: self.weight,
+            priority: self.priority,
+            delay_ms: self.delay_ms,
+            ttl_ms: self.ttl_ms,
+            ..Message::default()
+        }
+    }
+
+    pub(super) fn content_bytes(&self) -> usize {
+        self.content.len()
+    }
+
+    /// Checks that the destination accepts the message, apart from its length limits.
+    pub(super) fn check(&self, engine: &Engine, to: QueueIndex) -> Result<(), Skip> {
+        self.prepare(engine, to).map(drop)
+    }
+
+    /// Call after [`Self::check`], with the message out of its lane or list.
+    pub(super) fn commit(
+        &self,
+        engine: &mut Engine,
+        cx: &mut Cx<'_>,
+        (from, to): (QueueIndex, QueueIndex),
+        slot: Slot,
+    ) {
+        let Ok((new, keys)) = self.prepare(engine, to) else {
+            unreachable!("the destination accepted the message earlier in this step");
+        };
+        engine.atomically(cx, |engine, cx| {
+            engine.store_shared(cx, to, &keys, &new, &mut SharedBody::default());
+            engine.remove_all(cx, from, &[slot]);
+            engine.atomic.note_touched(from);
+        });
+    }
+
+    /// The message gets no deduplication key: the destination may remember it from the original
+    /// publish, and would drop it.
+    fn prepare(
+        &self,
+        engine: &Engine,
+        to: QueueIndex,
+    ) -> Result<(Incoming<'_>, MessageKeys), Skip> {
+        let mut new = Incoming {
+            content: &self.content,
+            buffer: None,
+            form: self.form,
+            attributes: &[],
+            key: &self.key,
+            weight: self.weight,
+            idempotency_key: &[],
+            delay_ms: self.delay_ms,
+            ttl_ms: self.ttl_ms,
+            priority: self.priority,
+            transient: self.transient,
+            parked: None,
+        };
+        let intake = engine.intake(to);
+        let keys = if !intake.queue.holds_publishes() {
+            intake.message_keys(&new)
+        } else if intake.queue.config().dedup_needs_script() {
+            // The script's result could make the message a duplicate after it has left its queue.
+            return Err(Skip::Refused);
+        } else {
+            intake.keys_before_script(&new).map(|(keys, parked)| {
+                new.parked = Some(parked);
+                keys
+            })
+        };
+        let keys = keys.map_err(|_refused| Skip::Refused)?;
+        let mut room = engine.atomic_budget();
+        let fits = room.take_settlements(1);
+        let fits = fits.and_then(|()| room.take_message(&new, &engine.state.queues, [to]));
+        fits.map_err(|_too_large| Skip::Refused)?;
+        if intake.queue.is_full_of_dead_letters(&new, 0) {
+            return Err(Skip::Full);
+        }
+        let dedup = None;
+        Ok((new, MessageKeys { dedup, ..keys }))
+    }
+}

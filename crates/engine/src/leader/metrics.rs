@@ -1,0 +1,145 @@
+//! Counters and rates of queues and of the broker. They are leader state and never logged.
+
+use ahash::RandomState;
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::deferred::{DIVERTED, UNDECIDED};
+use crate::leader::queue::Queue;
+use crate::leader::queue::activity::{Activity, Meters};
+use crate::manage::monitor::{BrokerReadings, Counter};
+use crate::{DeadLetterReason, DeliveryBatch, Engine, Meter, Millis, PublishBatch, PublishResult};
+
+/// The counters of the broker. Each event of a queue is also counted here, so that the totals
+/// outlive the queue.
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    /// The time of the current step.
+    pub(crate) now: Millis,
+    pub(crate) started_at: Millis,
+    hasher: RandomState,
+    queues: Meters,
+    publish: Meter,
+    confirm: Meter,
+    dropped: Meter,
+    returned: Meter,
+    declared: Meter,
+    created: Meter,
+    deleted: Meter,
+}
+
+impl Monitor {
+    pub(crate) fn new(now: Millis, hasher: RandomState) -> Self {
+        Self {
+            now,
+            started_at: now,
+            hasher,
+            queues: Meters::default(),
+            publish: Meter::default(),
+            confirm: Meter::default(),
+            dropped: Meter::default(),
+            returned: Meter::default(),
+            declared: Meter::default(),
+            created: Meter::default(),
+            deleted: Meter::default(),
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn count(&mut self, queue: &mut Queue, counter: Counter, count: usize) {
+        self.queues.add(self.now, counter, count);
+        let meters = &mut Activity::of(queue, self.now).meters;
+        meters.add(self.now, counter, count);
+    }
+
+    pub(crate) fn on_dead_letters(
+        &mut self,
+        queue: &mut Queue,
+        why: DeadLetterReason,
+        count: usize,
+    ) {
+        self.queues.add_dead_letters(self.now, why, count);
+        let meters = &mut Activity::of(queue, self.now).meters;
+        meters.add_dead_letters(self.now, why, count);
+    }
+
+    /// Counts a batch as deliveries of the kind `counter`.
+    pub(crate) fn on_delivery(
+        &mut self,
+        queue: &mut Queue,
+        counter: Counter,
+        batch: &DeliveryBatch,
+    ) {
+        self.count(queue, counter, batch.items.len());
+        let again = batch.items.iter().filter(|it| it.deliveries > 1).count();
+        if again > 0 {
+            self.count(queue, Counter::Redeliver, again);
+        }
+        if !batch.keys.is_empty() {
+            Activity::of(queue, self.now).add_keys(self.now, batch, &self.hasher);
+        }
+    }
+
+    /// Counts a batch of publishes. One that waits for its script counts as accepted.
+    pub(crate) fn on_publish(&mut self, batch: &PublishBatch, results: &[PublishResult]) {
+        // The group that stores a message counts it.
+        let counted = results.iter().zip(&batch.items).filter(|(result, item)| {
+            **result != DIVERTED || item.target == crate::PublishTarget::Topic
+        });
+        let counted = counted.count() as u64;
+        let mut accepted = counted;
+        for (item, result) in batch.items.iter().zip(results) {
+            match result {
+                PublishResult::Unroutable if item.mandatory => self.returned.add(self.now, 1),
+                PublishResult::Unroutable => self.dropped.add(self.now, 1),
+                PublishResult::Refused(_) => accepted -= u64::from(*result != UNDECIDED),
+                PublishResult::Stored(_)
+                | PublishResult::Duplicate(_)
+                | PublishResult::Sent { .. } => {}
+            }
+        }
+        self.publish.add(self.now, counted);
+        if batch.confirm {
+            self.confirm.add(self.now, accepted);
+        }
+    }
+
+    pub(crate) fn on_declared(&mut self) {
+        self.declared.add(self.now, 1);
+    }
+
+    pub(crate) fn on_created(&mut self, queue: &mut Queue) {
+        self.created.add(self.now, 1);
+        queue.active_at = self.now;
+    }
+
+    pub(crate) fn on_deleted(&mut self) {
+        self.deleted.add(self.now, 1);
+    }
+
+    pub(crate) fn read(&self) -> BrokerReadings {
+        BrokerReadings {
+            queues: self.queues.read(self.now),
+            publish: self.publish.read(self.now),
+            confirm: self.confirm.read(self.now),
+            dropped: self.dropped.read(self.now),
+            returned: self.returned.read(self.now),
+            queues_declared: self.declared.read(self.now),
+            queues_created: self.created.read(self.now),
+            queues_deleted: self.deleted.read(self.now),
+        }
+    }
+}
+
+impl Engine {
+    /// The counters of this engine since its start.
+    #[must_use]
+    pub fn readings(&self) -> BrokerReadings {
+        self.monitor.read()
+    }
+
+    #[inline]
+    pub(crate) fn count(&mut self, index: QueueIndex, counter: Counter, count: usize) {
+        let queue = self.state.queues.at_mut(index);
+        self.monitor.count(queue, counter, count);
+    }
+}

@@ -1,0 +1,87 @@
+//! The last step of recovery for a queue's storage: removes the transient messages that had spilled
+//! to the log, and counts the messages of mixed pages into the schedule.
+
+use tanda_model::ids::QueueIndex;
+
+use super::pager::Pager;
+use crate::ReplayError;
+use crate::leader::context::Cx;
+use crate::leader::queue::placement::Placement;
+use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
+use crate::state::Change;
+use crate::state::messages::MessageChange;
+use crate::state::queue::entries::Slot;
+use crate::state::queue::mixed;
+
+pub(crate) struct PageRecovery<'a> {
+    pub(crate) pager: Pager<'a>,
+    pub(crate) index: QueueIndex,
+}
+
+impl PageRecovery<'_> {
+    /// Call before any message of the queue is scheduled. Holds one page in memory at a time.
+    pub(crate) fn run(mut self, cx: &mut Cx<'_>) -> Result<(), ReplayError> {
+        let entries = &self.pager.state.queues.at(self.index).entries;
+        self.remove_spilled(cx, entries.live_slots(0, entries.slots()).collect());
+        let (mut after, mut bytes) = (0, Vec::new());
+        loop {
+            let queue = self.pager.state.queues.at_mut(self.index);
+            let Some(page) = &queue.mixed.after(after).next().cloned() else {
+                return Ok(());
+            };
+            after = page.id;
+            let id = queue.identity().id;
+            let images = mixed::read(self.pager.storage, cx.journal, id, page, &mut bytes);
+            let images = images.ok_or_else(|| ReplayError {
+                problem: format!(
+                    "page {after} of queue {id} in slot {} cannot be read",
+                    page.slot.0
+                ),
+            })?;
+            if !images.iter().any(|it| it.is_spilled) {
+                Placement { queue, page }.attach(&images);
+                continue;
+            }
+            let slots = self.pager.page_in_mixed(cx, self.index, page, &images);
+            let rest = self.remove_spilled(cx, slots);
+            // The new page has a higher id, so the loop comes to it.
+            if let Some(page) = self.pager.write_page(cx, self.index, page.kind, &rest) {
+                let written = rest.get(..page.count as usize).unwrap_or_default();
+                self.pager
+                    .state
+                    .queues
+                    .at_mut(self.index)
+                    .state
+                    .page_out(written, page);
+            }
+        }
+    }
+
+    /// Returns the messages that remain.
+    fn remove_spilled(&mut self, cx: &mut Cx<'_>, slots: Vec<Slot>) -> Vec<Slot> {
+        let Pager {
+            state,
+            storage,
+            record,
+            ..
+        } = &mut self.pager;
+        let queue = state.queues.at(self.index);
+        let (spilled, rest): (Vec<_>, _) = slots.into_iter().partition(|it| queue.is_spilled(*it));
+        for slots in spilled.chunks(POSITIONS_MAX) {
+            let queue = state.queues.at(self.index);
+            let mut positions: Vec<_> = slots
+                .iter()
+                .map(|it| queue.entries.at(*it).position)
+                .collect();
+            positions.sort_unstable();
+            begin(record, Kind::Removed, queue.identity().id, cx.now);
+            put_positions(record, &positions);
+            cx.journal.append(record);
+            for slot in slots {
+                let change = MessageChange::Removed(*slot, cx.now);
+                state.apply(Change::Message(self.index, change), &mut storage.segments);
+            }
+        }
+        rest
+    }
+}

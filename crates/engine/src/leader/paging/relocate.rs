@@ -1,0 +1,365 @@
+//! Relocates the live contents of mostly dead segments.
+//!
+//! The caller lists the messages in the segments to empty, copies their contents and reports the
+//! new locations. This is not logged: until a later snapshot is published, a restart uses the old
+//! locations, so they must stay readable.
+
+use std::collections::BTreeSet;
+
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::queue::found::PageReader;
+use crate::record::image::ImageContent;
+use crate::state::queue::entries::{Flags, NIL, Slot};
+use crate::state::queue::keys::PageCursor;
+use crate::state::queue::{QueueState, mixed};
+use crate::state::queues::{QueueRole, Queues};
+use crate::storage::Storage;
+use crate::storage::page_ref::{NewPage, PageRef};
+use crate::{Engine, Journal, Lsn, QueueId, Replica};
+
+/// A message whose content is in a segment being emptied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Survivor {
+    queue: QueueId,
+    position: u64,
+    location: SurvivorLocation,
+    /// The content's location.
+    pub at: Lsn,
+    /// The content's length.
+    pub len: u32,
+}
+
+/// Where a survivor was found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SurvivorLocation {
+    Memory(Slot),
+    /// In the page with this id and first position. The lane is `NIL` for a mixed page.
+    Page {
+        lane: u32,
+        id: u64,
+        first: u64,
+    },
+}
+
+/// A survivor's content has been copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Moved {
+    /// As returned by [`Relocator::survivors_slice`].
+    pub survivor: Survivor,
+    /// The location of the copy.
+    pub new_at: Lsn,
+}
+
+/// Progress of a scan over all messages; the default is the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SurvivorCursor {
+    queue: QueueIndex,
+    slot: Slot,
+    /// The queue's in-memory messages have been scanned.
+    among_pages: bool,
+    page: PageCursor,
+}
+
+/// Slots scanned per unit of budget.
+const SLOTS_PER_COST: u32 = 8;
+
+/// Finds the contents in segments that are to be freed, and points their messages to the copies.
+pub struct Relocator<'a> {
+    queues: &'a mut dyn QueueStates,
+    storage: &'a mut Storage,
+    journal: &'a mut dyn Journal,
+}
+
+impl Engine {
+    /// Borrows what relocating contents needs.
+    pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
+        Relocator {
+            queues: &mut self.state.queues,
+            storage: &mut self.storage,
+            journal,
+        }
+    }
+}
+
+impl Replica {
+    /// Borrows what relocating contents needs. The journal is used only for pages.
+    pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
+        Relocator {
+            queues: &mut self.state.queues,
+            storage: &mut self.storage,
+            journal,
+        }
+    }
+}
+
+/// The queues of either role.
+trait QueueStates {
+    fn end(&self) -> QueueIndex;
+    fn index_of(&self, id: QueueId) -> Option<QueueIndex>;
+    fn get(&self, index: QueueIndex) -> Option<&QueueState>;
+    fn at_mut(&mut self, index: QueueIndex) -> &mut QueueState;
+}
+
+impl<Q: QueueRole> QueueStates for Queues<Q> {
+    fn end(&self) -> QueueIndex {
+        self.end()
+    }
+
+    fn index_of(&self, id: QueueId) -> Option<QueueIndex> {
+        self.index_of(id)
+    }
+
+    fn get(&self, index: QueueIndex) -> Option<&QueueState> {
+        self.get(index).map(Q::state)
+    }
+
+    fn at_mut(&mut self, index: QueueIndex) -> &mut QueueState {
+        self.at_mut(index).state_mut()
+    }
+}
+
+impl Relocator<'_> {
+    /// Appends more messages with contents in `victims` to `out`, doing about `budget` messages of
+    /// work. Returns true when all queues are scanned. Messages that move meanwhile may be missed,
+    /// leaving their segments non-empty.
+    pub fn survivors_slice(
+        &mut self,
+        victims: &BTreeSet<u64>,
+        cursor: &mut SurvivorCursor,
+        budget: u32,
+        out: &mut Vec<Survivor>,
+    ) -> bool {
+        let mut left = budget.max(1);
+        while cursor.queue < self.queues.end() {
+            if left == 0 {
+                return false;
+            }
+            left -= 1;
+            let is_over = if cursor.among_pages {
+                self.paged_survivors(victims, cursor, &mut left, out)
+            } else {
+                self.survivors_in_memory(victims, cursor, &mut left, out);
+                false
+            };
+            if is_over {
+                *cursor = SurvivorCursor {
+                    queue: cursor.queue + 1,
+                    ..SurvivorCursor::default()
+                };
+            }
+        }
+        true
+    }
+
+    fn survivors_in_memory(
+        &mut self,
+        victims: &BTreeSet<u64>,
+        cursor: &mut SurvivorCursor,
+        left: &mut u32,
+        out: &mut Vec<Survivor>,
+    ) {
+        let segments = &self.storage.segments;
+        let Some(queue) = self.queues.get(cursor.queue) else {
+            cursor.among_pages = true;
+            return;
+        };
+        let visits = (*left + 1).saturating_mul(SLOTS_PER_COST);
+        for slot in queue.entries.live_slots(cursor.slot, visits) {
+            let entry = queue.entries.at(slot);
+            let durable = !entry.flags.has(Flags::TRANSIENT);
+            if durable && victims.contains(&segments.segment_of(entry.at)) {
+                out.push(Survivor {
+                    queue: queue.identity().id,
+                    position: entry.position,
+                    location: SurvivorLocation::Memory(slot),
+                    at: entry.at,
+                    len: entry.len,
+                });
+            }
+        }
+        let slots = queue.entries.slots();
+        let looked = visits.min(slots.saturating_sub(cursor.slot));
+        *left = left.saturating_sub(looked / SLOTS_PER_COST);
+        cursor.slot = cursor.slot.saturating_add(visits);
+        cursor.among_pages = cursor.slot >= slots;
+    }
+
+    /// Scans pages; returns true when the queue has no more.
+    fn paged_survivors(
+        &mut self,
+        victims: &BTreeSet<u64>,
+        cursor: &mut SurvivorCursor,
+        left: &mut u32,
+        out: &mut Vec<Survivor>,
+    ) -> bool {
+        loop {
+            let Some(queue) = self.queues.get(cursor.queue) else {
+                return true;
+            };
+            let mut visits = left.saturating_add(1);
+            let before = visits;
+            let is_wanted = |page: &PageRef| page.segments.iter().any(|it| victims.contains(&it.0));
+            let found = queue
+                .next_page(&mut cursor.page, &mut visits, is_wanted)
+                .cloned();
+            *left = left.saturating_sub(before - visits);
+            let Some(page) = found else {
+                return visits > 0;
+            };
+            *left = left.saturating_sub(page.count);
+            let lane = cursor.page.lane;
+            self.page_survivors(cursor.queue, lane, &page, victims, out);
+            if *left == 0 {
+                return false;
+            }
+        }
+    }
+
+    fn page_survivors(
+        &mut self,
+        index: QueueIndex,
+        lane: u32,
+        page: &PageRef,
+        victims: &BTreeSet<u64>,
+        out: &mut Vec<Survivor>,
+    ) {
+        let location = SurvivorLocation::Page {
+            lane,
+            id: page.id,
+            first: page.first,
+        };
+        // An unreadable page keeps its segments alive.
+        let (state, storage, journal) = (
+            &*self.queues.at_mut(index),
+            &mut *self.storage,
+            &mut *self.journal,
+        );
+        let (queue, found) = (
+            state.identity().id,
+            PageReader { storage, journal }.read(state, lane, page),
+        );
+        for message in found.into_iter().flatten().map(|it| it.message) {
+            if victims.contains(&self.storage.segments.segment_of(message.at)) {
+                out.push(Survivor {
+                    queue,
+                    position: message.position,
+                    location,
+                    at: message.at,
+                    len: message.len,
+                });
+            }
+        }
+    }
+
+    /// Points messages at their copied contents, which must be readable. Messages that moved since
+    /// the scan are skipped; pages are rewritten to new slots. Pass messages in scan order, so that
+    /// each page is rewritten once.
+    pub fn relocate(&mut self, moved: &[Moved]) {
+        let mut rest = moved;
+        while let Some(first) = rest.first() {
+            let of = (first.survivor.queue, first.survivor.location);
+            let same = |it: &&Moved| (it.survivor.queue, it.survivor.location) == of;
+            let (these, others) = rest.split_at(rest.iter().take_while(same).count());
+            rest = others;
+            let Some(index) = self.queues.index_of(of.0) else {
+                continue;
+            };
+            match of.1 {
+                SurvivorLocation::Memory(slot) => self.relocate_entry(index, slot, first),
+                SurvivorLocation::Page { lane: NIL, id, .. } => {
+                    _ = self.relocate_mixed_page(index, id, these)
+                }
+                SurvivorLocation::Page { lane, id, first } => {
+                    _ = self.relocate_page(index, lane, id, first, these)
+                }
+            }
+        }
+    }
+
+    fn relocate_entry(&mut self, index: QueueIndex, slot: Slot, moved: &Moved) {
+        let queue = self.queues.at_mut(index);
+        let (position, at) = (moved.survivor.position, moved.survivor.at);
+        let entry = queue.entries.live(slot);
+        let here = entry.is_some_and(|it| (it.position, it.at) == (position, at));
+        if here {
+            queue.relocate(slot, moved.new_at, &mut self.storage.segments);
+        }
+    }
+
+    /// `None` if the page is gone or cannot be rewritten.
+    fn relocate_page(
+        &mut self,
+        index: QueueIndex,
+        lane: u32,
+        id: u64,
+        first: u64,
+        moved: &[Moved],
+    ) -> Option<()> {
+        let queue = self.queues.at_mut(index);
+        let (queue_id, old) = (
+            queue.identity().id,
+            queue.keys.page_of(lane, id, first)?.clone(),
+        );
+        let mut messages = self.storage.read_page(self.journal, queue_id, &old)?;
+        repoint(
+            messages.iter_mut().map(|it| (it.position, &mut it.at)),
+            moved,
+        );
+        let page = NewPage::of_lane(queue_id, id, &messages, &self.storage.segments)?;
+        let page = self.replace(&old, page)?;
+        self.queues.at_mut(index).replace_page(lane, page);
+        Some(())
+    }
+
+    fn relocate_mixed_page(&mut self, index: QueueIndex, id: u64, moved: &[Moved]) -> Option<()> {
+        let queue = &*self.queues.at_mut(index);
+        let (queue_id, old, mut bytes) = (
+            queue.identity().id,
+            queue.mixed.get(id)?.clone(),
+            Vec::new(),
+        );
+        let mut images = mixed::read(self.storage, self.journal, queue_id, &old, &mut bytes)?;
+        let contents = images
+            .iter_mut()
+            .filter_map(|image| match &mut image.content {
+                ImageContent::At { at, .. } => Some((image.position, at)),
+                ImageContent::Here { .. } => None,
+            });
+        repoint(contents, moved);
+        // Addresses have a fixed size, so the page keeps its size.
+        let page = mixed::encode(
+            old.head(queue_id),
+            images.into_iter(),
+            usize::MAX,
+            &self.storage.segments,
+        )?;
+        let page = self.replace(&old, page)?;
+        self.queues.at_mut(index).replace_mixed_page(page);
+        Some(())
+    }
+
+    /// Writes a page, and moves the slot and segment references of `old` to it.
+    fn replace(&mut self, old: &PageRef, page: NewPage) -> Option<PageRef> {
+        let page = page.write(|bytes| self.journal.write_page(bytes))?;
+        self.journal.free_page(old.slot);
+        for (segment, needed) in &page.segments {
+            self.storage.segments.add_many(*segment, *needed);
+        }
+        for (segment, needed) in &old.segments {
+            self.storage.segments.remove_many(*segment, *needed);
+        }
+        Some(page)
+    }
+}
+
+/// Changes the addresses of a page's messages. Both sequences are in the order of the page.
+fn repoint<'a>(messages: impl Iterator<Item = (u64, &'a mut Lsn)>, moved: &[Moved]) {
+    let mut moves = moved.iter().peekable();
+    for (position, at) in messages {
+        let here = |it: &&Moved| (it.survivor.position, it.survivor.at) == (position, *at);
+        if let Some(it) = moves.next_if(here) {
+            *at = it.new_at;
+        }
+    }
+}

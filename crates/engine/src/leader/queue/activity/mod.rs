@@ -1,0 +1,132 @@
+//! The counters of one queue.
+
+mod served_keys;
+pub(crate) mod trend;
+
+use ahash::RandomState;
+
+use self::served_keys::ServedKeys;
+use self::trend::{Level, Trend};
+use super::Queue;
+use crate::manage::monitor::{Counter, Readings, Served};
+use crate::{DeadLetterReason, DeliveryBatch, Meter, Millis, Reading};
+
+/// A meter for each [`Counter`] that has had an event. Most queues use three of them.
+#[derive(Debug, Default)]
+pub(crate) struct Meters {
+    counters: Vec<(Counter, Meter)>,
+    by_reason: Option<Box<[u64; DeadLetterReason::ALL.len()]>>,
+}
+
+impl Meters {
+    #[inline]
+    pub(crate) fn add(&mut self, now: Millis, counter: Counter, count: usize) {
+        match self.counters.iter_mut().find(|it| it.0 == counter) {
+            Some((_, meter)) => meter.add(now, count as u64),
+            None => self.add_first(now, counter, count),
+        }
+    }
+
+    #[cold]
+    fn add_first(&mut self, now: Millis, counter: Counter, count: usize) {
+        let mut meter = Meter::default();
+        meter.add(now, count as u64);
+        self.counters.reserve_exact(1);
+        self.counters.push((counter, meter));
+    }
+
+    pub(crate) fn add_dead_letters(&mut self, now: Millis, why: DeadLetterReason, count: usize) {
+        self.add(now, Counter::DeadLetter, count);
+        let by_reason = self.by_reason.get_or_insert_default();
+        let mut totals = DeadLetterReason::ALL.iter().zip(by_reason.iter_mut());
+        if let Some((_, total)) = totals.find(|(reason, _)| **reason == why) {
+            *total += count as u64;
+        }
+    }
+
+    pub(crate) fn read(&self, now: Millis) -> Readings {
+        let mut counters = [Reading::ZERO; Counter::COUNT];
+        for (counter, meter) in &self.counters {
+            if let Some(reading) = counters.get_mut(*counter as usize) {
+                *reading = meter.read(now);
+            }
+        }
+        Readings {
+            counters,
+            by_reason: self.by_reason.as_deref().copied().unwrap_or_default(),
+        }
+    }
+}
+
+/// Allocated at a queue's first event, so that an unused queue pays only for the pointer.
+#[derive(Debug)]
+pub(crate) struct Activity {
+    pub(crate) meters: Meters,
+    pub(crate) trend: Trend,
+    keys: Option<Box<ServedKeys>>,
+}
+
+impl Activity {
+    /// The counters of a queue in which something happens at `now`.
+    #[inline]
+    pub(crate) fn of(queue: &mut Queue, now: Millis) -> &mut Self {
+        queue.active_at = now;
+        let activity = queue.activity.take();
+        let activity = activity.unwrap_or_else(|| Self::new(queue, now));
+        queue.activity.insert(activity)
+    }
+
+    #[cold]
+    fn new(queue: &Queue, now: Millis) -> Box<Self> {
+        Box::new(Self {
+            meters: Meters::default(),
+            trend: Trend::new(now, Level::of(queue)),
+            keys: None,
+        })
+    }
+
+    /// Call after changing a queue.
+    #[inline]
+    pub(crate) fn on_change(queue: &mut Queue, now: Millis) {
+        let level = Level::of(queue);
+        if let Some(activity) = &mut queue.activity {
+            activity.trend.set(now, level);
+        }
+    }
+
+    pub(crate) fn add_keys(&mut self, now: Millis, batch: &DeliveryBatch, hasher: &RandomState) {
+        let new = || Box::new(ServedKeys::new(hasher.clone()));
+        let keys = self.keys.get_or_insert_with(new);
+        for item in &batch.items {
+            keys.add(now, item.fairness_key.of(&batch.keys));
+        }
+    }
+
+    pub(crate) const fn has_served_keys(&self) -> bool {
+        self.keys.is_some()
+    }
+
+    /// The `top` keys by recent deliveries.
+    pub(crate) fn served(&self, now: Millis, top: usize) -> Served {
+        let all = self.meters.read(now).deliver_get();
+        let mut keys = match &self.keys {
+            Some(keys) => keys.read(now, all),
+            None => vec![(&[][..], all)],
+        };
+        keys.retain(|(_, it)| it.total > 0);
+        keys.sort_unstable_by_key(|(key, it)| {
+            (core::cmp::Reverse((it.rate_milli, it.total)), *key)
+        });
+        let text = |key| String::from_utf8_lossy(key).into_owned();
+        Served {
+            keys: keys.iter().take(top).map(|it| (text(it.0), it.1)).collect(),
+            omitted: keys.len().saturating_sub(top),
+            all,
+        }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let meters = size_of_val(self.meters.counters.as_slice());
+        size_of::<Self>() + meters + self.keys.as_ref().map_or(0, |it| it.memory_bytes())
+    }
+}

@@ -1,0 +1,131 @@
+//! How a queue's depths changed recently, and for how long its consumers were saturated.
+//!
+//! The windows are those of [`crate::Meter`].
+
+use tanda_model::meter::WINDOW_MS;
+
+use crate::Millis;
+use crate::leader::queue::Queue;
+
+/// The state of a queue between two changes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Level {
+    /// All, ready and unacknowledged messages.
+    depths: [u64; 3],
+    /// Messages are ready, and no consumer can take one.
+    is_saturated: bool,
+}
+
+impl Level {
+    #[inline]
+    pub(crate) fn of(queue: &Queue) -> Self {
+        let ready = queue.ready();
+        Self {
+            depths: [queue.messages(), ready, queue.in_flight()],
+            is_saturated: ready > 0 && (queue.consumers.is_empty() || !queue.can_deliver()),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Trend {
+    level: Level,
+    /// When `level` was set.
+    since: Millis,
+    window_end: Millis,
+    window: Window,
+    window_before: Window,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Window {
+    /// The depths at its start.
+    depths: [u64; 3],
+    saturated_ms: u64,
+}
+
+impl Trend {
+    pub(super) fn new(now: Millis, level: Level) -> Self {
+        let window = Window {
+            depths: level.depths,
+            saturated_ms: 0,
+        };
+        Self {
+            level,
+            since: now,
+            window_end: window_start(now).after_ms(WINDOW_MS),
+            window,
+            window_before: window,
+        }
+    }
+
+    #[inline]
+    pub(super) fn set(&mut self, now: Millis, level: Level) {
+        if now >= self.window_end {
+            self.advance(window_start(now));
+        }
+        self.window.saturated_ms += self.saturated_ms(self.since, now);
+        (self.level, self.since) = (level, now);
+    }
+
+    /// The change per second of each depth, and the share of time that was not saturated.
+    pub(crate) fn read(mut self, now: Millis, level: Level) -> ([f64; 3], f64) {
+        self.set(now, level);
+        let span_ms = (WINDOW_MS + now.0 % WINDOW_MS) as f64;
+        let mut rates = [0.0; 3];
+        let changes = level.depths.into_iter().zip(self.window_before.depths);
+        for (rate, (depth, before)) in rates.iter_mut().zip(changes) {
+            *rate = (depth as f64 - before as f64) * 1000.0 / span_ms;
+        }
+        let saturated_ms = self.window_before.saturated_ms + self.window.saturated_ms;
+        (rates, (1.0 - saturated_ms as f64 / span_ms).max(0.0))
+    }
+
+    fn advance(&mut self, start: Millis) {
+        let unchanged = Window {
+            depths: self.level.depths,
+            saturated_ms: 0,
+        };
+        let is_next = start == self.window_end;
+        self.window_before = if is_next { self.window } else { unchanged };
+        let from = self.since.max(Millis(start.0.saturating_sub(WINDOW_MS)));
+        self.window_before.saturated_ms += self.saturated_ms(from, start);
+        (self.window, self.since) = (unchanged, start);
+        self.window_end = start.after_ms(WINDOW_MS);
+    }
+
+    const fn saturated_ms(&self, from: Millis, to: Millis) -> u64 {
+        if self.level.is_saturated {
+            from.until(to)
+        } else {
+            0
+        }
+    }
+}
+
+const fn window_start(now: Millis) -> Millis {
+    Millis(now.0 - now.0 % WINDOW_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn level(depth: u64, is_saturated: bool) -> Level {
+        Level {
+            depths: [depth, depth, 0],
+            is_saturated,
+        }
+    }
+
+    #[test]
+    fn a_change_counts_for_two_windows_and_saturation_for_as_long_as_it_lasts() {
+        let mut trend = Trend::new(Millis(10_000), level(100, false));
+        trend.set(Millis(13_000), level(20, true));
+        let read = |at| trend.read(Millis(at), level(20, true));
+        assert_eq!(read(18_000), ([-10.0, -10.0, 0.0], 0.375));
+        for at in [20_000, 24_999, 1_000_000] {
+            assert_eq!(read(at), ([0.0; 3], 0.0), "at {at}");
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! What a queue knows about its consumers and their leases.
+
+use super::Queue;
+use super::leases::Lease;
+use crate::state::queue::entries::{Location, Slot};
+use crate::{Millis, SettleItem};
+
+impl Queue {
+    /// Whether the message leased to `consumer` at `at` is still leased to it.
+    pub(crate) fn is_held(&self, consumer: u64, at: Millis, slot: Slot) -> bool {
+        let entry = self.entries.live(slot);
+        let Some(entry) = entry.filter(|it| it.location == Location::Leased) else {
+            return false;
+        };
+        let lease = self.leases.find(entry.id);
+        lease.is_some_and(|it| it.consumer == consumer && it.slot == slot && it.since == at)
+    }
+
+    /// The lease that a settlement refers to.
+    pub(crate) fn lease_for(&self, item: &SettleItem) -> Option<Lease> {
+        let lease = self.leases.find(item.id);
+        lease.filter(|lease| {
+            (item.queue).matches_lease(lease.consumer, || self.entries.at(lease.slot).deliveries)
+        })
+    }
+
+    pub(crate) fn has_single_active(&self) -> bool {
+        let policy = self.config().amqp.as_ref();
+        policy.is_some_and(|policy| policy.single_active_consumer)
+    }
+
+    /// Whether the consumer is eligible under the single active consumer rule.
+    pub(crate) fn may_serve(&self, consumer: u32) -> bool {
+        !self.has_single_active() || self.active == Some(consumer)
+    }
+
+    /// Whether deliveries are logged, so that leases or the redelivered flag survive a restart.
+    pub(crate) fn remembers_deliveries(&self) -> bool {
+        !self.is_fast() || self.config().amqp.is_some()
+    }
+
+    /// Whether deliveries do not wait for the log, which then lacks some changes of leases.
+    #[inline]
+    pub(crate) fn is_fast(&self) -> bool {
+        !self.logs_leases(self.config())
+    }
+
+    /// Whether a lease is that of this consumer, delivery count and redrive count. The consumer of
+    /// an inherited lease is not known.
+    pub(crate) fn is_delivery(&self, lease: Lease, delivery: (u64, u32, u32)) -> bool {
+        let (entry, (consumer, deliveries, redrives)) = (self.entries.at(lease.slot), delivery);
+        (lease.consumer == consumer || lease.consumer == 0)
+            && (entry.deliveries, u32::from(entry.redrives)) == (deliveries, redrives)
+    }
+
+    /// When the queue expires unless it is used. Pending at-least-once dead letters prevent expiry.
+    pub(crate) fn unused_until(&self) -> Option<Millis> {
+        let expires_ms = self.config().amqp.as_ref()?.expires_ms?;
+        let holds_dead_letters = self.keeps_dead_letters() && self.pending_dead_letters.len() > 0;
+        (!self.has_consumers() && !holds_dead_letters).then(|| self.used_at.after_ms(expires_ms))
+    }
+}

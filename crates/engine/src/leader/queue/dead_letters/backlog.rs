@@ -1,0 +1,58 @@
+//! One queue's messages that await dead-lettering, and its counters.
+
+use std::collections::VecDeque;
+
+use super::waiting::Waiting;
+use crate::DeadLetterProblem;
+use crate::leader::x_death::death::Reason;
+use crate::state::queue::entries::{Entry, Slot};
+
+/// Expiry pauses while this many messages await dead-lettering.
+const PENDING_MAX: usize = 1024;
+
+/// A queue's messages that are being dead-lettered.
+#[derive(Debug, Default)]
+pub(crate) struct PendingDeadLetters {
+    pub(crate) line: VecDeque<(Slot, Reason)>,
+    /// Messages awaiting a retry.
+    pub(crate) waiting: Waiting,
+    /// Messages sent to the dead-letter exchange since startup.
+    pub(crate) sent: u64,
+    /// Dead letters since startup that did not reach all their target queues.
+    pub(crate) dropped: u64,
+    /// The reason of the newest dead letter since startup.
+    pub(crate) last_reason: Option<Reason>,
+    /// Why the newest dropped dead letter was dropped.
+    pub(crate) last_drop: Option<DeadLetterProblem>,
+    /// Messages that a redrive is sending to another group.
+    pub(crate) relayed: usize,
+    /// Whether the queue is in the engine's work list.
+    pub(crate) listed: bool,
+}
+
+impl PendingDeadLetters {
+    pub(crate) fn len(&self) -> usize {
+        self.line.len() + self.waiting.len() + self.relayed
+    }
+
+    /// Whether there is no work, and nothing to report.
+    pub(crate) fn is_unused(&self) -> bool {
+        let has_work = self.len() > 0 || self.listed || self.waiting.next_deadline().is_some();
+        !has_work && self.sent + self.dropped == 0 && self.last_reason.is_none()
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.line.capacity() * size_of::<(Slot, Reason)>() + self.waiting.memory_bytes()
+    }
+
+    /// How many more messages may be queued for dead-lettering.
+    pub(crate) fn room(&self) -> usize {
+        PENDING_MAX.saturating_sub(self.line.len())
+    }
+
+    pub(crate) fn reason_of(&self, slot: Slot, entry: &Entry) -> Option<&'static str> {
+        let waiting = self.waiting.at(entry.position).map(|it| it.reason);
+        let in_line = || Some(self.line.iter().find(|(it, _)| *it == slot)?.1);
+        waiting.or_else(in_line).map(Reason::name)
+    }
+}

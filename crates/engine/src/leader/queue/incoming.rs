@@ -1,0 +1,255 @@
+//! A message being published, and the computation of its deduplication and ordering keys.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use tanda_model::key_hash::{Properties, WHOLE_QUEUE, key_hash};
+
+use super::Queue;
+use super::parking::NextTry;
+use crate::leader::x_death::copies::marks_dead_letter;
+use crate::state::queue::unclassified::Unclassified;
+use crate::{
+    Content, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, Overflow, PublishError,
+    PublishItem, QueueKind, idempotency_hash,
+};
+
+/// A new message's properties, from the publish request or a script result.
+#[derive(Clone, Debug)]
+pub(crate) struct Incoming<'a> {
+    /// Headers and payload.
+    pub(crate) content: &'a [u8],
+    /// The buffer holding the content and the offset in it, if the buffer may be retained.
+    pub(crate) buffer: Option<(&'a Bytes, u32)>,
+    pub(crate) form: Form,
+    /// Encoded script attributes; empty = none.
+    pub(crate) attributes: &'a [u8],
+    pub(crate) key: &'a str,
+    pub(crate) weight: u32,
+    pub(crate) idempotency_key: &'a [u8],
+    pub(crate) delay_ms: u64,
+    /// Time to live.
+    pub(crate) ttl_ms: Option<u64>,
+    pub(crate) priority: u8,
+    pub(crate) transient: bool,
+    /// Set if the message is unclassified.
+    pub(crate) parked: Option<NewParked>,
+}
+
+/// The state of a new message whose script failed.
+#[derive(Clone, Debug)]
+pub(crate) struct NewParked {
+    pub(crate) known: Unclassified,
+    pub(crate) next: NextTry,
+    pub(crate) error: String,
+}
+
+/// Hashes of a message's deduplication and ordering keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct MessageKeys {
+    pub(crate) dedup: Option<u128>,
+    pub(crate) group: Option<u128>,
+}
+
+impl<'a> Incoming<'a> {
+    /// Uses the producer's values.
+    pub(crate) fn new(item: &PublishItem, data: &'a Bytes) -> Self {
+        Self {
+            content: item.content.of(data),
+            buffer: Some((data, item.content.start)),
+            form: item.form,
+            attributes: &[],
+            key: item.fairness_key.text(data),
+            weight: item.weight,
+            idempotency_key: item.idempotency_key.map_or(&[], |span| span.of(data)),
+            delay_ms: item.delay_ms,
+            ttl_ms: item.ttl_ms,
+            priority: item.priority,
+            transient: item.transient,
+            parked: None,
+        }
+    }
+
+    /// The bytes that the message adds to its queue.
+    pub(crate) const fn stored_bytes(&self) -> u64 {
+        (self.content.len() + self.attributes.len()) as u64
+    }
+
+    fn properties(&self) -> Properties<'a> {
+        Properties {
+            form: self.form,
+            content: self.content,
+            attributes: self.attributes,
+            fairness_key: self.key.as_bytes(),
+            idempotency_key: self.idempotency_key,
+        }
+    }
+}
+
+/// Whether a script may supply a part of the key.
+fn needs_script(parts: &[KeyPart]) -> bool {
+    parts.iter().any(|part| match part.kind {
+        KeyKind::FairnessKey | KeyKind::Attribute => true,
+        KeyKind::Header | KeyKind::IdempotencyKey | KeyKind::Payload | KeyKind::AllHeaders => false,
+    })
+}
+
+/// Checks a new message against one queue, and computes its keys there.
+pub(crate) struct Intake<'a> {
+    pub(crate) queue: &'a Queue,
+    pub(crate) limits: &'a Limits,
+}
+
+impl Intake<'_> {
+    pub(crate) fn keys_before_script(
+        &self,
+        new: &Incoming<'_>,
+    ) -> Result<(MessageKeys, NewParked), PublishError> {
+        let mut keys = self.unclassified_message_keys(new)?;
+        let mut known = Unclassified::default();
+        let config = &self.queue.config();
+        if config.dedup_needs_script() {
+            known.dedup = keys.dedup.take();
+            let mut parts = config.dedup_key.iter().flatten();
+            if parts.any(|part| part.kind == KeyKind::IdempotencyKey) {
+                known.idempotency_key = new.idempotency_key.into();
+            }
+        }
+        let parked = NewParked {
+            known,
+            next: NextTry::Soon,
+            error: String::new(),
+        };
+        Ok((keys, parked))
+    }
+
+    /// Computes the message's keys; fails if it is too large or lacks a required ordering key.
+    pub(crate) fn message_keys(&self, new: &Incoming<'_>) -> Result<MessageKeys, PublishError> {
+        self.check_size(new)?;
+        let queue = self.queue;
+        let group = match &queue.config().ordering {
+            Ordering::None => None,
+            Ordering::Queue => Some(WHOLE_QUEUE),
+            Ordering::Key { key, missing } => match (key_hash(key, new.properties()), missing) {
+                (None, MissingOrderingKey::Reject) => return Err(PublishError::OrderingKeyMissing),
+                (hash, _) => hash,
+            },
+        };
+        let dedup = self.dedup_of(new);
+        Ok(MessageKeys { dedup, group })
+    }
+
+    /// The hash of a message's deduplication key.
+    pub(crate) fn dedup_of(&self, new: &Incoming<'_>) -> Option<u128> {
+        match &self.queue.config().dedup_key {
+            Some(parts) => key_hash(parts, new.properties()),
+            None if new.idempotency_key.is_empty() => None,
+            None => Some(idempotency_hash(new.idempotency_key)),
+        }
+    }
+
+    /// Computes provisional keys for an unclassified message from the producer's values. A required
+    /// ordering key may be missing if a script can still supply it.
+    pub(crate) fn unclassified_message_keys(
+        &self,
+        new: &Incoming<'_>,
+    ) -> Result<MessageKeys, PublishError> {
+        match (self.message_keys(new), &self.queue.config().ordering) {
+            (Err(PublishError::OrderingKeyMissing), Ordering::Key { key, .. })
+                if needs_script(key) =>
+            {
+                let dedup = self.dedup_of(new);
+                Ok(MessageKeys { dedup, group: None })
+            }
+            (keys, _) => keys,
+        }
+    }
+
+    pub(crate) fn check_size(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
+        let max = self.limits.message_bytes_max as usize;
+        // A dead letter passed this check before its history was added.
+        let is_dead_letter = marks_dead_letter(new.attributes);
+        if new.content.len() <= max || is_dead_letter {
+            return Ok(());
+        }
+        let body = Content::new(new.form, new.content).payload();
+        let has_fitting_body = body.is_ok_and(|body| body.len() <= max);
+        if !has_fitting_body || new.content.len() - max > Limits::HEADERS_BYTES_MAX {
+            return Err(PublishError::TooLarge);
+        }
+        Ok(())
+    }
+
+    /// Fails if the queue is full and rejects overflow. Not called for duplicates, which need no
+    /// space.
+    pub(crate) fn check_capacity(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
+        let queue = self.queue;
+        let refuses = queue.overflow() == Some(Overflow::Reject);
+        // For a dead letter, `dead_letter_target` decides whether waiting dead letters count.
+        let counts_waiting = !marks_dead_letter(new.attributes);
+        if (refuses && queue.is_full_for(new.form, new.content, 0))
+            || (counts_waiting && queue.is_full_of_dead_letters(new, 0))
+        {
+            return Err(PublishError::QueueFull);
+        }
+        Ok(())
+    }
+}
+
+/// The limit of the record format.
+const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;
+/// The lowest priority that counts as high in a quorum queue, as in RabbitMQ 4.0.
+const QUORUM_HIGH_PRIORITY: u8 = 5;
+
+impl Queue {
+    /// The message's own fairness key, or else the value of the queue's `x-fairness-key` header.
+    pub(crate) fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
+        let name = match &self.config().amqp {
+            _ if !new.key.is_empty() => None,
+            Some(declared) => declared.fairness_key.as_ref(),
+            None => self.policy.fairness_key(),
+        };
+        let content = Content::new(new.form, new.content);
+        let key = match name.and_then(|name| content.header(name.as_bytes())) {
+            Some(Cow::Borrowed(value)) => String::from_utf8_lossy(value),
+            Some(Cow::Owned(value)) => String::from_utf8_lossy(&value).into_owned().into(),
+            None => Cow::Borrowed(new.key),
+        };
+        // Truncate long header values; those with the same prefix share a key.
+        let len = key.floor_char_boundary(FAIRNESS_KEY_BYTES_MAX);
+        match key {
+            Cow::Borrowed(key) => Cow::Borrowed(key.get(..len).unwrap_or_default()),
+            Cow::Owned(mut key) => {
+                key.truncate(len);
+                Cow::Owned(key)
+            }
+        }
+    }
+
+    /// Whether a new message is transient. A quorum queue persists every message.
+    pub(crate) fn takes_as_transient(&self, new: &Incoming<'_>) -> bool {
+        match &self.config().amqp {
+            Some(policy) if policy.kind == QueueKind::Quorum => false,
+            Some(policy) => new.transient || policy.is_transient(),
+            None => new.transient,
+        }
+    }
+
+    /// The effective priority. Declared queues clamp it to `x-max-priority` (default 0); quorum
+    /// queues without that argument have two levels.
+    pub(crate) fn priority(&self, new: &Incoming<'_>) -> u8 {
+        match &self.config().amqp {
+            None => new.priority,
+            Some(policy) if policy.kind == QueueKind::Quorum && policy.max_priority.is_none() => {
+                u8::from(new.priority >= QUORUM_HIGH_PRIORITY)
+            }
+            Some(policy) => new.priority.min(policy.max_priority.unwrap_or(0)),
+        }
+    }
+
+    /// Whether new messages must wait for a script, or behind others that do.
+    pub(crate) fn holds_publishes(&self) -> bool {
+        let hooks = self.hooks.as_ref();
+        hooks.is_some_and(|hooks| hooks.holds_publishes())
+    }
+}

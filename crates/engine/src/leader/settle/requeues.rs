@@ -1,0 +1,64 @@
+//! Decides how long a failed or requeued message waits, and logs requeues.
+
+use tanda_model::ids::QueueIndex;
+use tanda_model::policy::delayed_retry::RequeueCause;
+
+use crate::leader::context::Cx;
+use crate::leader::queue::retry::RetryRules;
+use crate::leader::store::lease_log::Timed;
+use crate::record::Kind;
+use crate::state::messages::LeaseChange;
+use crate::state::queue::entries::Slot;
+use crate::{Engine, Millis};
+
+/// The requeues of one queue that are applied and not yet logged.
+#[derive(Debug, Default)]
+pub(super) struct Requeues {
+    pub(super) failed: Timed,
+    postponed: Timed,
+    pub(super) ready: Vec<u64>,
+}
+
+impl Requeues {
+    /// Ends a lease. The message is ready at once, unless the queue's delayed retry applies.
+    pub(super) fn requeue(
+        &mut self,
+        engine: &mut Engine,
+        now: Millis,
+        index: QueueIndex,
+        slot: Slot,
+        cause: RequeueCause,
+    ) {
+        let queue = engine.state.queues.at(index);
+        let (position, retry) = (
+            queue.logged_position(slot),
+            RetryRules(queue).delayed_retry(),
+        );
+        let delay_ms = retry.and_then(|it| it.delay_ms(cause, queue.entries.at(slot).failures));
+        let due = delay_ms.map(|ms| now.after_ms(ms));
+        // A failure lengthens the later delays, even if it has none itself.
+        let is_failure = retry.is_some() && cause == RequeueCause::Failed;
+        let change = match due {
+            None if !is_failure => {
+                self.ready.extend(position);
+                LeaseChange::Requeued
+            }
+            Some(due) if !is_failure && engine.config.cluster_version >= 2 => {
+                self.postponed.push(position, due);
+                LeaseChange::Postponed(due)
+            }
+            _ => {
+                self.failed.push(position, due.unwrap_or(now));
+                LeaseChange::Failed(due.unwrap_or(now))
+            }
+        };
+        engine.change_lease(index, slot, change);
+        engine.state.queues.at_mut(index).requeue(slot, due);
+    }
+
+    pub(super) fn write(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, index: QueueIndex) {
+        engine.write_timed(cx, index, Kind::Failed, &mut self.failed);
+        engine.write_timed(cx, index, Kind::Postponed, &mut self.postponed);
+        engine.write_requeued(cx, index, &mut self.ready);
+    }
+}

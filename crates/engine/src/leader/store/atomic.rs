@@ -1,0 +1,273 @@
+//! Groups records so that they apply atomically.
+//!
+//! The records of one step may span several log batches, and a crash may keep only some of them.
+//! Records that must stay together are therefore nested in one `Atomic` record. Its log position is
+//! unknown while it is built, so contents in it have *relative* positions (offsets from its start)
+//! until it is appended.
+
+use bytes::{Buf, Bytes};
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::queue::incoming::Incoming;
+use crate::record::atomic::{HEADER, LENGTH, RELATIVE, absolute, is_relative};
+use crate::record::{Kind, begin, put_long};
+use crate::state::queue::entries::Slot;
+use crate::state::queues::Queues;
+use crate::{ContentRead, Engine, Journal, Lsn, PageSlot, PublishError, QueueId};
+
+/// Maximum record bytes per message and queue, excluding content and keys (a record of its own with
+/// every field). Also bounds a settlement.
+const MESSAGE_BYTES_MAX: usize = 160;
+
+/// Bytes remaining in an atomic step's record. An oversized record fails the log, so any step whose
+/// size a client controls must reserve here first.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AtomicBudget(usize);
+
+impl AtomicBudget {
+    pub(crate) fn take_settlements(&mut self, count: usize) -> Result<(), PublishError> {
+        self.take(count.saturating_mul(MESSAGE_BYTES_MAX))
+    }
+
+    /// Reserves the content once and the keys once per target queue.
+    pub(crate) fn take_message(
+        &mut self,
+        new: &Incoming<'_>,
+        queues: &Queues<Queue>,
+        targets: impl IntoIterator<Item = QueueIndex>,
+    ) -> Result<(), PublishError> {
+        self.take(new.content.len() + new.attributes.len())?;
+        targets.into_iter().try_for_each(|index| {
+            let keys = queues.at(index).fairness_key(new).len() + new.idempotency_key.len();
+            self.take(MESSAGE_BYTES_MAX + keys)
+        })
+    }
+
+    fn take(&mut self, bytes: usize) -> Result<(), PublishError> {
+        self.0 = self.0.checked_sub(bytes).ok_or(PublishError::TooLarge)?;
+        Ok(())
+    }
+}
+
+/// State of the atomic step in progress.
+#[derive(Debug, Default)]
+pub(crate) struct Atomic {
+    is_open: bool,
+    /// Messages whose contents have relative positions.
+    placed: Vec<(QueueIndex, Slot)>,
+    /// Queues that received messages; their length limits are enforced after the step.
+    stored_in: Vec<QueueIndex>,
+    /// Other queues whose replies depend on the step.
+    touched: Vec<QueueIndex>,
+    /// Buffer reused between steps.
+    record: Vec<u8>,
+}
+
+impl Atomic {
+    pub(crate) const fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    /// Registers a message whose content is in this record.
+    pub(crate) fn note_placed(&mut self, index: QueueIndex, slot: Slot) {
+        self.placed.push((index, slot));
+    }
+
+    pub(crate) fn note_stored(&mut self, index: QueueIndex) {
+        if self.stored_in.last() != Some(&index) {
+            self.stored_in.push(index);
+        }
+    }
+
+    /// Makes the queue's replies and deliveries wait for this record.
+    pub(crate) fn note_touched(&mut self, index: QueueIndex) {
+        if self.touched.last() != Some(&index) {
+            self.touched.push(index);
+        }
+    }
+
+    pub(crate) fn release_buffer(&mut self) {
+        self.record = Vec::new();
+    }
+
+    pub(crate) const fn memory_bytes(&self) -> usize {
+        self.record.capacity()
+    }
+}
+
+/// A journal that buffers appended records and delegates everything else.
+struct BufferedJournal<'a> {
+    journal: &'a mut dyn Journal,
+    /// The start of the record, up to its last large content.
+    parts: Vec<Bytes>,
+    parts_bytes: usize,
+    /// The rest of the record.
+    record: Vec<u8>,
+    count: u32,
+}
+
+impl BufferedJournal<'_> {
+    /// Appends the record, and returns the position to which the relative ones are added.
+    fn finish(&mut self) -> Lsn {
+        let skipped = match self.count {
+            0 => return Lsn::ZERO,
+            // A single record is already atomic.
+            1 => HEADER + LENGTH,
+            _ => 0,
+        };
+        let at = if let Some(first) = self.parts.first_mut() {
+            first.advance(skipped);
+            self.parts.push(core::mem::take(&mut self.record).into());
+            self.journal.append_parts(&self.parts)
+        } else {
+            self.journal
+                .append(self.record.get(skipped..).unwrap_or_default())
+        };
+        Lsn(at.0.saturating_sub(skipped as u64))
+    }
+}
+
+impl Journal for BufferedJournal<'_> {
+    fn append(&mut self, record: &[u8]) -> Lsn {
+        put_long(&mut self.record, record);
+        self.count += 1;
+        Lsn(RELATIVE | (self.parts_bytes + self.record.len() - record.len()) as u64)
+    }
+
+    fn append_parts(&mut self, parts: &[Bytes]) -> Lsn {
+        let len: usize = parts.iter().map(Bytes::len).sum();
+        let prefix = u32::try_from(len).unwrap_or(u32::MAX);
+        self.record.extend_from_slice(&prefix.to_be_bytes());
+        let start = self.parts_bytes + self.record.len();
+        self.parts.push(core::mem::take(&mut self.record).into());
+        self.parts.extend_from_slice(parts);
+        self.parts_bytes = start + len;
+        self.count += 1;
+        Lsn(RELATIVE | start as u64)
+    }
+
+    fn end(&self) -> Lsn {
+        self.journal.end()
+    }
+
+    fn order(&self) -> Lsn {
+        self.journal.order()
+    }
+
+    fn has_room_for(&self, bytes: usize) -> bool {
+        self.journal
+            .has_room_for(self.parts_bytes + self.record.len() + bytes)
+    }
+
+    fn read_content(&mut self, at: Lsn, len: u32, into: &mut Vec<u8>) -> ContentRead {
+        if !is_relative(at) {
+            return self.journal.read_content(at, len, into);
+        }
+        let mut start = usize::try_from(at.0 & !RELATIVE).unwrap_or(usize::MAX);
+        let parts = self.parts.iter().map(|part| &**part);
+        let found = parts.chain([&*self.record]).find_map(|part| {
+            let rest = part.get(start..).filter(|rest| !rest.is_empty());
+            start = start.saturating_sub(part.len());
+            rest
+        });
+        match found.unwrap_or_default().get(..len as usize) {
+            Some(bytes) => {
+                into.extend_from_slice(bytes);
+                ContentRead::Cached
+            }
+            None => ContentRead::Unavailable,
+        }
+    }
+
+    fn write_page(&mut self, page: &[u8]) -> Option<PageSlot> {
+        self.journal.write_page(page)
+    }
+
+    fn read_page(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
+        self.journal.read_page(slot, into)
+    }
+
+    fn journal_deliveries(&mut self, record: &[u8]) {
+        self.journal.journal_deliveries(record);
+    }
+
+    fn free_page(&mut self, slot: PageSlot) {
+        self.journal.free_page(slot);
+    }
+}
+
+impl Engine {
+    pub(crate) const fn atomic_budget(&self) -> AtomicBudget {
+        AtomicBudget(self.config.limits.atomic_bytes_max)
+    }
+
+    /// Runs a step whose records survive a crash together or not at all. What it stores must fit
+    /// its [`AtomicBudget`].
+    ///
+    /// No message stored by the step is removed during it: length limits are enforced afterwards.
+    /// Register queues that change without receiving messages with [`Atomic::note_touched`].
+    pub(crate) fn atomically<T>(
+        &mut self,
+        cx: &mut Cx<'_>,
+        step: impl FnOnce(&mut Self, &mut Cx<'_>) -> T,
+    ) -> T {
+        self.finish_store(cx);
+        debug_assert!(!self.atomic.is_open, "an atomic step within another");
+        self.atomic.is_open = true;
+        let mut record = core::mem::take(&mut self.atomic.record);
+        begin(&mut record, Kind::Atomic, QueueId(0), cx.now);
+        let mut buffered = BufferedJournal {
+            journal: cx.journal,
+            parts: Vec::new(),
+            parts_bytes: 0,
+            record,
+            count: 0,
+        };
+        let inner = &mut Cx {
+            now: cx.now,
+            journal: &mut buffered,
+            out: cx.out,
+        };
+        let result = step(self, inner);
+        self.finish_store(inner);
+        let base = buffered.finish();
+        let (record, count) = (buffered.record, buffered.count);
+        self.atomic.is_open = false;
+        self.finish_atomic(cx, base, count);
+        if record.capacity() <= 4 << 20 {
+            self.atomic.record = record;
+        }
+        result
+    }
+
+    fn finish_atomic(&mut self, cx: &mut Cx<'_>, base: Lsn, count: u32) {
+        let end = cx.journal.end();
+        let mut placed = core::mem::take(&mut self.atomic.placed);
+        for (index, slot) in placed.drain(..) {
+            let queue = &mut self.state.queues.at_mut(index).state;
+            let at = absolute(queue.entries.at(slot).at, base);
+            queue.locate(slot, at, &mut self.storage.segments);
+        }
+        self.atomic.placed = placed;
+        let mut touched = core::mem::take(&mut self.atomic.touched);
+        for index in touched.drain(..) {
+            let queue = self.state.queues.at_mut(index);
+            (queue.last_lsn, queue.stored_lsn) = (end, end);
+            self.touch(index);
+        }
+        self.atomic.touched = touched;
+        let mut stored_in = core::mem::take(&mut self.atomic.stored_in);
+        // A step that wrote no record has nothing to wait for.
+        for index in stored_in.iter().filter(|_| count > 0) {
+            let queue = self.state.queues.at_mut(*index);
+            (queue.last_lsn, queue.stored_lsn) = (end, end);
+        }
+        for index in stored_in.drain(..) {
+            self.drop_overflow(cx, index);
+            self.touch(index);
+        }
+        self.atomic.stored_in = stored_in;
+    }
+}

@@ -1,0 +1,346 @@
+//! Atomic publishes and settlements.
+//!
+//! Everything is validated first, then applied in one atomic step. A transaction fails if its
+//! consumer has lost a message that it settles, because another delivery repeats that work.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_routing::budget::COPY_STEPS;
+use tanda_routing::{LastRoute, WatchMatch};
+
+use crate::leader::context::Cx;
+use crate::leader::deferred::{DIVERTED, emit_reasons};
+use crate::leader::enqueue::targets::{Planned, Target};
+use crate::leader::publish::last_target::LastTarget;
+use crate::leader::publish::routed::watched;
+use crate::leader::publish::{BatchItem, routes_of};
+use crate::leader::queue::incoming::Incoming;
+use crate::leader::queue::retry::RetryRules;
+use crate::leader::store::atomic::AtomicBudget;
+use crate::record::POSITIONS_MAX;
+use crate::{
+    Engine, Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
+    PublishResult, PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError,
+    SettleItem, SettleQueue, SettleResult, Settlement,
+};
+
+/// The result of valid messages in a transaction that failed for another reason.
+const NOT_STORED: PublishResult = PublishResult::Stored(MessageId::NIL);
+
+/// Routing budget of a transaction, which cannot yield: a fixed part plus a part per message.
+/// Copies to queues are limited by [`AtomicBudget`] instead.
+const ROUTING_STEPS_MAX: u64 = 8 << 20;
+const ROUTING_STEPS_PER_MESSAGE: u64 = 32;
+
+type Checked = Result<Receivers, PublishError>;
+
+/// The validated targets and watches of one message.
+struct Receivers {
+    targets: Vec<Target>,
+    watches: Vec<WatchMatch>,
+    /// The exchange that counts the message.
+    exchange: Option<ExchangeId>,
+    /// The number of targets in other groups.
+    diverted: usize,
+}
+
+/// Whether this settlement fails the transaction.
+fn is_refusal(result: &SettleResult) -> bool {
+    !matches!(result, Ok(_) | Err(SettleError::MessageNotFound))
+}
+
+/// Whether a consumer relies on still holding the message.
+const fn needs_lease(item: &SettleItem) -> bool {
+    matches!(
+        item.queue,
+        SettleQueue::Held { .. } | SettleQueue::Delivered { .. }
+    ) && !item.settlement.is_requeue()
+}
+
+/// What the check of one message leaves for the next.
+#[derive(Default)]
+struct CheckProgress {
+    /// The index of the next message.
+    at: usize,
+    last: LastTarget,
+    route: LastRoute,
+    /// The messages that each queue is about to get.
+    coming: BTreeMap<QueueIndex, u64>,
+    planned: Planned,
+}
+
+impl Engine {
+    pub(crate) fn on_transaction(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        (publish, settle): (&PublishBatch, &SettleBatch),
+    ) {
+        self.finish_store(cx);
+        let mut room = self.atomic_budget();
+        let checked = match room.take_settlements(settle.items.len()) {
+            Ok(()) => self.check_publishes(cx, publish, &mut room),
+            // Errors are reported as message results, even if there are no messages.
+            Err(error) => vec![Err(error)],
+        };
+        let settled = self.check_settlements(settle);
+        let is_refused = checked.iter().any(Result::is_err) || settled.iter().any(is_refusal);
+        let (published, settled, after): (Vec<_>, _, _) = if is_refused {
+            self.routes.diverted.clear();
+            let published = checked.into_iter().map(|result| match result {
+                Ok(_) => NOT_STORED,
+                Err(error) => PublishResult::Refused(error),
+            });
+            (published.collect(), settled, self.catalog_lsn)
+        } else {
+            let (published, settled) = self.atomically(cx, |engine, cx| {
+                let published = engine.publish_checked(cx, publish, checked);
+                // A message is settled only once every group has what the transaction publishes.
+                let settled = match engine.routes.diverted.is_empty() {
+                    true => engine.settle_checked(cx, settle, &mut room),
+                    false => vec![Err(SettleError::Elsewhere); settle.items.len()],
+                };
+                (published, settled)
+            });
+            self.monitor.on_publish(publish, &published);
+            (published, settled, cx.journal.end())
+        };
+        let after = if publish.confirm { after } else { Lsn::ZERO };
+        let mut reasons = Reasons::default();
+        for result in &published {
+            self.add_reason(&mut reasons, *result);
+        }
+        self.emit_diverted(cx, reply);
+        emit_reasons(cx, reply, after, reasons);
+        let event = Event::Queue(reply.token, QueueEvent::Committed(published, settled));
+        cx.emit(reply.conn, after, event);
+    }
+
+    fn check_publishes(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &PublishBatch,
+        room: &mut AtomicBudget,
+    ) -> Vec<Checked> {
+        let mut progress = CheckProgress::default();
+        let mut checked: Vec<Checked> = Vec::with_capacity(batch.items.len());
+        let mut steps_limit = self.routing_steps() + ROUTING_STEPS_MAX;
+        for item in &batch.items {
+            checked.push(match checked.last() {
+                // Skip routing the rest, which would only block other clients.
+                Some(Err(error @ (PublishError::TooLarge | PublishError::RouteTooCostly))) => {
+                    Err(*error)
+                }
+                _ if self.routing_steps() > steps_limit => Err(PublishError::RouteTooCostly),
+                _ => self.check_publish(cx, item, batch, &mut progress, room),
+            });
+            progress.at += 1;
+            let stored = checked.last().and_then(|it| it.as_ref().ok());
+            let copies = stored.map_or(0, |it| it.targets.len());
+            steps_limit += ROUTING_STEPS_PER_MESSAGE + (COPY_STEPS * copies) as u64;
+        }
+        checked
+    }
+
+    fn check_publish(
+        &mut self,
+        cx: &mut Cx<'_>,
+        item: &PublishItem,
+        batch: &PublishBatch,
+        CheckProgress {
+            at,
+            last,
+            route,
+            coming,
+            planned,
+        }: &mut CheckProgress,
+        room: &mut AtomicBudget,
+    ) -> Checked {
+        let mut indexes = self.transaction_targets(item, batch, last, route)?;
+        let all = indexes.len();
+        indexes.retain(|index| !self.divert(batch, *at, *index));
+        let diverted = all - indexes.len();
+        self.check_pressure(cx, batch, &indexes)?;
+        let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
+        let watches = if is_routed { &*route.watches } else { &[] };
+        self.routes.charge_copies(indexes.len() + watches.len());
+        let new = Incoming::new(item, &batch.data);
+        room.take_message(&new, &self.state.queues, indexes.iter().copied())?;
+        let targets = indexes.into_iter().map(|index| {
+            let target = self.target(cx, index, &new, planned)?;
+            // Count earlier messages of this transaction, which are not stored yet.
+            let before = coming.entry(index).or_default();
+            let queue = self.state.queues.at(index);
+            let rejects = queue.overflow() == Some(Overflow::Reject);
+            if (rejects && queue.is_full_for(new.form, new.content, *before))
+                || queue.is_full_of_dead_letters(&new, *before)
+            {
+                return Err(PublishError::QueueFull);
+            }
+            *before += 1;
+            Ok(target)
+        });
+        Ok(Receivers {
+            targets: targets.collect::<Result<_, _>>()?,
+            watches: watches.to_vec(),
+            diverted,
+            exchange: route.exchange.filter(|_| is_routed),
+        })
+    }
+
+    /// An item's distinct target queues.
+    fn transaction_targets(
+        &mut self,
+        item: &PublishItem,
+        batch: &PublishBatch,
+        last: &mut LastTarget,
+        route: &mut LastRoute,
+    ) -> Result<Vec<QueueIndex>, PublishError> {
+        let mut indexes = match item.target {
+            PublishTarget::Refused(error) => return Err(error),
+            PublishTarget::Route | PublishTarget::Topic => {
+                self.router().find_route(batch, item, route);
+                let queues = route.queues()?.to_vec();
+                if queues
+                    .iter()
+                    .any(|it| self.state.queues.at(*it).is_dead_letter())
+                {
+                    return Err(PublishError::ReservedQueueName);
+                }
+                queues
+            }
+            PublishTarget::Name(name) => vec![self.publish_target(last, name, batch)?],
+            PublishTarget::Queues(routes) => {
+                let ids = routes_of(batch, routes).iter();
+                let found = ids.map(|id| {
+                    if let Some(as_of) = batch.as_of {
+                        return self.placed(*id, as_of);
+                    }
+                    let index = self.state.queues.index_of(*id);
+                    let index = index.ok_or(PublishError::QueueNotFound)?;
+                    if self.state.queues.at(index).is_dead_letter() {
+                        return Err(PublishError::ReservedQueueName);
+                    }
+                    Ok(index)
+                });
+                found.collect::<Result<Vec<_>, _>>()?
+            }
+        };
+        indexes.sort_unstable();
+        indexes.dedup();
+        Ok(indexes)
+    }
+
+    fn publish_checked(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &PublishBatch,
+        checked: Vec<Checked>,
+    ) -> Vec<PublishResult> {
+        let checked = batch.items.iter().zip(checked).enumerate();
+        let results = checked.map(|(at, (item, checked))| {
+            let (targets, seen, exchange, diverted) = match checked {
+                Ok(it) => (it.targets, it.watches, it.exchange, it.diverted),
+                Err(error) => return PublishResult::Refused(error),
+            };
+            if let Some(exchange) = exchange {
+                let new = BatchItem { item, batch, at };
+                self.count_publish(cx, new, exchange, targets.len() + seen.len() + diverted);
+            }
+            let placed = self.put_in_all(cx, &Incoming::new(item, &batch.data), targets);
+            let stored = placed.stored.map(PublishResult::Stored);
+            let duplicate = placed.duplicate.map(PublishResult::Duplicate);
+            let result = stored.or(duplicate).unwrap_or(if diverted > 0 {
+                DIVERTED
+            } else {
+                PublishResult::Unroutable
+            });
+            if seen.is_empty() {
+                return result;
+            }
+            let receivers = self.notify_watches_of(cx, item, batch, &seen);
+            watched(result, receivers)
+        });
+        results.collect()
+    }
+
+    pub(crate) fn settle_queue(
+        &self,
+        item: &SettleItem,
+        batch: &SettleBatch,
+    ) -> Option<QueueIndex> {
+        match item.queue {
+            SettleQueue::Name(name) | SettleQueue::Received { name, .. } => self
+                .state
+                .queues
+                .find_in(batch.vhost, name.text(&batch.data)),
+            SettleQueue::Id(id)
+            | SettleQueue::Held { queue: id, .. }
+            | SettleQueue::Delivered { queue: id, .. } => self.state.queues.index_of(id),
+        }
+    }
+
+    fn check_settlements(&self, batch: &SettleBatch) -> Vec<SettleResult> {
+        let mut seen = BTreeSet::new();
+        let results = batch.items.iter().map(|item| {
+            if let Settlement::Refused(error) = item.settlement {
+                return Err(error);
+            }
+            let index = self.settle_queue(item, batch);
+            let missing = self.missing_lease(index);
+            let index = index
+                .filter(|_| missing != SettleError::Elsewhere)
+                .ok_or(missing)?;
+            let lease = self.state.queues.at(index).lease_for(item);
+            let is_new = seen.insert((index, item.id));
+            match lease.filter(|_| is_new) {
+                Some(_) => Ok(Default::default()),
+                // A node of cluster version 1 would report the refusal as a success.
+                None if needs_lease(item) && self.config.cluster_version >= 2 => {
+                    Err(SettleError::Superseded)
+                }
+                None => Err(SettleError::MessageNotFound),
+            }
+        });
+        results.collect()
+    }
+
+    fn settle_checked(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &SettleBatch,
+        room: &mut AtomicBudget,
+    ) -> Vec<SettleResult> {
+        let mut results = Vec::with_capacity(batch.items.len());
+        let mut scratch = core::mem::take(&mut self.pass.settle);
+        let items = batch.items.iter();
+        let items = items.map(|item| (self.settle_queue(item, batch), item));
+        let items: Vec<_> = items.collect();
+        let runs = items.chunk_by(|a, b| a.0 == b.0);
+        for run in runs.flat_map(|run| run.chunks(POSITIONS_MAX)) {
+            let Some((Some(index), _)) = run.first() else {
+                results.extend(run.iter().map(|_| Err(SettleError::MessageNotFound)));
+                continue;
+            };
+            for (_, item) in run {
+                // `on_failure` is skipped, because its result would arrive after the commit.
+                let item = &RetryRules(self.state.queues.at(*index)).interpret(item);
+                results.push(self.settle_one(cx.now, *index, item, &batch.data, &mut scratch));
+            }
+            self.finish_settle(cx, *index, &mut scratch);
+            self.atomic.note_touched(*index);
+            let is_declared = self.state.queues.at(*index).config().amqp.is_some();
+            if core::mem::take(&mut scratch.any_requeued) && is_declared {
+                // Requeued messages count against the maximum length again.
+                self.atomic.note_stored(*index);
+            }
+            self.send_dead_letters_in_transaction(cx, *index, room);
+            if let Some(dead_letters) = self.state.queues.dead_letters_of(*index) {
+                self.atomic.note_touched(dead_letters);
+            }
+        }
+        self.pass.settle = scratch;
+        results
+    }
+}

@@ -1,0 +1,175 @@
+//! Builds a dead letter from a message, and reads and writes its `x-death` history.
+
+pub(crate) mod amqp;
+pub(crate) mod copies;
+pub(crate) mod death;
+mod fire;
+pub(crate) mod origin;
+#[cfg(test)]
+mod tests;
+
+use self::copies::Copies;
+use self::death::{History, Reason};
+use crate::record::put_long;
+use crate::{Content, DeadLetterCause, Form, MessageId, Millis, WallOffset};
+
+/// The header with a message's fairness key.
+const FAIRNESS_KEY: &[u8] = b"x-fairness-key";
+
+/// A dead-lettering and its destination.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Death<'a> {
+    pub(crate) reason: Reason,
+    pub(crate) at: Millis,
+    pub(crate) wall_offset: WallOffset,
+    /// The source queue.
+    pub(crate) queue: &'a str,
+    /// `x-dead-letter-exchange`.
+    pub(crate) exchange: &'a str,
+    /// `x-dead-letter-routing-key`; `None` = the original routing keys.
+    pub(crate) routing_key: Option<&'a str>,
+}
+
+/// Input to the protocol-specific property rewriting.
+#[derive(Clone, Copy, Debug)]
+struct DeathContext<'a> {
+    reason: Reason,
+    at: Millis,
+    queue: &'a str,
+    /// The exchange the message was published to.
+    exchange: &'a str,
+    routing_key: Option<&'a str>,
+}
+
+struct RewrittenProperties {
+    properties: Vec<u8>,
+    /// The original routing keys.
+    keys: Vec<String>,
+    /// `None` if the properties have no delivery mode.
+    persistent: Option<bool>,
+    priority: Option<u8>,
+    history: History,
+}
+
+/// A dead letter, ready to be routed.
+#[derive(Debug)]
+pub(crate) struct DeadLetter {
+    pub(crate) form: Form,
+    /// Without [`Self::attributes`].
+    pub(crate) content: Vec<u8>,
+    /// Appended to the content when it is stored.
+    pub(crate) attributes: Vec<u8>,
+    /// The attribute with the consumer's last error, if it gave one.
+    pub(crate) cause: Option<Vec<u8>>,
+    /// The copy count before routing.
+    pub(crate) copies: Copies,
+    /// Routing keys.
+    pub(crate) keys: Vec<String>,
+    /// The header `x-fairness-key`.
+    pub(crate) fairness_key: String,
+    /// The wait in the target queues.
+    pub(crate) delay_ms: u64,
+    pub(crate) persistent: Option<bool>,
+    pub(crate) priority: Option<u8>,
+    pub(crate) history: History,
+}
+
+impl DeadLetter {
+    pub(crate) fn new(content: Content<'_>, id: MessageId, death: &Death<'_>) -> Self {
+        let copies = Copies::of(content);
+        let has_broker_history = copies.is_some();
+        let copies = copies.filter(|_| death.reason != Reason::Rejected);
+        let copies = copies.unwrap_or(Copies::ONE);
+        let (form, exchange, key, properties) = match content.form() {
+            Form::Amqp | Form::Fire => {
+                let properties = content.properties().to_vec();
+                (
+                    content.form(),
+                    content.exchange(),
+                    content.routing_key(),
+                    properties,
+                )
+            }
+            Form::Fila => {
+                let headers = content.headers().collect::<Vec<_>>();
+                let headers = headers.iter().map(|(name, value)| (&**name, &**value));
+                let enqueued_at = death.wall_offset.to_wall(id.enqueued_at());
+                let properties = amqp::of_fila(headers, id, enqueued_at);
+                (Form::Amqp, "", death.queue, properties)
+            }
+        };
+        let burial = DeathContext {
+            reason: death.reason,
+            at: death.wall_offset.to_wall(death.at),
+            queue: death.queue,
+            exchange,
+            routing_key: death.routing_key,
+        };
+
+        let RewrittenProperties {
+            properties,
+            keys,
+            persistent,
+            priority,
+            history,
+        } = match form {
+            Form::Fire => fire::rewrite_properties(&properties, key, has_broker_history, &burial),
+            Form::Fila | Form::Amqp => {
+                amqp::rewrite_properties(&properties, key, has_broker_history, &burial)
+            }
+        };
+        let payload = content.payload().unwrap_or_default();
+        let mut bytes = Vec::with_capacity(payload.len() + properties.len() + 64);
+        put_name(&mut bytes, death.exchange);
+        put_name(&mut bytes, death.routing_key.unwrap_or(key));
+        put_long(&mut bytes, &properties);
+        put_long(&mut bytes, payload);
+        let replaced = death.routing_key.map(|key| vec![key.to_owned()]);
+        let fairness_key = content.header(FAIRNESS_KEY).unwrap_or_default();
+        let cause = content.attribute(DeadLetterCause::ATTRIBUTE);
+        let cause = cause.filter(|it| it.first() == Some(&(death.reason.public() as u8)));
+        let cause = cause.filter(|_| death.reason == Reason::DeliveryLimit);
+        Self {
+            form,
+            fairness_key: String::from_utf8_lossy(&fairness_key).into_owned(),
+            content: bytes,
+            delay_ms: 0,
+            attributes: copies.attributes(cause),
+            cause: cause.map(<[u8]>::to_vec),
+            copies,
+            keys: replaced.unwrap_or(keys),
+            persistent,
+            priority,
+            history,
+        }
+    }
+
+    /// Applies the `x-delay` header. As for a publish, its last usable value counts.
+    pub(crate) fn delay(&mut self) {
+        let headers = Content::new(self.form, &self.content).headers();
+        let delays = headers
+            .filter(|(name, _)| **name == *b"x-delay")
+            .filter_map(|(_, value)| {
+                let ms: f64 = core::str::from_utf8(&value).ok()?.parse().ok()?;
+                #[expect(
+                    clippy::cast_possible_truncation,
+                    clippy::cast_sign_loss,
+                    reason = "the number is not negative, and the cast saturates"
+                )]
+                (ms.is_finite() && ms >= 0.0).then_some(ms as u64)
+            });
+        self.delay_ms = delays.last().unwrap_or(0);
+    }
+
+    /// Whether routing to `queue` forms a cycle.
+    pub(crate) fn is_cycle(&self, reason: Reason, queue: &str) -> bool {
+        reason != Reason::Rejected && self.history.is_cycle(queue)
+    }
+}
+
+/// Appends a name with a u8 length prefix; names never exceed 255 bytes.
+pub(crate) fn put_name(out: &mut Vec<u8>, name: &str) {
+    let len = u8::try_from(name.len()).unwrap_or(u8::MAX);
+    out.push(len);
+    out.extend(name.bytes().take(usize::from(len)));
+}
