@@ -367,7 +367,11 @@ impl<D: Disk> Leadership<D> {
             let engine_ms = now
                 .0
                 .saturating_add_signed(self.node.store().engine_offset_ms());
-            let graces = self.node.engine().remaining_graces(Millis(engine_ms));
+            let graces = self
+                .node
+                .engine()
+                .status()
+                .remaining_graces(Millis(engine_ms));
             // The graces must arrive before the election starts, so they must fit in a control
             // packet.
             let fits = graces.weight_bytes() <= TrafficClass::Control.packet_bytes_max() / 2;

@@ -86,7 +86,7 @@ impl<D: Disk> Role<D> {
     pub(crate) fn vhosts(&self) -> Option<(Vec<VhostId>, u64)> {
         let entries = self.entries()?;
         Some(match self.leadership() {
-            Some(it) => (it.node.engine().vhosts().collect(), entries.last()),
+            Some(it) => (it.node.engine().status().vhosts().collect(), entries.last()),
             None => (
                 self.follower()?.replica()?.vhosts().collect(),
                 entries.applied(),
@@ -96,7 +96,7 @@ impl<D: Disk> Role<D> {
 
     pub(crate) fn find_vhost(&self, name: &str) -> Option<VhostId> {
         match self.leadership() {
-            Some(it) => it.node.engine().find_vhost(name),
+            Some(it) => it.node.engine().status().find_vhost(name),
             None => self.follower()?.replica()?.find_vhost(name),
         }
     }

@@ -22,6 +22,9 @@ pub use tanda_model::*;
 
 pub use leader::cleanup::Garbage;
 pub use leader::engine::Engine;
+pub use leader::host::conditions::Conditions;
+pub use leader::host::pickup::Pickup;
+pub use leader::host::status::Status;
 pub use leader::paging::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use leader::policy::preview::PolicyPreview;
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};

@@ -135,7 +135,7 @@ impl Broker {
     }
 
     fn restricted(&self) -> Vec<String> {
-        let all = self.w.h.engine.restrictions();
+        let all = self.w.h.engine.status().restrictions();
         all.map(|it| format!("{} {}", it.vhost, it.queue().unwrap_or("*")))
             .collect()
     }
@@ -146,7 +146,7 @@ impl Broker {
     }
 
     fn is_below_alarm(&self) -> bool {
-        self.w.h.engine.tenant_memory_bytes() < LIMIT_BYTES / 10 * 9
+        self.w.h.engine.status().tenant_memory_bytes() < LIMIT_BYTES / 10 * 9
     }
 }
 
@@ -218,12 +218,12 @@ fn a_blocked_publisher_keeps_its_messages_in_flight_and_resumes() {
     let is_refused = (0..200).any(|_| {
         b.w.h
             .handle(Request::Conn(PUBLISHER, ConnRequest::Disconnect));
-        assert!(!b.w.h.engine.is_blocked(PUBLISHER));
+        assert!(!b.w.h.engine.status().is_blocked(PUBLISHER));
         b.publish_blockable("q", 256).refused.is_some()
     });
     assert!(is_refused && b.is_below_alarm());
     b.purge("q");
-    assert!(b.w.h.engine.is_blocked(PUBLISHER));
+    assert!(b.w.h.engine.status().is_blocked(PUBLISHER));
     assert!(is_unblocked(&b.w.h.advance(WINDOW_MS)));
     assert!(b.accepts(VhostId::DEFAULT, "q"));
 }
@@ -286,9 +286,9 @@ fn new_queues_are_refused_early_and_count_the_same_after_a_restart() {
         panic!("{error:?}");
     };
     assert!(problem.contains("vhost '/'"), "{problem}");
-    let before = b.w.h.engine.tenant_memory_bytes();
+    let before = b.w.h.engine.status().tenant_memory_bytes();
     b.w.h.restart(0);
-    assert_eq!(b.w.h.engine.tenant_memory_bytes(), before);
+    assert_eq!(b.w.h.engine.status().tenant_memory_bytes(), before);
     measure(&mut b.w.h, 0);
     assert!(b.create(VhostId::DEFAULT, "more").is_err() && b.create(other, "q").is_ok());
     assert!(b.publish(VhostId::DEFAULT, "q0", 100).refused.is_none());

@@ -357,7 +357,7 @@ impl World {
         }
         let out = self.h.advance(700_000);
         assert_eq!(delivered_ids(&out), []);
-        let needed = self.h.engine.segments().count();
+        let needed = self.h.engine.status().segments().count();
         assert_eq!(needed, 0, "an empty engine needs nothing of the log");
     }
 }

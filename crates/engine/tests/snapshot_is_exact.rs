@@ -466,13 +466,13 @@ impl World {
             let out = self.h.run();
             self.take(&out);
         }
-        self.pages_seen |= self.h.engine.page_slots().count() > 3;
+        self.pages_seen |= self.h.engine.status().page_slots().count() > 3;
         self.capture();
     }
 
     /// Relocates the live contents of some segments, which frees those segments.
     fn relocate(&mut self) {
-        let victims = self.h.engine.segments().map(|(segment, _)| segment);
+        let victims = self.h.engine.status().segments().map(|it| it.0);
         let victims: BTreeSet<_> = victims.filter(|_| self.random.chance(40)).collect();
         let (mut cursor, mut survivors) = (SurvivorCursor::default(), Vec::new());
         let (engine, journal) = (&mut self.h.engine, &mut self.h.journal);
@@ -497,7 +497,7 @@ impl World {
         engine.assert_invariants();
         journal.copies = self.origins.clone();
         for victim in victims {
-            assert_eq!(engine.segment_use(victim), SegmentUse::default());
+            assert_eq!(engine.status().segment_use(victim), SegmentUse::default());
         }
         // Relocating again is a no-op.
         engine.relocator(journal).relocate(&moved);
@@ -646,7 +646,10 @@ fn observe_throttles(h: &mut Harness) -> Vec<String> {
 fn observe(h: &mut Harness, ids: &[MessageId], of: Of<'_>) -> Vec<String> {
     let mut seen = Vec::new();
     if of.1.is_empty() {
-        seen.push(format!("{:?}", h.engine.segments().collect::<Vec<_>>()));
+        seen.push(format!(
+            "{:?}",
+            h.engine.status().segments().collect::<Vec<_>>()
+        ));
     }
     let prefix = String::new();
     seen.push(format!(

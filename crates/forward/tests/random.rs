@@ -95,7 +95,17 @@ impl Run {
         let executed = (ledger.not_executed.iter()).find(|it| ledger.received.contains_key(*it));
         assert_eq!(executed, None, "a refused write was executed");
         assert!(self.workers.iter().all(Worker::is_answered));
-        assert_eq!(self.it.lead.as_ref().unwrap().engine.segments().count(), 0);
+        assert_eq!(
+            self.it
+                .lead
+                .as_ref()
+                .unwrap()
+                .engine
+                .status()
+                .segments()
+                .count(),
+            0
+        );
 
         let names: Vec<_> = (0..20).map(|n| format!("last {n}")).collect();
         (self.it).fill("q", &names.iter().map(String::as_str).collect::<Vec<_>>());

@@ -38,7 +38,7 @@ pub enum Request {
         /// The request.
         request: AdminRequest,
     },
-    /// Completes a job from `Engine::take_script_jobs`. Must never be rejected for lack of
+    /// Completes a job from `Pickup::take_script_jobs`. Must never be rejected for lack of
     /// capacity, because replies wait for it. No reply. It stays on its node, so encoding it fails.
     #[serde(skip)]
     ScriptDone {

@@ -38,7 +38,9 @@ impl<D: Disk> Node<D> {
 
     /// Connection buffers, large contents that are being sent, and data that waits for the disk.
     pub(crate) fn buffer_bytes(&self) -> u64 {
-        self.buffers.connection_bytes + self.engine.outbound_bytes() + self.backlog_bytes() as u64
+        self.buffers.connection_bytes
+            + self.engine.status().outbound_bytes()
+            + self.backlog_bytes() as u64
     }
 }
 

@@ -32,21 +32,21 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// See [`tanda_engine::Engine::restrictions`].
+    /// See `Status::restrictions`.
     pub fn restrictions(&self) -> impl Iterator<Item = &Restriction> {
-        self.engine.restrictions()
+        self.engine.status().restrictions()
     }
 
-    /// See [`tanda_engine::Engine::restriction_changes`].
+    /// See `Status::restriction_changes`.
     #[must_use]
     pub const fn restriction_changes(&self) -> u64 {
-        self.engine.restriction_changes()
+        self.engine.status().restriction_changes()
     }
 
-    /// See [`tanda_engine::Engine::is_blocked`].
+    /// See `Status::is_blocked`.
     #[must_use]
     pub fn is_blocked(&self, conn: ConnId) -> bool {
-        self.engine.is_blocked(conn)
+        self.engine.status().is_blocked(conn)
     }
 
     /// Keeps memory out of the virtual hosts' shares without counting it as used. The simulator
@@ -57,7 +57,7 @@ impl<D: Disk> Node<D> {
 
     /// Tells the engine how much of the memory in use belongs to no virtual host.
     pub(crate) fn update_restrictions(&mut self, used_bytes: u64) {
-        let known = self.engine.tenant_memory_bytes() + self.store.memory_bytes();
+        let known = self.engine.status().tenant_memory_bytes() + self.store.memory_bytes();
         let caches = self.store.log.cache_bytes_max() as u64;
         let shared = self
             .memory
@@ -81,10 +81,11 @@ impl<D: Disk> Node<D> {
     }
 
     pub(crate) fn note_refusal(&mut self) {
-        self.engine.set_storage_full(self.is_refusing());
-        self.engine.set_shortage(self.shortage());
+        let (is_refusing, shortage) = (self.is_refusing(), self.shortage());
+        self.engine.conditions().set_storage_full(is_refusing);
+        self.engine.conditions().set_shortage(shortage);
         let only_memory = self.memory.is_full && !self.storage_full() && !self.are_followers_full;
-        self.engine.set_lacks_only_memory(only_memory);
+        self.engine.conditions().set_lacks_only_memory(only_memory);
     }
 
     /// The reason given when a publish is rejected.

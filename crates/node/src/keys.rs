@@ -70,9 +70,12 @@ pub(crate) struct PublishedTables {
 impl PublishedTables {
     /// Takes the engine's changed tables, which take effect once the log is durable up to `end`.
     pub(crate) fn take_from(&mut self, engine: &mut Engine, end: Lsn, durable: Lsn) {
-        let (keys, users) = (engine.take_api_keys(), engine.take_users());
-        let quotas = engine.take_quotas();
-        self.vhosts = engine.vhosts().len();
+        let (keys, users) = (
+            engine.pickup().take_api_keys(),
+            engine.pickup().take_users(),
+        );
+        let quotas = engine.pickup().take_quotas();
+        self.vhosts = engine.status().vhosts().len();
         if keys.is_none() && users.is_none() && quotas.is_none() {
             return;
         }

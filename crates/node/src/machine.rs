@@ -16,7 +16,7 @@ pub(crate) trait Machine {
 
 impl Machine for Engine {
     fn stored(&self) -> u64 {
-        self.stored()
+        self.status().stored()
     }
 
     fn memory_bytes(&self) -> u64 {
@@ -24,15 +24,15 @@ impl Machine for Engine {
     }
 
     fn segment_use(&self, segment: u64) -> SegmentUse {
-        self.segment_use(segment)
+        self.status().segment_use(segment)
     }
 
     fn take_unreferenced(&mut self, out: &mut Vec<u64>) {
-        self.take_unreferenced(out);
+        self.pickup().take_unreferenced(out);
     }
 
     fn take_garbage(&mut self) -> Option<Garbage> {
-        self.take_garbage()
+        self.pickup().take_garbage()
     }
 
     fn begin_snapshot(&mut self, now: Millis, journal: &dyn Journal) {

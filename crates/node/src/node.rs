@@ -96,21 +96,23 @@ impl<D: Disk> Node<D> {
         &mut self.store
     }
 
-    /// See [`Engine::is_rebalancing`].
+    /// See `Status::is_rebalancing`.
     #[must_use]
     pub fn is_rebalancing(&self) -> bool {
-        self.engine.is_rebalancing(self.store.engine_now())
+        self.engine.status().is_rebalancing(self.store.engine_now())
     }
 
     /// Sets [`tanda_engine::EngineConfig::cluster_version`].
     pub const fn set_cluster_version(&mut self, version: u16) {
-        self.engine.set_cluster_version(version);
+        self.engine.conditions().set_cluster_version(version);
     }
 
     /// Reports how far the wall clock is ahead of the caller's clock.
     pub const fn set_wall_offset(&mut self, offset: WallOffset) {
         let offset_ms = offset.0.saturating_sub(self.store.engine_offset_ms);
-        self.engine.set_wall_offset(WallOffset(offset_ms));
+        self.engine
+            .conditions()
+            .set_wall_offset(WallOffset(offset_ms));
     }
 
     /// See [`Engine::set_groups`].
@@ -132,15 +134,15 @@ impl<D: Disk> Node<D> {
         self.clock_floor
     }
 
-    /// Signals that requests come from startup, not from clients; see [`Engine::on_preparing`].
+    /// Signals that requests come from startup, not from clients; see `Conditions::on_preparing`.
     pub const fn on_preparing(&mut self) {
-        self.engine.on_preparing();
+        self.engine.conditions().on_preparing();
     }
 
-    /// Clients can reach the node from now on: see [`Engine::on_serving`].
+    /// Clients can reach the node from now on: see `Conditions::on_serving`.
     pub fn on_serving(&mut self, now: Millis) {
         self.store.advance(now);
-        self.engine.on_serving(self.store.engine_now());
+        self.engine.conditions().on_serving(self.store.engine_now());
     }
 
     /// Handles one request. Its response is released once its records are durable.
@@ -172,22 +174,22 @@ impl<D: Disk> Node<D> {
         self.engine.items_within(batch, items, steps_max)
     }
 
-    /// See [`Engine::has_dead_letter_reports`].
+    /// See `Status::has_dead_letter_reports`.
     #[must_use]
     pub fn has_dead_letter_reports(&self) -> bool {
-        self.engine.has_dead_letter_reports()
+        self.engine.status().has_dead_letter_reports()
     }
 
-    /// See [`Engine::take_dead_letter_reports`].
+    /// See `Pickup::take_dead_letter_reports`.
     #[must_use]
     pub fn take_dead_letter_reports(&mut self) -> tanda_engine::DeadLetterReports {
-        self.engine.take_dead_letter_reports()
+        self.engine.pickup().take_dead_letter_reports()
     }
 
-    /// See [`Engine::routing_steps`].
+    /// See `Status::routing_steps`.
     #[must_use]
     pub const fn routing_steps(&self) -> u64 {
-        self.engine.routing_steps()
+        self.engine.status().routing_steps()
     }
 
     /// Runs one bounded pass of timers, sliced work, deliveries and log maintenance. Returns `true`
@@ -358,7 +360,7 @@ impl<D: Disk> Node<D> {
         if self.is_refusing() || self.store.log.has_room_for(bytes) {
             return self.with_engine(call);
         }
-        self.engine.set_storage_full(true);
+        self.engine.conditions().set_storage_full(true);
         let result = self.with_engine(call);
         self.note_refusal();
         result

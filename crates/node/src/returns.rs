@@ -71,7 +71,11 @@ impl<D: Disk> Node<D> {
 
     /// Reads the contents of a delivery and defers the unreadable items.
     pub(crate) fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
-        if self.engine.is_overdue(self.store.engine_now(), batch) {
+        if self
+            .engine
+            .status()
+            .is_overdue(self.store.engine_now(), batch)
+        {
             let late = DeliveryBatch {
                 items: core::mem::take(&mut batch.items),
                 ..batch.clone()

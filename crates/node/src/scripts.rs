@@ -10,7 +10,7 @@ impl<D: Disk> Node<D> {
     /// [`tanda_engine::Request::ScriptDone`]. Call it after [`Self::handle`] and [`Self::run`].
     pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
         let first = out.len();
-        self.engine.take_script_jobs(out);
+        self.engine.pickup().take_script_jobs(out);
         if self.failed().is_some() {
             // Their results could not be confirmed.
             out.truncate(first);

@@ -102,7 +102,7 @@ impl<D: Disk> Node<D> {
             memory_bytes: self.memory_bytes(),
             script_bytes: self.memory.script_bytes,
             connection_bytes: self.buffers.connection_bytes,
-            outbound_bytes: self.engine.outbound_bytes(),
+            outbound_bytes: self.engine.status().outbound_bytes(),
             memory_limit_bytes: self.memory.limit_bytes,
             memory_full: self.memory.is_full,
             restrictions: self.restrictions().cloned().collect(),

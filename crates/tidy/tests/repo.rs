@@ -7,7 +7,9 @@ use tanda_tidy::conformance::{self, Conformance};
 use tanda_tidy::ratchet::{RATCHET_PATH, Ratchet};
 use tanda_tidy::tree::{self, SourceFile};
 use tanda_tidy::workspace::{self, Package};
-use tanda_tidy::{Finding, advice, docs, folders, layers, manifest, modules, sizes, words};
+use tanda_tidy::{
+    Finding, advice, dispatch, docs, folders, layers, manifest, modules, sizes, words,
+};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -52,6 +54,18 @@ fn crates_follow_the_order_of_the_layers() {
 #[test]
 fn folders_of_the_engine_import_only_downwards() {
     assert_none(&folders::ENGINE.check(&files()));
+}
+
+#[test]
+fn modules_of_the_leader_import_only_downwards() {
+    assert_none(&folders::LEADER.check(&files()));
+}
+
+#[test]
+fn the_engine_only_dispatches() {
+    let files = files();
+    assert_none(dispatch::method_count(&files).as_slice());
+    assert_none(&dispatch::mentions(&files));
 }
 
 #[test]

@@ -176,7 +176,7 @@ impl Lab {
         loop {
             while self.pass() {}
             let mut jobs = Vec::new();
-            self.engine.take_script_jobs(&mut jobs);
+            self.engine.pickup().take_script_jobs(&mut jobs);
             if jobs.is_empty() {
                 return;
             }

@@ -22,6 +22,11 @@ impl Cx<'_> {
     pub(crate) fn emit(&mut self, conn: ConnId, after: Lsn, event: Event) {
         self.out.push(Output { conn, after, event });
     }
+
+    /// Replies once everything that is logged so far is durable.
+    pub(crate) fn answer(&mut self, to: ReplyTo, reply: AdminReply) {
+        reply_after(self, to, self.journal.end(), reply);
+    }
 }
 
 /// What the node has reported about free disk space and memory.

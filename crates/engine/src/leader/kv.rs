@@ -9,39 +9,53 @@ use tanda_routing::Topology;
 
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::routing::RouteScratch;
 use crate::leader::routing::traffic::Traffic;
+use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
 use crate::state::queues::Queues;
-use crate::{
-    Engine, Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId,
-};
+use crate::{Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId};
 
 /// The queues and exchanges, whose names the published dialect shares with the keys.
-struct Catalog<'a> {
+struct NamedObjects<'a> {
     queues: &'a Queues<Queue>,
     topology: &'a Topology,
     watches: &'a Watches,
     traffic: &'a Traffic,
 }
 
-impl Engine {
+/// Runs key-value commands.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Kv<'a> {
+    store: &'a mut QueueStore,
+    routes: &'a RouteScratch,
+    watches: &'a Watches,
+}
+
+impl Kv<'_> {
     /// Executes a key-value command. The reply is sent immediately or after a wait.
     pub(crate) fn on_kv(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, request: KvRequest) {
-        if self.state.topology.vhost_name(request.vhost).is_none() {
+        if self
+            .store
+            .state
+            .topology
+            .vhost_name(request.vhost)
+            .is_none()
+        {
             let not_found = Reply {
                 to: reply,
                 vhost: request.vhost,
-                after: self.catalog_lsn,
+                after: self.store.catalog_lsn,
                 result: Err(KvError::VhostNotFound),
             };
             emit_replies(cx, [not_found]);
             return;
         }
-        let limit = self.pressure.on_keyspace(request.vhost);
-        let problem = limit.map(|limit| self.pressure.describe(limit));
+        let limit = self.store.pressure.on_keyspace(request.vhost);
+        let problem = limit.map(|limit| self.store.pressure.describe(limit));
         // The reply may reveal a queue or an exchange.
         let after = match request.op {
-            KvOp::Typed(_) => self.catalog_lsn,
+            KvOp::Typed(_) => self.store.catalog_lsn,
             KvOp::Read { .. }
             | KvOp::Write { .. }
             | KvOp::GetMany { .. }
@@ -79,7 +93,7 @@ impl Engine {
 
     /// Cancels a blocked command and replies `Cancelled`. Returns false if there is none.
     pub(crate) fn cancel_kv_wait(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) -> bool {
-        let cancelled = self.state.keyspaces.cancel(reply);
+        let cancelled = self.store.state.keyspaces.cancel(reply);
         let was_waiting = cancelled.is_some();
         emit_replies(cx, cancelled);
         was_waiting
@@ -93,7 +107,7 @@ impl Engine {
         vhost: VhostId,
         undelivered: KvReply,
     ) {
-        if self.state.topology.vhost_name(vhost).is_some() {
+        if self.store.state.topology.vhost_name(vhost).is_some() {
             self.with_kv(cx, |kv, context| {
                 kv.undo(context, reply.conn, vhost, undelivered)
             });
@@ -102,7 +116,11 @@ impl Engine {
 
     /// Fails the waits of a virtual host that is about to be deleted.
     pub(crate) fn fail_kv_waits(&mut self, cx: &mut Cx<'_>, vhost: VhostId) {
-        let replies = self.state.keyspaces.fail_waits(vhost, cx.journal.end());
+        let replies = self
+            .store
+            .state
+            .keyspaces
+            .fail_waits(vhost, cx.journal.end());
         emit_replies(cx, replies);
     }
 
@@ -119,34 +137,28 @@ impl Engine {
     ) {
         let mut context = Context {
             now: cx.now,
-            wall_offset: self.config.wall_offset,
-            may_add: !self.space.is_full,
-            may_keep_chunks: self.config.cluster_version >= 2,
-            keys_max: self.config.limits.keys_max,
-            objects: &Catalog {
-                queues: &self.state.queues,
-                topology: &self.state.topology,
-                watches: &self.watches,
+            wall_offset: self.store.config.wall_offset,
+            may_add: !self.store.space.is_full,
+            may_keep_chunks: self.store.config.cluster_version >= 2,
+            keys_max: self.store.config.limits.keys_max,
+            objects: &NamedObjects {
+                queues: &self.store.state.queues,
+                topology: &self.store.state.topology,
+                watches: self.watches,
                 traffic: &self.routes.traffic,
             },
-            record: &mut self.record,
+            record: &mut self.store.record,
             append: &mut |record| {
                 cx.journal.append(record);
                 cx.journal.end()
             },
         };
-        let replies = operation(&mut self.state.keyspaces, &mut context);
+        let replies = operation(&mut self.store.state.keyspaces, &mut context);
         emit_replies(cx, replies);
-    }
-
-    /// Number of keys in a virtual host, including expired ones not yet removed.
-    #[must_use]
-    pub fn key_count(&self, vhost: VhostId) -> u64 {
-        self.state.keyspaces.count(vhost) as u64
     }
 }
 
-impl Objects for Catalog<'_> {
+impl Objects for NamedObjects<'_> {
     fn find(&self, vhost: VhostId, name: &str) -> Option<(DataType, u64)> {
         if let Some(index) = self.queues.find_in(vhost, name) {
             let id = self.queues.at(index).identity().id;

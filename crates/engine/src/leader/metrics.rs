@@ -1,18 +1,17 @@
 //! Counters and rates of queues and of the broker. They are leader state and never logged.
 
 use ahash::RandomState;
-use tanda_model::ids::QueueIndex;
 
 use crate::leader::deferred::{DIVERTED, UNDECIDED};
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::{Activity, Meters};
 use crate::manage::monitor::{BrokerReadings, Counter};
-use crate::{DeadLetterReason, DeliveryBatch, Engine, Meter, Millis, PublishBatch, PublishResult};
+use crate::{DeadLetterReason, DeliveryBatch, Meter, Millis, PublishBatch, PublishResult};
 
 /// The counters of the broker. Each event of a queue is also counted here, so that the totals
 /// outlive the queue.
 #[derive(Debug)]
-pub(crate) struct Monitor {
+pub(crate) struct Metrics {
     /// The time of the current step.
     pub(crate) now: Millis,
     pub(crate) started_at: Millis,
@@ -27,7 +26,7 @@ pub(crate) struct Monitor {
     deleted: Meter,
 }
 
-impl Monitor {
+impl Metrics {
     pub(crate) fn new(now: Millis, hasher: RandomState) -> Self {
         Self {
             now,
@@ -127,19 +126,5 @@ impl Monitor {
             queues_created: self.created.read(self.now),
             queues_deleted: self.deleted.read(self.now),
         }
-    }
-}
-
-impl Engine {
-    /// The counters of this engine since its start.
-    #[must_use]
-    pub fn readings(&self) -> BrokerReadings {
-        self.monitor.read()
-    }
-
-    #[inline]
-    pub(crate) fn count(&mut self, index: QueueIndex, counter: Counter, count: usize) {
-        let queue = self.state.queues.at_mut(index);
-        self.monitor.count(queue, counter, count);
     }
 }

@@ -1,8 +1,9 @@
 //! The leader: it decides on requests and timers, logs each decision, and applies it.
 //!
-//! Schedules, consumers, timers and everything else that only the leader needs is derived from the
-//! replicated [`State`] in [`Engine::start`]. None of it is logged.
+//! [`engine`] owns the state and dispatches. Each other module has *handlers*: types that borrow
+//! the few parts of the state that they need. ARCHITECTURE.md gives the order of the modules.
 
+mod activate;
 mod admin;
 mod agenda;
 mod attach;
@@ -17,6 +18,7 @@ mod delivery;
 pub(crate) mod engine;
 mod enqueue;
 mod groups;
+pub(crate) mod host;
 mod inspect;
 mod jobs;
 mod kv;
@@ -33,6 +35,7 @@ mod script;
 mod settle;
 mod store;
 mod throttle;
+mod timers;
 mod transaction;
 mod watch;
 mod x_death;

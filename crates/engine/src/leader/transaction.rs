@@ -9,20 +9,31 @@ use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_routing::budget::COPY_STEPS;
 use tanda_routing::{LastRoute, WatchMatch};
 
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::dead_letter::departures::Departures;
+use crate::leader::dead_letter::sender::DeadLetterSender;
 use crate::leader::deferred::{DIVERTED, emit_reasons};
-use crate::leader::enqueue::targets::{Planned, Target};
+use crate::leader::enqueue::Inbound;
+use crate::leader::enqueue::admission::{Admitter, Planned, Target};
+use crate::leader::enqueue::writer::Writer;
+use crate::leader::publish::effects::RouteEffects;
+use crate::leader::publish::fanout::watched;
 use crate::leader::publish::last_target::LastTarget;
-use crate::leader::publish::routed::watched;
 use crate::leader::publish::{BatchItem, routes_of};
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::retry::RetryRules;
+use crate::leader::routing::{RouteScratch, Router};
+use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
+use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::watch::Watches;
 use crate::record::POSITIONS_MAX;
+use crate::throttle::registry::Throttles;
 use crate::{
-    Engine, Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
-    PublishResult, PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError,
-    SettleItem, SettleQueue, SettleResult, Settlement,
+    Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
+    PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
+    SettleResult, Settlement,
 };
 
 /// The result of valid messages in a transaction that failed for another reason.
@@ -70,15 +81,26 @@ struct CheckProgress {
     planned: Planned,
 }
 
-impl Engine {
+/// Checks all items of a transaction, and then applies them in one atomic step.
+pub(crate) struct Transaction<'a> {
+    pub(crate) store: &'a mut QueueStore,
+    pub(crate) consumers: &'a mut Consumers,
+    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) inbound: &'a mut Inbound,
+    pub(crate) routes: &'a mut RouteScratch,
+    pub(crate) watches: &'a mut Watches,
+    pub(crate) departures: &'a mut Departures,
+}
+
+impl Transaction<'_> {
     pub(crate) fn on_transaction(
         &mut self,
         cx: &mut Cx<'_>,
         reply: ReplyTo,
         (publish, settle): (&PublishBatch, &SettleBatch),
     ) {
-        self.finish_store(cx);
-        let mut room = self.atomic_budget();
+        self.writer().finish_store(cx);
+        let mut room = self.store.atomic_budget();
         let checked = match room.take_settlements(settle.items.len()) {
             Ok(()) => self.check_publishes(cx, publish, &mut room),
             // Errors are reported as message results, even if there are no messages.
@@ -92,26 +114,25 @@ impl Engine {
                 Ok(_) => NOT_STORED,
                 Err(error) => PublishResult::Refused(error),
             });
-            (published.collect(), settled, self.catalog_lsn)
+            (published.collect(), settled, self.store.catalog_lsn)
         } else {
-            let (published, settled) = self.atomically(cx, |engine, cx| {
-                let published = engine.publish_checked(cx, publish, checked);
-                // A message is settled only once every group has what the transaction publishes.
-                let settled = match engine.routes.diverted.is_empty() {
-                    true => engine.settle_checked(cx, settle, &mut room),
-                    false => vec![Err(SettleError::Elsewhere); settle.items.len()],
-                };
-                (published, settled)
-            });
-            self.monitor.on_publish(publish, &published);
+            let mut step = self.writer().begin_atomic(cx);
+            let published = self.publish_checked(&mut step.cx(), publish, checked);
+            // A message is settled only once every group has what the transaction publishes.
+            let settled = match self.routes.diverted.is_empty() {
+                true => self.settle_checked(&mut step.cx(), settle, &mut room),
+                false => vec![Err(SettleError::Elsewhere); settle.items.len()],
+            };
+            self.writer().commit_atomic(step);
+            self.store.metrics.on_publish(publish, &published);
             (published, settled, cx.journal.end())
         };
         let after = if publish.confirm { after } else { Lsn::ZERO };
         let mut reasons = Reasons::default();
         for result in &published {
-            self.add_reason(&mut reasons, *result);
+            self.admitter().add_reason(&mut reasons, *result);
         }
-        self.emit_diverted(cx, reply);
+        self.route_effects().emit_diverted(cx, reply);
         emit_reasons(cx, reply, after, reasons);
         let event = Event::Queue(reply.token, QueueEvent::Committed(published, settled));
         cx.emit(reply.conn, after, event);
@@ -125,14 +146,14 @@ impl Engine {
     ) -> Vec<Checked> {
         let mut progress = CheckProgress::default();
         let mut checked: Vec<Checked> = Vec::with_capacity(batch.items.len());
-        let mut steps_limit = self.routing_steps() + ROUTING_STEPS_MAX;
+        let mut steps_limit = self.routes.steps + ROUTING_STEPS_MAX;
         for item in &batch.items {
             checked.push(match checked.last() {
                 // Skip routing the rest, which would only block other clients.
                 Some(Err(error @ (PublishError::TooLarge | PublishError::RouteTooCostly))) => {
                     Err(*error)
                 }
-                _ if self.routing_steps() > steps_limit => Err(PublishError::RouteTooCostly),
+                _ if self.routes.steps > steps_limit => Err(PublishError::RouteTooCostly),
                 _ => self.check_publish(cx, item, batch, &mut progress, room),
             });
             progress.at += 1;
@@ -159,19 +180,19 @@ impl Engine {
     ) -> Checked {
         let mut indexes = self.transaction_targets(item, batch, last, route)?;
         let all = indexes.len();
-        indexes.retain(|index| !self.divert(batch, *at, *index));
+        indexes.retain(|index| !self.route_effects().divert(batch, *at, *index));
         let diverted = all - indexes.len();
-        self.check_pressure(cx, batch, &indexes)?;
+        self.admitter().check_pressure(cx, batch, &indexes)?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());
         let new = Incoming::new(item, &batch.data);
-        room.take_message(&new, &self.state.queues, indexes.iter().copied())?;
+        room.take_message(&new, &self.store.state.queues, indexes.iter().copied())?;
         let targets = indexes.into_iter().map(|index| {
-            let target = self.target(cx, index, &new, planned)?;
+            let target = self.admitter().target(cx, index, &new, planned)?;
             // Count earlier messages of this transaction, which are not stored yet.
             let before = coming.entry(index).or_default();
-            let queue = self.state.queues.at(index);
+            let queue = self.store.queue(index);
             let rejects = queue.overflow() == Some(Overflow::Reject);
             if (rejects && queue.is_full_for(new.form, new.content, *before))
                 || queue.is_full_of_dead_letters(&new, *before)
@@ -200,26 +221,27 @@ impl Engine {
         let mut indexes = match item.target {
             PublishTarget::Refused(error) => return Err(error),
             PublishTarget::Route | PublishTarget::Topic => {
-                self.router().find_route(batch, item, route);
+                Router::new(&self.store.state, self.watches, self.routes)
+                    .find_route(batch, item, route);
                 let queues = route.queues()?.to_vec();
                 if queues
                     .iter()
-                    .any(|it| self.state.queues.at(*it).is_dead_letter())
+                    .any(|it| self.store.queue(*it).is_dead_letter())
                 {
                     return Err(PublishError::ReservedQueueName);
                 }
                 queues
             }
-            PublishTarget::Name(name) => vec![self.publish_target(last, name, batch)?],
+            PublishTarget::Name(name) => vec![last.find(self.store, name, batch)?],
             PublishTarget::Queues(routes) => {
                 let ids = routes_of(batch, routes).iter();
                 let found = ids.map(|id| {
                     if let Some(as_of) = batch.as_of {
-                        return self.placed(*id, as_of);
+                        return self.store.lookup().placed(*id, as_of);
                     }
-                    let index = self.state.queues.index_of(*id);
+                    let index = self.store.index_of(*id);
                     let index = index.ok_or(PublishError::QueueNotFound)?;
-                    if self.state.queues.at(index).is_dead_letter() {
+                    if self.store.queue(index).is_dead_letter() {
                         return Err(PublishError::ReservedQueueName);
                     }
                     Ok(index)
@@ -246,9 +268,16 @@ impl Engine {
             };
             if let Some(exchange) = exchange {
                 let new = BatchItem { item, batch, at };
-                self.count_publish(cx, new, exchange, targets.len() + seen.len() + diverted);
+                self.route_effects().count_publish(
+                    cx,
+                    new,
+                    exchange,
+                    targets.len() + seen.len() + diverted,
+                );
             }
-            let placed = self.put_in_all(cx, &Incoming::new(item, &batch.data), targets);
+            let placed = self
+                .writer()
+                .put_in_all(cx, &Incoming::new(item, &batch.data), targets);
             let stored = placed.stored.map(PublishResult::Stored);
             let duplicate = placed.duplicate.map(PublishResult::Duplicate);
             let result = stored.or(duplicate).unwrap_or(if diverted > 0 {
@@ -259,26 +288,12 @@ impl Engine {
             if seen.is_empty() {
                 return result;
             }
-            let receivers = self.notify_watches_of(cx, item, batch, &seen);
+            let receivers = self
+                .route_effects()
+                .notify_watches_of(cx, item, batch, &seen);
             watched(result, receivers)
         });
         results.collect()
-    }
-
-    pub(crate) fn settle_queue(
-        &self,
-        item: &SettleItem,
-        batch: &SettleBatch,
-    ) -> Option<QueueIndex> {
-        match item.queue {
-            SettleQueue::Name(name) | SettleQueue::Received { name, .. } => self
-                .state
-                .queues
-                .find_in(batch.vhost, name.text(&batch.data)),
-            SettleQueue::Id(id)
-            | SettleQueue::Held { queue: id, .. }
-            | SettleQueue::Delivered { queue: id, .. } => self.state.queues.index_of(id),
-        }
     }
 
     fn check_settlements(&self, batch: &SettleBatch) -> Vec<SettleResult> {
@@ -287,17 +302,17 @@ impl Engine {
             if let Settlement::Refused(error) = item.settlement {
                 return Err(error);
             }
-            let index = self.settle_queue(item, batch);
-            let missing = self.missing_lease(index);
+            let index = self.store.lookup().settle_queue(item, batch);
+            let missing = self.store.lookup().missing_lease(index);
             let index = index
                 .filter(|_| missing != SettleError::Elsewhere)
                 .ok_or(missing)?;
-            let lease = self.state.queues.at(index).lease_for(item);
+            let lease = self.store.queue(index).lease_for(item);
             let is_new = seen.insert((index, item.id));
             match lease.filter(|_| is_new) {
                 Some(_) => Ok(Default::default()),
                 // A node of cluster version 1 would report the refusal as a success.
-                None if needs_lease(item) && self.config.cluster_version >= 2 => {
+                None if needs_lease(item) && self.store.config.cluster_version >= 2 => {
                     Err(SettleError::Superseded)
                 }
                 None => Err(SettleError::MessageNotFound),
@@ -313,9 +328,9 @@ impl Engine {
         room: &mut AtomicBudget,
     ) -> Vec<SettleResult> {
         let mut results = Vec::with_capacity(batch.items.len());
-        let mut scratch = core::mem::take(&mut self.pass.settle);
+        let mut scratch = SettleScratch::default();
         let items = batch.items.iter();
-        let items = items.map(|item| (self.settle_queue(item, batch), item));
+        let items = items.map(|item| (self.store.lookup().settle_queue(item, batch), item));
         let items: Vec<_> = items.collect();
         let runs = items.chunk_by(|a, b| a.0 == b.0);
         for run in runs.flat_map(|run| run.chunks(POSITIONS_MAX)) {
@@ -325,22 +340,57 @@ impl Engine {
             };
             for (_, item) in run {
                 // `on_failure` is skipped, because its result would arrive after the commit.
-                let item = &RetryRules(self.state.queues.at(*index)).interpret(item);
-                results.push(self.settle_one(cx.now, *index, item, &batch.data, &mut scratch));
+                let item = &RetryRules(self.store.queue(*index)).interpret(item);
+                results.push(self.outcomes().settle_one(
+                    cx.now,
+                    *index,
+                    item,
+                    &batch.data,
+                    &mut scratch,
+                ));
             }
-            self.finish_settle(cx, *index, &mut scratch);
-            self.atomic.note_touched(*index);
-            let is_declared = self.state.queues.at(*index).config().amqp.is_some();
+            self.outcomes().finish_settle(cx, *index, &mut scratch);
+            self.store.atomic.note_touched(*index);
+            let is_declared = self.store.queue(*index).config().amqp.is_some();
             if core::mem::take(&mut scratch.any_requeued) && is_declared {
                 // Requeued messages count against the maximum length again.
-                self.atomic.note_stored(*index);
+                self.store.atomic.note_stored(*index);
             }
-            self.send_dead_letters_in_transaction(cx, *index, room);
-            if let Some(dead_letters) = self.state.queues.dead_letters_of(*index) {
-                self.atomic.note_touched(dead_letters);
+            self.dead_letters()
+                .send_dead_letters_in_transaction(cx, *index, room);
+            if let Some(dead_letters) = self.store.dead_letters_of(*index) {
+                self.store.atomic.note_touched(dead_letters);
             }
         }
-        self.pass.settle = scratch;
+
         results
+    }
+
+    fn writer(&mut self) -> Writer<'_> {
+        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
+    }
+
+    fn admitter(&mut self) -> Admitter<'_> {
+        Admitter::new(self.store, self.inbound)
+    }
+
+    fn route_effects(&mut self) -> RouteEffects<'_> {
+        RouteEffects::new(self.store, self.consumers, self.routes, self.watches)
+    }
+
+    fn outcomes(&mut self) -> LeaseOutcomes<'_> {
+        LeaseOutcomes::new(self.store, self.consumers)
+    }
+
+    fn dead_letters(&mut self) -> DeadLetterSender<'_> {
+        DeadLetterSender {
+            store: self.store,
+            consumers: self.consumers,
+            throttles: self.throttles,
+            inbound: self.inbound,
+            routes: self.routes,
+            watches: self.watches,
+            departures: self.departures,
+        }
     }
 }

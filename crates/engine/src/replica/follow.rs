@@ -79,13 +79,13 @@ impl Replica {
         !self.is_taking_snapshot()
     }
 
-    /// See [`crate::Engine::segment_use`].
+    /// See `Status::segment_use`.
     #[must_use]
     pub fn segment_use(&self, segment: u64) -> SegmentUse {
         self.storage.segments.needed_of(segment)
     }
 
-    /// See [`crate::Engine::take_unreferenced`].
+    /// See `Pickup::take_unreferenced`.
     pub fn take_unreferenced(&mut self, out: &mut Vec<u64>) {
         self.storage.segments.take_unreferenced(out);
     }

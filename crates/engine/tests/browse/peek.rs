@@ -92,12 +92,12 @@ fn a_filter_without_matches_returns_a_cursor_and_loads_no_page() {
     h.publish(&vec![Msg::to("q"); 1_500]);
     h.publish(&[Msg::to("q").payload("needle")]);
     h.run();
-    let pages: Vec<_> = h.engine.page_slots().collect();
+    let pages: Vec<_> = h.engine.status().page_slots().collect();
     let first = page(&mut h, "q", 0, 10, &containing("needle"));
     assert_eq!(first.messages, []);
     let second = page(&mut h, "q", first.next.unwrap(), 10, &containing("needle"));
     assert_eq!((second.messages.len(), second.next), (1, None));
-    assert!(!pages.is_empty() && h.engine.page_slots().eq(pages));
+    assert!(!pages.is_empty() && h.engine.status().page_slots().eq(pages));
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn a_leased_message_and_a_full_disk_stop_nothing_else() {
     let sub = w.consume("dead");
     assert_eq!(run(&mut w.h, step.clone()), ["1 InUse -"]);
     w.disconnect(sub);
-    w.h.engine.set_storage_full(true);
+    w.h.engine.conditions().set_storage_full(true);
     assert_eq!(
         ask(&mut w.h, step).unwrap().failure,
         Some(BrowseError::Storage)
@@ -170,9 +170,9 @@ fn the_rest_of_a_page_returns_to_the_disk() {
         .collect();
     let mut w = dead_letters(&names.iter().map(|it| ("a", &**it)).collect::<Vec<_>>());
     w.queue("other", &[("x-max-length-bytes", Value::I32(1_000))]);
-    let pages = w.h.engine.page_slots().count();
+    let pages = w.h.engine.status().page_slots().count();
     let mut step = redrive(&mut w.h, "dead", &["other"]);
     (step.filter, step.to) = (containing("x"), Some("other".to_owned()));
     assert_eq!(run(&mut w.h, step), ["20 to other"]);
-    assert!(pages > 10 && w.h.engine.page_slots().count() >= pages - 1);
+    assert!(pages > 10 && w.h.engine.status().page_slots().count() >= pages - 1);
 }

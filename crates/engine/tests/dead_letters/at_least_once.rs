@@ -48,7 +48,7 @@ fn a_dead_letter_waits_for_its_exchange_and_its_binding() {
     w.advance(5_000);
     assert_eq!(w.counts("q").dead_letters_waiting, 2);
     assert_eq!(problem(&mut w, "q"), Some(DeadLetterProblem::NoRoute));
-    let reports = w.h.engine.take_dead_letter_reports();
+    let reports = w.h.engine.pickup().take_dead_letter_reports();
     let reports = reports.iter().map(|it| (&*it.queue, it.fate, it.count));
     assert!(reports.eq([("q", DeadLetterFate::Waiting, 2)]));
 
@@ -130,9 +130,9 @@ fn a_stuck_backlog_is_hardly_probed_until_the_topology_changes() {
     w.queue("q", &[AT_LEAST_ONCE, TO_DLX, NO_TTL]);
     send_all(&mut w, "q", &["a"; 200].join(" "));
     let steps_in_a_second = |w: &mut World| {
-        let before = w.h.engine.routing_steps();
+        let before = w.h.engine.status().routing_steps();
         w.advance(1_000);
-        w.h.engine.routing_steps() - before
+        w.h.engine.status().routing_steps() - before
     };
     let probing = steps_in_a_second(&mut w);
     w.advance(2_000);
@@ -165,7 +165,7 @@ fn dead_letters_deleted_with_their_queue_are_reported() {
     w.queue("q", &[AT_LEAST_ONCE, TO_DLX, NO_TTL]);
     send_all(&mut w, "q", "a b");
     w.delete("q");
-    let reports = w.h.engine.take_dead_letter_reports();
+    let reports = w.h.engine.pickup().take_dead_letter_reports();
     let dropped = reports.iter().find(|it| it.fate == DeadLetterFate::Dropped);
     let dropped = dropped.map(|it| (it.problem, it.count));
     assert_eq!(dropped, Some((DeadLetterProblem::QueueDeleted, 2)));

@@ -23,7 +23,7 @@ fn layer(w: &mut World, name: &str, count: u32, args: &[(&str, Value<'_>)]) -> V
 }
 
 fn dropped(w: &mut World) -> Vec<(DeadLetterProblem, u64)> {
-    let reports = w.h.engine.take_dead_letter_reports();
+    let reports = w.h.engine.pickup().take_dead_letter_reports();
     assert!(reports.iter().all(|it| it.fate == DeadLetterFate::Dropped));
     reports.iter().map(|it| (it.problem, it.count)).collect()
 }
@@ -75,8 +75,8 @@ fn dead_letters_do_not_wait_for_the_memory_that_they_hold() {
     for queue in ["in", "first", "moves"] {
         w.send(&Msg::to(queue, queue));
     }
-    w.h.engine.set_storage_full(true);
-    w.h.engine.set_lacks_only_memory(true);
+    w.h.engine.conditions().set_storage_full(true);
+    w.h.engine.conditions().set_lacks_only_memory(true);
     w.advance(100);
     assert_eq!(w.all_names(&["b0"])["b0"], ["moves"]);
     assert_eq!(w.counts("a0").dead_letters_dropped, 1);
@@ -111,7 +111,7 @@ fn layers_of_fanouts_stop_multiplying_and_the_count_survives_a_restart() {
     // A queue without a dead-letter exchange multiplies nothing, and gets every copy.
     assert_eq!(w.counts("audit").depth, 101);
     assert_eq!(w.counts("a0").dead_letters_dropped, 1);
-    assert_eq!(w.h.engine.take_dead_letter_reports().unlisted(), 1);
+    assert_eq!(w.h.engine.pickup().take_dead_letter_reports().unlisted(), 1);
 }
 
 #[test]

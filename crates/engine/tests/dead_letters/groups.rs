@@ -87,7 +87,7 @@ fn delete_source(w: &mut World) {
 }
 
 fn dropped(w: &mut World) -> Vec<(DeadLetterProblem, u64)> {
-    let reports = w.h.engine.take_dead_letter_reports();
+    let reports = w.h.engine.pickup().take_dead_letter_reports();
     let all = reports
         .iter()
         .filter(|it| it.fate == DeadLetterFate::Dropped && &*it.queue == "in");
@@ -219,7 +219,7 @@ fn a_backup_has_the_dead_letters_of_a_queue_that_is_deleted_meanwhile() {
 fn dead_letters_that_cannot_be_logged_are_sent_from_memory() {
     for (version, room_bytes) in [(1, None), (2, Some(0))] {
         let mut w = world("drop-head");
-        w.h.engine.set_cluster_version(version);
+        w.h.engine.conditions().set_cluster_version(version);
         w.send(&Msg::to("in", "second"));
         w.h.journal.room_bytes = room_bytes;
         delete_source(&mut w);

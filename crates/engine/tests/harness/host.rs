@@ -20,7 +20,7 @@ impl Harness {
     /// Takes the pending jobs, with their contents loaded.
     pub(crate) fn script_jobs(&mut self) -> Vec<ScriptJob> {
         let mut jobs = Vec::new();
-        self.engine.take_script_jobs(&mut jobs);
+        self.engine.pickup().take_script_jobs(&mut jobs);
         for job in &mut jobs {
             let contents: Vec<&mut CallContent> = match &mut job.task {
                 ScriptTask::Check => Vec::new(),

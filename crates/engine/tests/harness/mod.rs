@@ -508,7 +508,12 @@ impl Harness {
         let from = self.engine.begin_snapshot(self.now, &self.journal);
         let mut records = Vec::new();
         while !self.engine.snapshot_slice(10, &mut records) {}
-        let needed: BTreeSet<_> = self.engine.segments().map(|(segment, _)| segment).collect();
+        let needed: BTreeSet<_> = self
+            .engine
+            .status()
+            .segments()
+            .map(|(segment, _)| segment)
+            .collect();
         let shift = self.config.segment_shift;
         let journal = &mut self.journal.records;
         journal.retain(|(at, _)| *at >= from || needed.contains(&(at.0 >> shift)));

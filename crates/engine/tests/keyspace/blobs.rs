@@ -65,7 +65,7 @@ fn a_commit_logs_the_bytes_again_only_for_an_older_cluster() {
         for mut w in [w.restarted(), w] {
             assert_eq!(value(&mut w, "k"), (content(0), 1));
             assert_eq!(w.scan_all(None, 9), ["k"]);
-            assert_eq!(w.engine.key_count(VhostId::DEFAULT), 1);
+            assert_eq!(w.engine.status().key_count(VhostId::DEFAULT), 1);
             let (offset, length) = (4_999, 5_002);
             let read = w.inspect("k", Inspection::BlobRead { offset, length }, "data");
             let expected = Datum::new(DatumForm::Bytes, &content(0)[4_999..10_001]);
@@ -89,7 +89,7 @@ fn a_blob_changes_and_ends_like_any_value() {
     let mut w = with_blob(World::new());
     upload(&mut w, &content(1), Expiry::At(Millis(1)));
     step(&mut w, UploadStep::Commit);
-    assert_eq!(w.engine.key_count(VhostId::DEFAULT), 0);
+    assert_eq!(w.engine.status().key_count(VhostId::DEFAULT), 0);
 }
 
 #[test]
@@ -129,5 +129,11 @@ fn a_blob_that_lacks_a_chunk_stops_the_start_until_it_is_salvaged() {
     assert!(error.problem.contains("incomplete blob"), "{error:?}");
     let mut salvaged = replica();
     assert!(salvaged.name_lost_queues().is_empty());
-    assert_eq!(start(salvaged).unwrap().key_count(VhostId::DEFAULT), 0);
+    assert_eq!(
+        start(salvaged)
+            .unwrap()
+            .status()
+            .key_count(VhostId::DEFAULT),
+        0
+    );
 }

@@ -14,7 +14,7 @@ fn a_full_disk_rejects_writes_but_serves_reads() {
     w.did("l", push(&["a", "b"], ListSide::Back));
     w.did("v", set("a"));
     w.does(acquire("lock", 1_000, 0)).unwrap();
-    w.engine.set_storage_full(true);
+    w.engine.conditions().set_storage_full(true);
     for write in [
         set("b"),
         KvWrite::SwapValue {

@@ -41,7 +41,7 @@ fn keys_that_expired_during_downtime_are_removed() {
     let mut later = World::started(&w.log.0, w.now + 100);
     assert_eq!(later.read("v", KvRead::Exists), bool(false));
     assert_eq!(later.read("w", KvRead::Exists), bool(true));
-    assert_eq!(later.engine.key_count(VhostId::DEFAULT), 1);
+    assert_eq!(later.engine.status().key_count(VhostId::DEFAULT), 1);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn keys_are_deleted_with_their_virtual_host() {
     w.did("k", set("in /"));
     w.vhost = vhost;
     w.did("k", set("in v"));
-    assert_eq!(w.engine.key_count(vhost), 1);
+    assert_eq!(w.engine.status().key_count(vhost), 1);
     let mut again = w.restarted();
     again.vhost = vhost;
     assert!(again.read("k", KvRead::Value).is_ok());
@@ -73,10 +73,10 @@ fn keys_are_deleted_with_their_virtual_host() {
     let answers = w.taken();
     assert_eq!(answers.len(), 1);
     assert_eq!(answers[0].outcome, Err(KvError::VhostNotFound));
-    assert_eq!(w.engine.key_count(vhost), 0);
+    assert_eq!(w.engine.status().key_count(vhost), 0);
     let again = w.restarted();
-    assert_eq!(again.engine.key_count(vhost), 0);
-    assert_eq!(again.engine.key_count(VhostId::DEFAULT), 1);
+    assert_eq!(again.engine.status().key_count(vhost), 0);
+    assert_eq!(again.engine.status().key_count(VhostId::DEFAULT), 1);
 }
 
 #[test]

@@ -48,7 +48,7 @@ fn a_scan_returns_every_key_that_exists_throughout() {
     }
     for n in 0..100 {
         let name = format!("k{n}");
-        let is_there = w.engine.key_count(w.vhost) > 0
+        let is_there = w.engine.status().key_count(w.vhost) > 0
             && w.read(&name, tanda_engine::KvRead::Exists) == super::world::bool(true);
         assert!(!is_there || met.contains(&*name), "{name}");
     }

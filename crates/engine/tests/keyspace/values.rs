@@ -152,12 +152,12 @@ fn a_key_has_one_type() {
             assert_eq!(outcome, Err(KvError::WrongType { found }));
         }
     }
-    assert_eq!(w.engine.key_count(w.vhost), 7);
+    assert_eq!(w.engine.status().key_count(w.vhost), 7);
     for (of, _) in &writes {
         assert_eq!(w.write(of.name(), KvWrite::Delete), bool(true));
         assert_eq!(w.write(of.name(), KvWrite::Delete), bool(false));
     }
-    assert_eq!(w.engine.key_count(w.vhost), 1);
+    assert_eq!(w.engine.status().key_count(w.vhost), 1);
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn keys_expire_on_time() {
     assert_eq!(w.engine.next_deadline(), Some(Millis(START + 100)));
     w.go(0);
     assert_eq!(w.engine.next_deadline(), None);
-    assert_eq!(w.engine.key_count(w.vhost), 0);
+    assert_eq!(w.engine.status().key_count(w.vhost), 0);
     // Setting a value replaces or clears its expiry.
     w.did("k", set_for(Some(100)));
     w.did("k", set_for(Some(500)));

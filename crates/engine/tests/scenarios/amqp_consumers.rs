@@ -36,7 +36,7 @@ fn without_acknowledgement_a_message_is_gone_once_delivered() {
         assert_eq!(b.consumer_events(), ["w: c"]);
         b.leave(w.conn);
         b.restart(0);
-        assert_eq!(b.h.engine.segments().count(), 0);
+        assert_eq!(b.h.engine.status().segments().count(), 0);
     }
 }
 

@@ -637,14 +637,14 @@ fn an_unused_queue_expires() {
 fn a_full_broker_creates_no_queues() {
     let mut b = broker();
     let c = b.client();
-    b.h.engine.set_storage_full(true);
+    b.h.engine.conditions().set_storage_full(true);
     assert_eq!(
         b.declare(c, durable("jobs")).unwrap_err().0,
         TopologyCode::Storage
     );
-    b.h.engine.set_storage_full(false);
+    b.h.engine.conditions().set_storage_full(false);
     b.declared(c, durable("jobs"));
-    b.h.engine.set_storage_full(true);
+    b.h.engine.conditions().set_storage_full(true);
     b.declared(c, durable("jobs"));
 }
 

@@ -442,7 +442,7 @@ impl Broker {
 
     /// The segments that messages need.
     pub(crate) fn segments(&self) -> Vec<u64> {
-        let needed = self.h.engine.segments();
+        let needed = self.h.engine.status().segments();
         needed.map(|(segment, _)| segment).collect()
     }
 

@@ -184,11 +184,11 @@ fn a_large_content_counts_once_for_all_its_consumers() {
         let batches = b.batches();
         assert_eq!(batches.len(), 3);
         for (sub, batch) in subs.into_iter().zip(batches) {
-            assert_eq!(b.h.engine.outbound_bytes(), MIB as u64 + 6);
+            assert_eq!(b.h.engine.status().outbound_bytes(), MIB as u64 + 6);
             assert_eq!(b.payload(&batch, &batch.items[0]).len(), MIB);
             b.disconnect(sub);
         }
-        assert_eq!(b.h.engine.outbound_bytes(), 0);
+        assert_eq!(b.h.engine.status().outbound_bytes(), 0);
     }
 }
 

@@ -72,7 +72,11 @@ fn grant(permission: Permission, pattern: &str) -> Grant {
 
 /// Looks up a secret in the latest key table.
 fn holder(b: &mut Broker, secret: &str) -> Result<ApiKeyId, CredentialError> {
-    let table = b.h.engine.take_api_keys().expect("the table has changed");
+    let table =
+        b.h.engine
+            .pickup()
+            .take_api_keys()
+            .expect("the table has changed");
     let found = table.authenticate(Some(secret.as_bytes()), Millis(0));
     found.map(|key| key.id)
 }
@@ -94,7 +98,10 @@ fn keys_live_until_they_are_revoked_and_ids_are_never_used_again() {
     assert_eq!(list(&mut b), ["k1 first"]);
     assert_eq!(create(&mut b, "third", "two").unwrap().id, ApiKeyId(3));
     assert_eq!(holder(&mut b, "one"), Ok(ApiKeyId(1)));
-    assert!(b.h.engine.take_api_keys().is_none(), "nothing has changed");
+    assert!(
+        b.h.engine.pickup().take_api_keys().is_none(),
+        "nothing has changed"
+    );
 }
 
 #[test]
@@ -114,7 +121,7 @@ fn permissions_are_replaced_as_a_whole_and_survive_a_restart() {
     assert_eq!(grants_of(&mut b, "k1"), Ok(second));
     assert_eq!(grants_of(&mut b, "k2"), Err(ApiKeyNotFound));
     assert_eq!(set_acl(&mut b, "k2", vec![]), Err(SetAclError::NotFound));
-    let table = b.h.engine.take_api_keys().unwrap();
+    let table = b.h.engine.pickup().take_api_keys().unwrap();
     let key = table.find(ApiKeyId(1)).unwrap();
     assert!(key.may(Permission::Consume, "jobs.eu"));
     assert!(!key.may(Permission::Produce, "a"));
@@ -175,7 +182,7 @@ fn limits_of_keys_and_permissions() {
 fn a_full_disk_refuses_new_keys_and_lets_old_ones_be_revoked() {
     let mut b = broker();
     create(&mut b, "first", "one").unwrap();
-    b.h.engine.set_storage_full(true);
+    b.h.engine.conditions().set_storage_full(true);
     assert_eq!(
         create(&mut b, "second", "two"),
         Err(CreateApiKeyError::Storage)

@@ -69,7 +69,7 @@ fn a_message_holds_its_segment_and_no_other() {
     assert_eq!(b.segments(), [keep]);
     b.ack("jobs", ["keep"]);
     let mut free = Vec::new();
-    b.h.engine.take_unreferenced(&mut free);
+    b.h.engine.pickup().take_unreferenced(&mut free);
     assert_eq!((b.segments(), free), (vec![], vec![keep]));
     b.restart(0);
     assert_eq!(b.held("jobs"), (0, 0));

@@ -146,7 +146,7 @@ fn every_message_is_delivered_once_and_in_the_order_of_its_key_or_group() {
             "{kind}"
         );
         assert_eq!(
-            (order.len(), b.h.engine.page_slots().count()),
+            (order.len(), b.h.engine.status().page_slots().count()),
             (900, 0),
             "{kind}"
         );
@@ -209,7 +209,7 @@ fn an_unreadable_page_is_retried_and_never_skipped() {
         b.advance(2 * HOUR_MS);
         let mut order = b.drain();
         assert!(
-            order.len() < 900 && b.h.engine.page_errors().unreadable > 0,
+            order.len() < 900 && b.h.engine.status().page_errors().unreadable > 0,
             "{kind}"
         );
         assert_eq!(b.held("jobs"), (900 - order.len() as u64, 0), "{kind}");
@@ -289,5 +289,5 @@ fn a_backlog_with_a_very_long_key_is_paged_too() {
     }));
     b.h.create(queue("jobs"));
     b.fill(0..100, |n| job(&name(n)).key(&"k".repeat(2_000)));
-    assert!(b.h.engine.page_slots().count() > 20);
+    assert!(b.h.engine.status().page_slots().count() > 20);
 }

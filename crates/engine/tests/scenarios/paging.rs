@@ -192,7 +192,7 @@ fn a_deleted_queue_frees_its_pages() {
         AdminReply::Deleted(Ok(()))
     );
     assert_eq!(b.pages(), 0);
-    assert_eq!(b.h.engine.segments().count(), 0);
+    assert_eq!(b.h.engine.status().segments().count(), 0);
     assert!(b.h.engine.memory_bytes() < before);
 }
 
@@ -247,7 +247,7 @@ fn an_unreadable_page_holds_its_lane_back_and_no_other() {
     let mut readable = names(0, 8);
     readable.insert(1, "other".to_owned());
     assert_eq!(b.order(), readable);
-    let errors = b.h.engine.page_errors();
+    let errors = b.h.engine.status().page_errors();
     assert_eq!(errors.unreadable, 1);
     assert_eq!(b.held("jobs"), (22, 9));
     // A requeued message is delivered first, then the page is retried.
@@ -272,7 +272,7 @@ fn a_page_with_other_content_is_never_delivered() {
         unreadable: 0,
         wrong: 1,
     };
-    assert_eq!(b.h.engine.page_errors(), wrong);
+    assert_eq!(b.h.engine.status().page_errors(), wrong);
     b.h.journal.pages = kept;
     b.advance(1_000);
     assert_eq!(b.order(), names(8, 30));

@@ -241,7 +241,7 @@ fn deleting_a_queue_answers_its_pending_publishes() {
 fn a_full_disk_rejects_messages_that_waited_for_a_script() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.send(&[msg("a")]);
-    s.h.engine.set_storage_full(true);
+    s.h.engine.conditions().set_storage_full(true);
     assert_eq!(s.run(), ["#1 Storage"]);
 }
 

@@ -107,7 +107,7 @@ fn a_multi_queue_publish_is_all_or_nothing() {
     assert_eq!(publish_to(&mut b, &job("z"), &[1, 2]), "ReservedQueueName");
     let large = "z".repeat(1_001);
     assert_eq!(publish_to(&mut b, &job(&large), &[1, 5]), "TooLarge");
-    b.h.engine.set_storage_full(true);
+    b.h.engine.conditions().set_storage_full(true);
     assert_eq!(publish_to(&mut b, &job("z"), &[1, 5]), "Storage");
     assert_eq!(b.h.journal.end, end, "nothing was written");
     assert_eq!(depths(&mut b), [0, 2, 0]);

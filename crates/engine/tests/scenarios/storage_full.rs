@@ -12,7 +12,7 @@ fn a_full_disk_rejects_publishes_and_new_queues_but_not_consumers() {
     b.worker("w", "jobs", Some(3));
     b.send(&[job("a").idempotency("1"), job("b"), job("c"), job("d")]);
     b.got();
-    b.h.engine.set_storage_full(true);
+    b.h.engine.conditions().set_storage_full(true);
     assert_eq!(
         b.publish(&[job("e"), job("f").idempotency("1")]),
         ["Storage", "Storage"]
@@ -35,10 +35,10 @@ fn a_full_disk_rejects_publishes_and_new_queues_but_not_consumers() {
     assert_eq!(b.got(), ["v: b#2"]);
     let reply = b.admin(build::purge_queue("jobs"));
     assert_eq!(reply, AdminReply::Purged(Ok(0)));
-    b.h.engine.set_storage_full(false);
+    b.h.engine.conditions().set_storage_full(false);
     b.send(&jobs(["g"]));
     let name = "jobs".to_owned();
-    b.h.engine.set_storage_full(true);
+    b.h.engine.conditions().set_storage_full(true);
     let reply = b.admin(build::delete_queue(name));
     assert_eq!(reply, AdminReply::Deleted(Ok(())));
 }
@@ -48,7 +48,7 @@ fn a_script_change_releases_parked_messages_on_a_full_disk() {
     let mut s = Scripted::with(parking("jobs", "v1"));
     s.publish(&[msg("a").header("fails", "v1")]);
     assert_eq!(s.counts("jobs").unclassified, 1);
-    s.h.engine.set_storage_full(true);
+    s.h.engine.conditions().set_storage_full(true);
     let reply = s.update(build::on_enqueue_change(Some("-".repeat(100_000))));
     assert_eq!(reply, AdminReply::Updated(Err(UpdateQueueError::Storage)));
     s.set_script(Some("v2"));

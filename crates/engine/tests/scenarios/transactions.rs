@@ -139,10 +139,10 @@ fn nothing_happens_when_a_part_is_refused() {
     let told = commit(&mut b, &messages, &[("b", Settlement::Ack)]);
     let expected = refused(&["not stored", "not stored", "QueueFull"]);
     assert_eq!(told, (expected, vec![OK]));
-    b.h.engine.set_storage_full(true);
+    b.h.engine.conditions().set_storage_full(true);
     let told = commit(&mut b, &[job("x")], &[]);
     assert_eq!(told, (refused(&["Storage"]), vec![]));
-    b.h.engine.set_storage_full(false);
+    b.h.engine.conditions().set_storage_full(false);
     assert_eq!(b.h.journal.records.len(), records, "nothing was written");
     assert_eq!(b.counts("full").depth, 0);
     assert_eq!(b.held("jobs"), (0, 2));
@@ -177,7 +177,7 @@ fn transactional_acks_succeed_on_a_full_disk() {
     let mut b = two_queues();
     b.worker("w", "jobs", None);
     b.send(&[job("a")]);
-    b.h.engine.set_storage_full(true);
+    b.h.engine.conditions().set_storage_full(true);
     assert_eq!(commit(&mut b, &[], &[("a", Settlement::Ack)]).1, [OK]);
     assert_eq!(b.held("jobs"), (0, 0));
 }

@@ -85,7 +85,10 @@ fn vhost(b: &mut Broker, name: &str) {
 
 /// The latest user table, which must have changed.
 fn table(b: &mut Broker) -> Arc<UserTable> {
-    b.h.engine.take_users().expect("the table has changed")
+    b.h.engine
+        .pickup()
+        .take_users()
+        .expect("the table has changed")
 }
 
 fn find(b: &mut Broker, name: &str) -> User {
@@ -131,7 +134,10 @@ fn users_persist_until_deleted_and_a_recreated_user_is_distinct() {
     let fourth = find(&mut b, "anna");
     assert!(fourth.id > third.id);
     assert!(fourth.permissions.is_empty());
-    assert!(b.h.engine.take_users().is_none(), "nothing has changed");
+    assert!(
+        b.h.engine.pickup().take_users().is_none(),
+        "nothing has changed"
+    );
 }
 
 #[test]

@@ -33,9 +33,9 @@ impl World {
 
     /// The message's target queues and routing steps.
     fn cost(&mut self, msg: &Msg<'_>) -> (Vec<usize>, u64) {
-        let before = self.h.engine.routing_steps();
+        let before = self.h.engine.status().routing_steps();
         let queues = self.route(msg);
-        (queues, self.h.engine.routing_steps() - before)
+        (queues, self.h.engine.status().routing_steps() - before)
     }
 
     fn commit(&mut self, publish: PublishBatch) -> Vec<PublishResult> {
@@ -183,7 +183,7 @@ fn a_message_over_the_routing_limit_is_rejected() {
         ..to("amq.direct", "k")
     };
     assert_eq!(w.publish(&msg).0, TOO_COSTLY);
-    assert!(w.h.engine.routing_steps() <= 4 << 20);
+    assert!(w.h.engine.status().routing_steps() <= 4 << 20);
     assert_eq!(w.depths(), [0; 4]);
     assert_eq!(w.to("amq.direct", "k"), [1]);
 }
@@ -196,7 +196,7 @@ fn a_transaction_over_the_limit_is_refused_whole() {
         ..to("amq.direct", "k")
     };
     assert_eq!(w.commit(batch_of(&[msg; 100])).last(), Some(&TOO_COSTLY));
-    assert!(w.h.engine.routing_steps() < 10 << 20);
+    assert!(w.h.engine.status().routing_steps() < 10 << 20);
     assert_eq!(w.depths(), [0; 4]);
     // One route serves all messages with the same exchange and key.
     w.commit(batch_of(&vec![to("amq.direct", "k"); 6_000]));
@@ -226,13 +226,13 @@ fn a_plan_stops_at_its_budget_and_its_routes_are_not_searched_again() {
         (budget * 5 / 2, 6),
         (budget * 4, 7),
     ] {
-        let before = w.h.engine.routing_steps();
+        let before = w.h.engine.status().routing_steps();
         assert_eq!(w.h.engine.items_within(&batch, &batch.items, steps), items);
-        assert!(w.h.engine.routing_steps() - before <= steps as u64);
+        assert!(w.h.engine.status().routing_steps() - before <= steps as u64);
     }
-    let (before, reply) = (w.h.engine.routing_steps(), w.reply());
+    let (before, reply) = (w.h.engine.status().routing_steps(), w.reply());
     w.h.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
-    assert!(w.h.engine.routing_steps() - before < 200);
+    assert!(w.h.engine.status().routing_steps() - before < 200);
     assert_eq!(w.depths(), [5, 1, 1, 0]);
 }
 

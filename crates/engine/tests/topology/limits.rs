@@ -66,7 +66,7 @@ fn full_storage_rejects_topology_additions() {
     let mut w = World::new();
     w.exchange("x", "direct");
     w.bind("x", "q1", "k");
-    w.h.engine.set_storage_full(true);
+    w.h.engine.conditions().set_storage_full(true);
     let code = |result: crate::topology::world::Done| result.unwrap_err().0;
     assert_eq!(
         code(w.declare(durable("y", "direct"))),

@@ -54,7 +54,7 @@ fn publishes_and_transactions_count_at_the_exchange_that_they_name() {
     w.exchange("x", "direct");
     let it = sample(&mut w);
     assert_eq!((it.rates.publish_in.total, it.recent_keys.len()), (0, 0));
-    assert_eq!(w.h.engine.exchange_totals().publish_in, 20);
+    assert_eq!(w.h.engine.status().exchange_totals().publish_in, 20);
 }
 
 #[test]

@@ -229,7 +229,10 @@ fn publish(w: &mut World, model: &mut Model, (exchange, key, mask): (&str, &str,
     let all = [("h1", Value::I32(1)), ("h2", Value::Bool(true))];
     let there: Vec<u8> = (1..3).filter(|n| mask & n != 0).collect();
     let headers: Vec<_> = there.iter().map(|n| all[usize::from(*n) - 1]).collect();
-    let (before, copies_before) = (w.depths(), w.h.engine.exchange_totals().publish_out);
+    let (before, copies_before) = (
+        w.depths(),
+        w.h.engine.status().exchange_totals().publish_out,
+    );
     let batch = batch_of(&[Msg {
         exchange,
         key,
@@ -264,7 +267,7 @@ fn publish(w: &mut World, model: &mut Model, (exchange, key, mask): (&str, &str,
     let (expected, seen) = possible
         .find(|(queues, seen)| {
             let copies = (queues.len() + seen.len()) as u64;
-            let counted = w.h.engine.exchange_totals().publish_out - copies_before;
+            let counted = w.h.engine.status().exchange_totals().publish_out - copies_before;
             *queues == got && copies == counted && model.clone().tell(seen) == events
         })
         .unwrap_or_else(|| panic!("{exchange:?} {key:?} {there:?}: {got:?} {events:?}"));

@@ -133,7 +133,7 @@ fn finalizing_separates_running_consumers_and_resets_no_bucket() {
         });
         assert_eq!(consume(&mut w, a, keyed(api(2))), 2);
         assert_eq!(consume(&mut w, b, keyed(api(5))), 0);
-        w.h.engine.set_cluster_version(2);
+        w.h.engine.conditions().set_cluster_version(2);
         assert_eq!(advance(&mut w, 0), 5 - 2);
         assert_eq!(advance(&mut w, WINDOW_MS - 1), 0);
         assert_eq!(advance(&mut w, 1), 2 + 5);

@@ -44,7 +44,7 @@ fn build() -> Vec<Arc<ApiKeyTable>> {
             Some(Event::Admin { reply, .. }) => key_id(&reply),
             _ => None,
         };
-        (id, engine.take_api_keys())
+        (id, engine.pickup().take_api_keys())
     };
     let mut tables = vec![Arc::default()];
     let mut ids = Vec::new();

@@ -120,7 +120,7 @@ impl DryRun {
         self.engine
             .handle(NOW, &mut self.journal, request, &mut out);
         let mut jobs = Vec::new();
-        self.engine.take_script_jobs(&mut jobs);
+        self.engine.pickup().take_script_jobs(&mut jobs);
         for job in jobs {
             let outcome = ScriptOutcome::Checked(check(&Host::new(self.script_limits), &job));
             let job = Box::new(job);
@@ -128,7 +128,11 @@ impl DryRun {
             self.engine.handle(NOW, &mut self.journal, done, &mut out);
         }
         while self.engine.run(NOW, &mut self.journal, &mut out) {}
-        self.users = self.engine.take_users().or_else(|| self.users.take());
+        self.users = self
+            .engine
+            .pickup()
+            .take_users()
+            .or_else(|| self.users.take());
         out.into_iter().find_map(|output| {
             let Event::Admin { reply, .. } = output.event else {
                 return None;

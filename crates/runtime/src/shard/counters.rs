@@ -71,7 +71,7 @@ impl GroupCounters {
     pub(super) fn follow(&self, group: GroupId, member: &Member<RealDisk>) {
         let (mut it, node) = (self.0.lock(), member.node());
         if let Some(node) = node {
-            it.engine = Some(node.engine().readings());
+            it.engine = Some(node.engine().status().readings());
         } else if let Some(last) = it.engine.take() {
             it.ended_engines.add_group(group, &last);
         }

@@ -18,7 +18,7 @@ use super::{
     pieces::{Pieces, Split},
 };
 
-/// Routing steps ([`tanda_engine::Engine::routing_steps`]) of a turn: a few milliseconds of work.
+/// Routing steps (`Status::routing_steps`) of a turn: a few milliseconds of work.
 const TURN_STEPS: usize = 256 << 10;
 /// Maximum number of items passed to the node at once.
 const PIECE_ITEMS: usize = 4096;
@@ -33,10 +33,10 @@ const ITEM_STEPS_MIN: usize = TURN_STEPS / PIECE_ITEMS;
 pub(super) trait Handler {
     /// See [`tanda_engine::Engine::items_within`].
     fn items_within(&mut self, batch: &PublishBatch, items: &[PublishItem], steps: usize) -> usize;
-    /// See [`tanda_engine::Engine::routing_steps`].
+    /// See `Status::routing_steps`.
     fn routing_steps(&self) -> u64;
     fn handle(&mut self, request: Request);
-    /// See [`tanda_engine::Engine::is_blocked`].
+    /// See `Status::is_blocked`.
     fn is_blocked(&self, conn: ConnId) -> bool;
     /// Whether the turn has run out of time, regardless of its steps.
     fn is_late(&self) -> bool;

@@ -295,7 +295,9 @@ impl<D: Disk> Driver<D> {
                 Control::Backup(reply) => self.begin_backup(reply),
                 Control::Serving => self.node.on_serving(self.clock.now()),
                 Control::FindVhost(name, reply) => {
-                    reply.send(self.node.engine().find_vhost(&name)).ok();
+                    reply
+                        .send(self.node.engine().status().find_vhost(&name))
+                        .ok();
                 }
                 Control::Leave => {}
             }

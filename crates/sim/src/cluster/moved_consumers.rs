@@ -46,7 +46,7 @@ impl MovedConsumers {
         {
             for it in all
                 .iter()
-                .filter(|it| !engine.would_redirect(it) && !it.held.is_empty())
+                .filter(|it| !engine.status().redirects(it) && !it.held.is_empty())
             {
                 let known = self
                     .following
@@ -66,7 +66,7 @@ impl MovedConsumers {
         };
         for it in consumers {
             let key = (it.number, conn.0 & CONN_BITS);
-            if !engine.would_redirect(it) {
+            if !engine.status().redirects(it) {
                 self.following.remove(&key);
             } else if let Some(since) = detached_since {
                 self.following.entry(key).or_insert(since);

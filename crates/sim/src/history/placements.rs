@@ -17,7 +17,9 @@ pub(crate) struct Placements {
 
 impl Placements {
     pub(crate) fn observe(&mut self, now: Millis, engine: &Engine, name: &str) {
-        let group = engine.group_of(&QueueKey::Name(VhostId::DEFAULT, name.into()));
+        let group = engine
+            .status()
+            .group_of(&QueueKey::Name(VhostId::DEFAULT, name.into()));
         match self.queues.get_mut(name) {
             Some(known) if known.0 != group => *known = (group, now),
             None if group.is_some() => _ = self.queues.insert(name.to_owned(), (group, Millis(0))),

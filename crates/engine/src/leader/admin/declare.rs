@@ -1,7 +1,4 @@
-//! Queue declaration, deletion and purging for AMQP and FireMQ.
-//!
-//! Covers exclusive access, redeclaration, and automatic deletion: on disconnect, after the last
-//! consumer, or after an idle period.
+//! Declares queues for AMQP and FireMQ.
 
 use std::sync::Arc;
 
@@ -12,20 +9,37 @@ use tanda_model::policy::arguments::{Declared, QueueText, queue_text, refused};
 use tanda_model::policy::equivalence::check_same;
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
+use crate::leader::consumers::Consumers;
 use crate::leader::context::{Cx, reply_after};
+use crate::leader::delivery::Scheduler;
+use crate::leader::groups::directory::{Directory, Placements};
+use crate::leader::policy::Policies;
 use crate::leader::quota::REPLY_QUEUE;
-use crate::leader::store::lookup::locked_error;
+use crate::leader::reconfigure::Reconfigurer;
+use crate::leader::store::QueueStore;
 use crate::record::clients::QueueClients;
 use crate::record::queue::QueueRecord;
 use crate::state::queues::UNNAMED;
+use crate::throttle::registry::Throttles;
 use crate::{
-    AdminReply, AmqpPolicy, ConnId, DeclareQueue, DeclaredQueue, Engine, Millis, QueueId,
-    QueueKind, ReplyTo, TopologyCode, TopologyError, VhostId,
+    AdminReply, AmqpPolicy, ConnId, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind,
+    ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 
 const NAME_BYTES_MAX: usize = 255;
 
-impl Engine {
+/// Creates a declared queue, or checks that it matches the existing one.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Declarer<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    policies: &'a mut Policies,
+    names_generated: &'a mut u64,
+    directory: &'a mut Directory,
+}
+
+impl Declarer<'_> {
     pub(crate) fn on_declare_queue(
         &mut self,
         cx: &mut Cx<'_>,
@@ -36,8 +50,8 @@ impl Engine {
         let index = declared.as_ref().ok().copied();
         let (after, result) = match declared {
             Ok(index) => {
-                self.monitor.on_declared();
-                let queue = self.state.queues.at(index);
+                self.store.metrics.on_declared();
+                let queue = self.store.queue(index);
                 let declared = DeclaredQueue {
                     name: queue.identity().name.to_string(),
                     messages: queue.depth(),
@@ -46,11 +60,13 @@ impl Engine {
                 };
                 (queue.last_lsn, Ok(declared))
             }
-            Err(error) => (self.catalog_lsn, Err(error)),
+            Err(error) => (self.store.catalog_lsn, Err(error)),
         };
-        if let Some(reply) =
-            self.hold_until_created(cx.now, (to, AdminReply::QueueDeclared(result)), index)
-        {
+        if let Some(reply) = self.placements().hold_until_created(
+            cx.now,
+            (to, AdminReply::QueueDeclared(result)),
+            index,
+        ) {
             reply_after(cx, to, after, reply);
         }
     }
@@ -63,14 +79,14 @@ impl Engine {
     ) -> Result<QueueIndex, TopologyError> {
         let (vhost, name) = (declare.vhost, declare.name.as_str());
         if declare.passive {
-            let index = self.named_queue(conn, (vhost, name))?;
-            self.note_use(index, cx.now);
-            self.catch_up(cx, index);
+            let index = self.store.lookup().named_queue(conn, (vhost, name))?;
+            self.store.note_use(index, cx.now);
+            self.scheduler().catch_up(cx, index);
             return Ok(index);
         }
-        let existing = self.state.queues.find_in(vhost, name);
+        let existing = self.store.find_in(vhost, name);
         // A Fila queue has no type that a declaration could contradict.
-        let is_fila = existing.is_some_and(|it| self.state.queues.at(it).config().amqp.is_none());
+        let is_fila = existing.is_some_and(|it| self.store.queue(it).config().amqp.is_none());
         let typed = self.with_default_type(declare).filter(|_| !is_fila);
         let declare = typed.as_ref().unwrap_or(declare);
         if name.is_empty() {
@@ -86,8 +102,8 @@ impl Engine {
             return self.create_declared(cx, conn, declare, name.to_owned());
         };
         self.check_declared(index, conn, declare)?;
-        self.note_use(index, cx.now);
-        self.catch_up(cx, index);
+        self.store.note_use(index, cx.now);
+        self.scheduler().catch_up(cx, index);
         Ok(index)
     }
 
@@ -98,7 +114,7 @@ impl Engine {
         if !declare.durable || declare.exclusive || declare.auto_delete {
             return None;
         }
-        let default = self.state.parameters.metadata(declare.vhost);
+        let default = self.store.state.parameters.metadata(declare.vhost);
         if default.default_queue_type != Some(QueueKind::Quorum) {
             return None;
         }
@@ -117,40 +133,6 @@ impl Engine {
         })
     }
 
-    /// Finds a queue and checks that the connection may use it.
-    pub(crate) fn named_queue(
-        &self,
-        conn: ConnId,
-        (vhost, name): (VhostId, &str),
-    ) -> Result<QueueIndex, TopologyError> {
-        let Some(index) = self.state.queues.find_in(vhost, name) else {
-            let text = format!("no {}", queue_text(name, &self.vhost_text(vhost)));
-            return Err(TopologyError::new(TopologyCode::NotFound, text));
-        };
-        self.check_owner(index, conn)?;
-        Ok(index)
-    }
-
-    /// Fails if the queue is exclusive to another connection.
-    pub(crate) fn check_owner(&self, index: QueueIndex, conn: ConnId) -> Result<(), TopologyError> {
-        let owner = self.state.queues.at(index).owner;
-        if owner.is_none_or(|owner| owner == conn) {
-            return Ok(());
-        }
-        Err(self.locked(index))
-    }
-
-    fn locked(&self, index: QueueIndex) -> TopologyError {
-        locked_error(&self.text_of(index))
-    }
-
-    /// Formats "queue 'q' in vhost '/'" for error messages.
-    pub(crate) fn text_of(&self, index: QueueIndex) -> String {
-        let identity = &self.state.queues.at(index).identity();
-        let vhost = self.vhost_text(identity.vhost);
-        queue_text(&identity.name, &vhost).to_string()
-    }
-
     /// Checks that a declaration is equivalent to the existing queue. A Fila queue counts as
     /// durable and without arguments.
     fn check_declared(
@@ -159,10 +141,10 @@ impl Engine {
         conn: ConnId,
         declare: &DeclareQueue,
     ) -> Result<(), TopologyError> {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let owner = declare.exclusive.then_some(conn);
         if queue.owner != owner {
-            return Err(self.locked(index));
+            return Err(self.store.lookup().locked(index));
         }
         let fila_policy = AmqpPolicy {
             durable: true,
@@ -171,7 +153,7 @@ impl Engine {
         let declared = queue.state.config().amqp.as_deref();
         let policy = declared.unwrap_or(&fila_policy);
         let identity = &queue.identity();
-        let vhost = self.vhost_text(identity.vhost);
+        let vhost = self.store.lookup().vhost_text(identity.vhost);
         check_same(policy, declare, &queue_text(&identity.name, &vhost))
     }
 
@@ -182,29 +164,37 @@ impl Engine {
         declare: &DeclareQueue,
         name: String,
     ) -> Result<QueueIndex, TopologyError> {
-        let vhost = self.vhost_text(declare.vhost);
+        let vhost = self.store.lookup().vhost_text(declare.vhost);
         let text = queue_text(&name, &vhost);
         let declared = Declared::check(declare, &text)?;
-        if self.state.topology.vhost_name(declare.vhost).is_none() {
+        if self
+            .store
+            .state
+            .topology
+            .vhost_name(declare.vhost)
+            .is_none()
+        {
             let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
         self.check_queue_capacity(declare.vhost, &text)?;
         let allowed = self
+            .store
             .pressure
-            .check_topology(&self.state.topology, declare.vhost);
+            .check_topology(&self.store.state.topology, declare.vhost);
         allowed.map_err(|problem| TopologyError::new(TopologyCode::Storage, problem))?;
         if !name.starts_with(REPLY_QUEUE) {
             let checked = self
+                .store
                 .quotas
                 .check_new_queue(&vhost, declare.creator.as_ref());
             checked.map_err(|error| refused(format!("cannot declare queue '{name}': {error}")))?;
         }
-        let id = self.state.queues.next_id();
+        let id = self.store.state.queues.next_id();
         let clients = QueueClients {
-            owner: self.origin_of(conn).filter(|_| declare.exclusive),
+            owner: self.consumers.origin_of(conn).filter(|_| declare.exclusive),
             home: if declared.policy.durable {
-                self.choose_home()
+                self.directory.choose_placement()
             } else {
                 QueuePlacement::default()
             },
@@ -217,19 +207,20 @@ impl Engine {
             name,
             next_position: 1,
             dead_letters_next_position: 1,
-            config: declared.resolve(&self.config.defaults),
+            config: declared.resolve(&self.store.config.defaults),
             creator: declare.creator.clone().map(Arc::new),
             clients: clients.boxed(),
         };
-        let index = self.put_queue(cx, record);
+        let index = self.reconfigurer().put_queue(cx, record);
+        self.placements().on_queue_added(index);
         if declare.exclusive {
-            self.state.queues.at_mut(index).owner = Some(conn);
+            self.store.queue_mut(index).owner = Some(conn);
             if let Some(conn) = self.consumers.conn_mut(conn) {
                 conn.owned.push(id);
             }
         }
-        self.note_use(index, cx.now);
-        self.catch_up(cx, index);
+        self.store.note_use(index, cx.now);
+        self.scheduler().catch_up(cx, index);
         Ok(index)
     }
 
@@ -238,13 +229,13 @@ impl Engine {
         vhost: VhostId,
         text: &QueueText<'_>,
     ) -> Result<(), TopologyError> {
-        if self.space.is_full {
-            let text = format!("cannot declare {text}: {}", self.space.shortage);
+        if self.store.space.is_full {
+            let text = format!("cannot declare {text}: {}", self.store.space.shortage);
             return Err(TopologyError::new(TopologyCode::Storage, text));
         }
-        let max = self.config.limits.queues_max;
-        let limit = self.state.topology.shared_limit(max);
-        let Err(reached) = limit.check(self.state.queues.sources(), &vhost, 1) else {
+        let max = self.store.config.limits.queues_max;
+        let limit = self.store.state.topology.shared_limit(max);
+        let Err(reached) = limit.check(self.store.state.queues.sources(), &vhost, 1) else {
             return Ok(());
         };
         let (QueueText { name, vhost }, reached) = (text, reached.describe("queue", max));
@@ -255,30 +246,31 @@ impl Engine {
     /// Generates an unused name: "amq.gen-" and 22 characters.
     fn new_name(&mut self, now: Millis, vhost: VhostId) -> String {
         loop {
-            self.names_generated += 1;
+            *self.names_generated += 1;
             let half = |which: u8| {
-                self.config
+                self.store
+                    .config
                     .hasher()
-                    .hash_one((self.names_generated, now, which))
+                    .hash_one((*self.names_generated, now, which))
             };
             let number = (u128::from(half(0)) << 64) | u128::from(half(1));
             let name = format!("amq.gen-{}", BASE64URL_NOPAD.encode(&number.to_be_bytes()));
-            if self.state.queues.find_in(vhost, &name).is_none() {
+            if self.store.find_in(vhost, &name).is_none() {
                 return name;
             }
         }
     }
 
-    /// Resets the queue's `x-expires` timer.
-    pub(crate) fn note_use(&mut self, index: QueueIndex, now: Millis) {
-        self.state.queues.at_mut(index).used_at = now;
-        self.touch(index);
+    fn placements(&mut self) -> Placements<'_> {
+        Placements::new(self.store, self.directory)
     }
 
-    /// The virtual host's name, for error messages.
-    pub(crate) fn vhost_text(&self, vhost: VhostId) -> Arc<str> {
-        let name = self.state.topology.vhost_name(vhost);
-        name.map_or_else(|| format!("#{}", vhost.0).into(), Arc::clone)
+    fn scheduler(&mut self) -> Scheduler<'_> {
+        Scheduler::new(self.store, self.consumers, self.throttles)
+    }
+
+    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
+        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
     }
 }
 

@@ -1,55 +1,156 @@
 //! Policies and other parameters.
 
+use crate::leader::catalog::Catalog;
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::policy::Policies;
+use crate::leader::policy::set::PolicySet;
+use crate::leader::reconfigure::Reconfigurer;
+use crate::leader::routing::RouteScratch;
+use crate::leader::store::QueueStore;
+use crate::leader::watch::Watches;
 use crate::manage::policy::{ListPolicies, PolicyEntry, Reply, Request};
-use crate::{Engine, ReplyTo};
+use crate::throttle::registry::Throttles;
+use crate::{PolicyKind, ReplyTo, TopologyError, VhostId};
 
-pub(crate) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
-    let admin = engine.parameter_admin();
-    let reply = match request {
-        Request::SetPolicy(it) => {
-            let entries = [PolicyEntry::new(it.kind, it.policy)];
-            return engine.store_policies(cx, to, it.vhost, &entries, Reply::SetPolicy);
-        }
-        Request::SetPolicies(it) => {
-            return engine.store_policies(cx, to, it.vhost, &it.entries, Reply::SetPolicies);
-        }
-        Request::ListPolicyEntries(it) => {
-            Reply::ListPolicyEntries(engine.state.parameters.policies_of(it.vhost).collect())
-        }
-        Request::ClearPolicy(it) => {
-            match engine.clear_policy(cx, to, it.vhost, it.kind, &it.name) {
-                true => return,
-                false => Reply::ClearPolicy(false),
+/// Stores policies and parameters.
+#[derive(derive_more::Constructor)]
+pub(crate) struct PolicyAdmin<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    routes: &'a mut RouteScratch,
+    watches: &'a mut Watches,
+    policies: &'a mut Policies,
+}
+
+impl PolicyAdmin<'_> {
+    /// Returns a reply that is due. That of a changed policy waits until the policy applies.
+    #[must_use]
+    pub(crate) fn on_policy_request(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        request: Request,
+    ) -> Option<(ReplyTo, Reply)> {
+        let reply = match request {
+            Request::SetPolicy(it) => {
+                let entries = [PolicyEntry::new(it.kind, it.policy)];
+                return self.store_policies(cx, to, it.vhost, &entries, Reply::SetPolicy);
             }
+            Request::SetPolicies(it) => {
+                return self.store_policies(cx, to, it.vhost, &it.entries, Reply::SetPolicies);
+            }
+            Request::ListPolicyEntries(it) => Reply::ListPolicyEntries(
+                self.store.state.parameters.policies_of(it.vhost).collect(),
+            ),
+            Request::ClearPolicy(it) => {
+                match self.clear_policy(cx, to, it.vhost, it.kind, &it.name) {
+                    true => return self.reconfigurer().walk_slice(cx),
+                    false => Reply::ClearPolicy(false),
+                }
+            }
+            Request::ListPolicies(ListPolicies { vhost, kind }) => {
+                let all = self.store.state.parameters.policies();
+                let selected =
+                    all.filter(|it| it.1.kind == kind && vhost.is_none_or(|id| id == it.0));
+                Reply::ListPolicies(selected.map(|(id, it)| (id, it.policy)).collect())
+            }
+            Request::SetVhostMetadata(it) => {
+                let decision = self
+                    .catalog()
+                    .parameter_admin()
+                    .set_metadata(it.vhost, &it.metadata);
+                Reply::SetVhostMetadata(self.catalog().try_execute(cx, decision).map(drop))
+            }
+            Request::ListVhostMetadata(_) => {
+                let all = self.catalog().vhost_admin().list().into_iter();
+                let all = all.map(|vhost| {
+                    let metadata = self.store.state.parameters.metadata(vhost.id);
+                    (vhost, metadata)
+                });
+                Reply::ListVhostMetadata(all.collect())
+            }
+            Request::SetParameter(it) => {
+                let decision = self.catalog().parameter_admin().set(it.key, it.value);
+                Reply::SetParameter(self.catalog().try_execute(cx, decision))
+            }
+            Request::ClearParameter(it) if it.key.is_reserved() => Reply::ClearParameter(false),
+            Request::ClearParameter(it) => {
+                let decision = self.catalog().parameter_admin().clear(it.key);
+                Reply::ClearParameter(self.catalog().execute(cx, decision))
+            }
+            Request::ListParameters(it) => {
+                Reply::ListParameters(self.catalog().parameter_admin().list(it.vhost))
+            }
+        };
+        Some((to, reply))
+    }
+
+    /// Stores policies in one record and starts to apply them; the walk sends the reply. Returns a
+    /// reply that is due.
+    #[must_use]
+    fn store_policies(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        vhost: VhostId,
+        entries: &[PolicyEntry],
+        reply: fn(Result<bool, TopologyError>) -> Reply,
+    ) -> Option<(ReplyTo, Reply)> {
+        let empty = PolicySet::default();
+        let set = self.policies.by_vhost.get(&vhost).unwrap_or(&empty);
+        let prepared = set.prepare(entries);
+        let checked = prepared.and_then(|compiled| {
+            Ok((
+                compiled,
+                self.catalog()
+                    .parameter_admin()
+                    .set_policies(vhost, entries)?,
+            ))
+        });
+        let (compiled, decision) = match checked {
+            Ok(it) => it,
+            Err(error) => return Some((to, reply(Err(error)))),
+        };
+        let mut step = self.store.atomic.begin(cx);
+        let is_new = self.catalog().execute(&mut step.cx(), decision);
+        self.store.atomic.end(step);
+        for it in compiled {
+            self.policies.change(vhost, |set| set.insert(it));
         }
-        Request::ListPolicies(ListPolicies { vhost, kind }) => {
-            let all = engine.state.parameters.policies();
-            let selected = all.filter(|it| it.1.kind == kind && vhost.is_none_or(|id| id == it.0));
-            Reply::ListPolicies(selected.map(|(id, it)| (id, it.policy)).collect())
+        self.store
+            .agenda
+            .policies
+            .start_walk(vhost, Some((to, reply(Ok(is_new)))));
+        self.reconfigurer().walk_slice(cx)
+    }
+
+    /// Deletes a policy. If it existed, this returns true and the walk sends the reply.
+    fn clear_policy(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        vhost: VhostId,
+        kind: PolicyKind,
+        name: &str,
+    ) -> bool {
+        let existed = self
+            .catalog()
+            .change(cx, |it| it.parameter_admin().clear(kind.key(vhost, name)));
+        if existed {
+            self.policies.change(vhost, |set| set.remove(kind, name));
+            let reply = Some((to, Reply::ClearPolicy(true)));
+            self.store.agenda.policies.start_walk(vhost, reply);
         }
-        Request::SetVhostMetadata(it) => {
-            let decision = admin.set_metadata(it.vhost, &it.metadata);
-            Reply::SetVhostMetadata(engine.try_execute(cx, decision).map(drop))
-        }
-        Request::ListVhostMetadata(_) => {
-            let all = engine.vhost_admin().list().into_iter();
-            let all = all.map(|vhost| {
-                let metadata = engine.state.parameters.metadata(vhost.id);
-                (vhost, metadata)
-            });
-            Reply::ListVhostMetadata(all.collect())
-        }
-        Request::SetParameter(it) => {
-            let decision = admin.set(it.key, it.value);
-            Reply::SetParameter(engine.try_execute(cx, decision))
-        }
-        Request::ClearParameter(it) if it.key.is_reserved() => Reply::ClearParameter(false),
-        Request::ClearParameter(it) => {
-            let decision = admin.clear(it.key);
-            Reply::ClearParameter(engine.execute(cx, decision))
-        }
-        Request::ListParameters(it) => Reply::ListParameters(admin.list(it.vhost)),
-    };
-    engine.answer(cx, to, reply.into());
+        existed
+    }
+
+    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
+        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
+    }
+
+    fn catalog(&mut self) -> Catalog<'_> {
+        Catalog::new(self.store, self.routes, self.watches, self.policies)
+    }
 }

@@ -1,4 +1,5 @@
-//! The work that is waiting for the engine's next pass.
+//! The work that waits for the end of the step or for the next pass. A lower module passes work to
+//! a higher one by listing it here.
 
 mod emptied;
 
@@ -9,8 +10,8 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
 
 use self::emptied::Emptied;
-use crate::leader::jobs::Job;
 use crate::leader::paging::agenda::PagingAgenda;
+use crate::leader::policy::agenda::PolicyAgenda;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
 use crate::{EngineConfig, Millis, QueueId};
@@ -27,9 +28,19 @@ pub(crate) struct Agenda {
     /// until which other messages expire before them.
     pub(super) instant: Vec<(QueueIndex, Millis)>,
     pub(super) paging: PagingAgenda,
-    pub(super) jobs: VecDeque<Job>,
-    pub(super) returns: VecDeque<Return>,
+    pub(super) returns: VecDeque<PendingRequeue>,
     pub(super) emptied: Emptied,
+    /// Queues whose next single active consumer can start, because the last lease has ended.
+    pub(crate) handovers: BTreeSet<QueueId>,
+    /// Queues whose clients may differ from their record.
+    pub(crate) changed_clients: BTreeSet<QueueId>,
+    /// Queues with work for their scripts.
+    pub(crate) scripts: VecDeque<QueueIndex>,
+    /// Queues with dead letters to send.
+    pub(crate) dead_letters: VecDeque<QueueIndex>,
+    /// The last pass over dead letters cost far more than its budget, so requests start no other.
+    pub(crate) are_dead_letters_costly: bool,
+    pub(crate) policies: PolicyAgenda,
 }
 
 impl Agenda {
@@ -73,14 +84,42 @@ impl Agenda {
             || !self.runnable.is_empty()
             || !self.instant.is_empty()
             || self.paging.has_work()
-            || !self.jobs.is_empty()
+            || !self.handovers.is_empty()
+            || !self.scripts.is_empty()
+            || !self.dead_letters.is_empty()
+            || self.are_dead_letters_costly
+            || self.policies.has_work()
             || !self.returns.is_empty()
+    }
+
+    /// Removes the timer and the turn of a queue.
+    pub(crate) fn unschedule(&mut self, index: QueueIndex, queue: &Queue) {
+        if let Some(armed) = queue.armed {
+            self.timers.remove(&(armed, index));
+        }
+        if queue.runnable {
+            self.runnable.retain(|other| *other != index);
+        }
+    }
+
+    /// Takes the next consumer whose timer is due.
+    pub(crate) fn pop_ack_timer(&mut self, now: Millis) -> Option<u32> {
+        self.ack_timers.first().filter(|it| it.0 <= now)?;
+        Some(self.ack_timers.pop_first()?.1)
+    }
+
+    /// Makes later passes drop what a queue holds beyond its limits.
+    pub(crate) fn scan_later(&mut self, queue: &mut Queue) {
+        if !queue.policy.is_catching_up() {
+            queue.policy.backlog = Some(Box::default());
+            self.policies.backlogs.push_back(queue.identity().id);
+        }
     }
 }
 
 /// A requeue in progress.
 #[derive(Debug)]
-pub(crate) struct Return {
+pub(crate) struct PendingRequeue {
     pub(crate) queue: QueueId,
     /// The ended consumer's number.
     pub(crate) consumer: u64,

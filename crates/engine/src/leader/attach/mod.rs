@@ -4,31 +4,46 @@
 //! A new leader treats every connection of its predecessor as detached. The records of leases and
 //! of each queue's clients tell it what to keep.
 
-pub(crate) mod grace;
-mod moved;
+pub(crate) mod client_log;
+pub(crate) mod graces;
+pub(crate) mod timers;
 
 use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
 
-use self::grace::Timer;
+use self::client_log::ClientLog;
+use self::timers::Grace;
+use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
+use crate::leader::consumers::flow::FlowControl;
+use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
+use crate::leader::enqueue::Inbound;
 use crate::leader::queue::leases::{Holder, Lease};
-use crate::record::catalog::CatalogRecord;
-use crate::record::clients::{QueueClients, SoleConsumer};
-use crate::record::queue::QueueRecord;
+use crate::leader::settle::returns::Requeuer;
+use crate::leader::store::QueueStore;
+use crate::leader::watch::Watches;
+use crate::throttle::registry::Throttles;
 use crate::{
-    AttachedConsumer, AttachedWatch, Attachment, ConnId, ConsumerState, Engine, Event,
-    ExchangeKind, Held, HeldLease, LeaseMode, Millis, Origin, QueueEvent, SubId, SubscriptionEnd,
-    WatchEvent,
+    AttachedConsumer, AttachedWatch, Attachment, ConnId, ConsumerState, Event, ExchangeKind, Held,
+    HeldLease, LeaseMode, Millis, QueueEvent, SubId, SubscriptionEnd, WatchEvent,
 };
 
-/// Graces that end per pass. Each may delete a queue.
-const TIMERS_MAX: usize = 64;
 /// The most outbound bytes that an attached connection is charged.
 const OUTBOUND_BYTES_MAX: u64 = 1 << 30;
 
-impl Engine {
+/// Saves and restores a connection's consumers, watches and exclusive queues.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Connections<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    inbound: &'a mut Inbound,
+    watches: &'a mut Watches,
+    grace: &'a mut Grace,
+}
+
+impl Connections<'_> {
     pub(crate) fn on_attach(&mut self, cx: &mut Cx<'_>, conn: ConnId, it: &Attachment) {
         if self.consumers.conn(conn).is_some() {
             return;
@@ -41,15 +56,15 @@ impl Engine {
         let outbound_bytes = it.outbound_bytes.min(OUTBOUND_BYTES_MAX);
         (self.consumers).charge(conn, outbound_bytes, Body::in_memory(&Bytes::new()));
         for id in self.grace.take_owned(it.origin, Millis::NEVER) {
-            if let Some(index) = self.state.queues.index_of(id)
+            if let Some(index) = self.store.index_of(id)
                 && let Some(owner) = self.consumers.conn_mut(conn)
             {
-                self.state.queues.at_mut(index).owner = Some(conn);
+                self.store.queue_mut(index).owner = Some(conn);
                 owner.owned.push(id);
             }
         }
         for (pool, change) in &it.pools {
-            self.on_pool(conn, *pool, *change);
+            self.flow().on_pool(conn, *pool, *change);
         }
         for consumer in &it.consumers {
             self.restore_consumer(cx, conn, consumer);
@@ -59,7 +74,7 @@ impl Engine {
             if self.attach_watch(SubId { conn, token }, watch).is_none() {
                 cx.emit(
                     conn,
-                    self.catalog_lsn,
+                    self.store.catalog_lsn,
                     Event::Watch(token, WatchEvent::Ended),
                 );
             }
@@ -73,7 +88,7 @@ impl Engine {
         it: &AttachedConsumer,
     ) {
         let token = it.token;
-        let event = if self.would_redirect(it) {
+        let event = if self.store.lookup().would_redirect(it) {
             QueueEvent::Left(it.number)
         } else if self
             .attach_consumer(cx, SubId { conn, token }, it)
@@ -84,24 +99,25 @@ impl Engine {
         } else {
             return;
         };
-        cx.emit(conn, self.catalog_lsn, Event::Queue(token, event));
+        cx.emit(conn, self.store.catalog_lsn, Event::Queue(token, event));
     }
 
     fn attach_consumer(&mut self, cx: &Cx<'_>, sub: SubId, it: &AttachedConsumer) -> Option<()> {
         let is_live = it.state == ConsumerState::Live;
-        let known = it.queue.map(|id| self.state.queues.index_of(id));
+        let known = it.queue.map(|id| self.store.index_of(id));
         let index = match is_live {
-            true => self.check_subscribe(sub, &it.spec).ok()?,
+            true => self.subscriptions().check_subscribe(sub, &it.spec).ok()?,
             false => known.flatten()?,
         };
-        let is_returning = (self.agenda.returns.iter()).any(|other| other.consumer == it.number);
+        let is_returning =
+            (self.store.agenda.returns.iter()).any(|other| other.consumer == it.number);
         if known.is_some_and(|known| known != Some(index))
             || is_returning
             || !self.consumers.reserve_number(it.number)
         {
             return None;
         }
-        let mut options = self.options_of(index, &it.spec);
+        let mut options = self.subscriptions().options_of(index, &it.spec);
         options.credit = if is_live { it.credit } else { Some(0) };
         if !is_live {
             options.throttles = Box::default();
@@ -110,21 +126,22 @@ impl Engine {
         if it.spec.lease != LeaseMode::Timed {
             self.claim(cx.now, index, it.number, &it.held);
         }
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         if queue
             .awaited_sole()
             .is_some_and(|sole| sole.number == it.number)
         {
-            self.restore_sole(index, consumer);
+            self.subscriptions().restore_sole(index, consumer);
         }
         if is_live {
-            self.state.queues.at_mut(index).on_subscription_attached();
-            self.start_subscription(cx.now, index, consumer, &it.spec);
+            self.store.queue_mut(index).on_subscription_attached();
+            self.subscriptions()
+                .start_subscription(cx.now, index, consumer, &it.spec);
         } else {
-            self.state.queues.at_mut(index).cancelled.push(consumer);
-            self.drop_idle_getter(index, consumer);
-            self.choose_active(index);
-            self.touch(index);
+            self.store.queue_mut(index).cancelled.push(consumer);
+            self.flow().drop_idle_getter(index, consumer);
+            self.flow().choose_active(index);
+            self.store.touch(index);
         }
         Some(())
     }
@@ -132,40 +149,24 @@ impl Engine {
     /// Gives a consumer the leases that are kept for these deliveries.
     fn claim(&mut self, now: Millis, index: QueueIndex, number: u64, held: &[HeldLease]) {
         for it in held {
-            let queue = self.state.queues.at_mut(index);
+            let queue = self.store.queue_mut(index);
             if let Some(lease) = queue.unclaimed_lease(it) {
                 queue.lease(lease.slot, number, Holder::UNKNOWN, now, Millis::NEVER);
-                self.hold(now, number, lease.slot);
+                self.flow().hold(now, number, lease.slot);
             }
         }
     }
 
-    /// Gives a consumer the place that the queue has kept for its exclusive or active consumer.
-    pub(crate) fn restore_sole(&mut self, index: QueueIndex, consumer: u32) {
-        let queue = self.state.queues.at_mut(index);
-        if queue.take_awaited_sole().is_some_and(|it| !it.is_exclusive) && queue.has_single_active()
-        {
-            queue.active = Some(consumer);
-        }
-        self.note_clients(index);
-    }
-
     fn attach_watch(&mut self, sub: SubId, it: &AttachedWatch) -> Option<()> {
-        self.watches.unwatch(&mut self.consumers, sub);
-        let (topology, conn) = (&self.state.topology, self.consumers.conn(sub.conn));
+        self.watches.unwatch(self.consumers, sub);
+        let (topology, conn) = (&self.store.state.topology, self.consumers.conn(sub.conn));
         let exchange = topology.find(it.spec.vhost, &it.spec.exchange);
         let exchange = exchange.filter(|it| it.routes_as == ExchangeKind::Topic)?;
         (self
             .watches
-            .check(&it.spec, conn, topology, &self.config.limits))
+            .check(&it.spec, conn, topology, &self.store.config.limits))
         .ok()?;
-        (self.watches).add(
-            &mut self.consumers,
-            sub,
-            exchange.id(),
-            &it.spec,
-            it.in_flight,
-        );
+        (self.watches).add(self.consumers, sub, exchange.id(), &it.spec, it.in_flight);
         Some(())
     }
 
@@ -182,8 +183,8 @@ impl Engine {
         };
         let origin = it.origin.unwrap_or_default();
         for id in core::mem::take(&mut it.owned) {
-            if let Some(index) = self.state.queues.index_of(id) {
-                let queue = self.state.queues.at_mut(index);
+            if let Some(index) = self.store.index_of(id) {
+                let queue = self.store.queue_mut(index);
                 self.grace.await_owner(cx.now, origin, queue);
             }
         }
@@ -196,11 +197,11 @@ impl Engine {
         let Some(index) = self.consumers.at(consumer).map(|it| it.queue) else {
             return;
         };
-        let sole = self.sole_consumer(index);
+        let sole = ClientLog::new(self.store, self.consumers).sole_consumer(index);
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
         };
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let mut held = it.holds.take();
         while let Some((since, slot)) = held.pop_front() {
             if queue.is_held(it.number, since, slot) {
@@ -214,117 +215,33 @@ impl Engine {
         if let Some(sole) = sole.filter(|sole| sole.number == it.number) {
             self.grace.await_sole(cx.now, sole, queue);
         }
-        self.end_consumer(cx, consumer, Held::Requeue);
+        let abandoned = Requeuer::new(self.store, self.consumers, self.throttles).end_consumer(
+            cx,
+            consumer,
+            Held::Requeue,
+        );
+        debug_assert_eq!(abandoned, None, "the queue waits for this subscription");
     }
 
-    /// Keeps what the clients of the previous leader had in a queue.
-    pub(crate) fn await_clients(&mut self, now: Millis, index: QueueIndex) {
-        let queue = self.state.queues.at_mut(index);
-        let clients = queue.clients();
-        if queue.config().amqp.as_ref().is_some_and(|it| it.exclusive) {
-            (self.grace).await_owner(now, clients.owner.unwrap_or_default(), queue);
-        }
-        if clients.subscriptions > 0 {
-            (self.grace).await_subscriptions(now, clients.subscriptions, queue);
-        }
-        if let Some(sole) = clients.sole {
-            self.grace.await_sole(now, sole, queue);
-        }
+    /// Ends a connection's waits and watches. Returns its consumers, which the caller must end.
+    pub(crate) fn stop_serving(&mut self, conn: ConnId) -> Vec<u32> {
+        self.store.state.keyspaces.forget_conn(conn);
+        self.inbound.blocked.on_disconnect(conn);
+        self.watches.on_disconnect(self.consumers, conn);
+        let Some(it) = self.consumers.conn_mut(conn) else {
+            return Vec::new();
+        };
+        // Prevent deliveries to this connection while its consumers are being ended.
+        it.limits.outbound_bytes_max = 0;
+        // Take the list, so that removing each consumer needs no search.
+        core::mem::take(&mut it.consumers)
     }
 
-    /// Ends the graces that are over. The queues' own timers end those of leases.
-    pub(crate) fn run_grace(&mut self, cx: &mut Cx<'_>) {
-        for _ in 0..TIMERS_MAX {
-            match self.grace.pop_due(cx.now) {
-                None => return,
-                Some(Timer::Owner(owner)) => {
-                    for id in self.grace.take_owned(owner, cx.now) {
-                        if let Some(index) = self.state.queues.index_of(id) {
-                            self.delete_queue(cx, index);
-                        }
-                    }
-                }
-                Some(Timer::Consumers(id)) => {
-                    if let Some(index) = self.state.queues.index_of(id)
-                        && self.placement(index).is_here()
-                    {
-                        self.end_grace(cx, index);
-                    }
-                }
-            }
-        }
+    fn flow(&mut self) -> FlowControl<'_> {
+        FlowControl::new(self.store, self.consumers)
     }
 
-    fn end_grace(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.state.queues.at_mut(index);
-        if queue.end_grace(cx.now) {
-            queue.used_at = cx.now;
-            if self.auto_delete_if_unconsumed(cx, index) {
-                return;
-            }
-        }
-        self.note_clients(index);
-        self.choose_active(index);
-        self.touch(index);
-    }
-
-    /// Call when a queue's subscriptions, or its exclusive or active consumer, have changed.
-    pub(crate) fn note_clients(&mut self, index: QueueIndex) {
-        if self.config.is_replicated {
-            let id = self.state.queues.at(index).identity().id;
-            self.grace.changed.insert(id);
-        }
-    }
-
-    /// Logs the clients of the queues that [`Self::note_clients`] has named.
-    #[inline]
-    pub(crate) fn write_clients(&mut self, cx: &mut Cx<'_>) {
-        while let Some(id) = self.grace.changed.pop_first() {
-            let index = self.state.queues.index_of(id);
-            // A dead-letter queue has no record of its own.
-            if let Some(index) = index.filter(|it| !self.state.queues.at(*it).is_dead_letter())
-                && self.placement(index).is_here()
-                && let clients = self.current_clients(index)
-                && clients != self.state.queues.at(index).clients()
-            {
-                let record = QueueRecord {
-                    clients: clients.boxed(),
-                    ..self.state.queues.record(index)
-                };
-                self.commit(cx, CatalogRecord::Queue(Box::new(record)));
-            }
-        }
-    }
-
-    fn current_clients(&self, index: QueueIndex) -> QueueClients {
-        let queue = self.state.queues.at(index);
-        let mut subscriptions = 0;
-        // The record of a Fila queue may hold large scripts, and its consumers are not attached.
-        if queue.config().amqp.is_some() {
-            let attached = (queue.consumers.iter()).filter_map(|it| self.consumers.at(*it));
-            let attached = attached.filter(|it| it.options.once.is_none()).count();
-            subscriptions = (queue.awaited_subscriptions())
-                .saturating_add(u32::try_from(attached).unwrap_or(u32::MAX));
-        }
-        QueueClients {
-            owner: queue.clients().owner,
-            home: queue.placement(),
-            subscriptions,
-            sole: queue.awaited_sole().or_else(|| self.sole_consumer(index)),
-        }
-    }
-
-    fn sole_consumer(&self, index: QueueIndex) -> Option<SoleConsumer> {
-        let queue = self.state.queues.at(index);
-        let it = self.consumers.at(queue.exclusive.or(queue.active)?)?;
-        it.options.once.is_none().then_some(SoleConsumer {
-            origin: self.origin_of(it.sub.conn)?,
-            number: it.number,
-            is_exclusive: queue.exclusive.is_some(),
-        })
-    }
-
-    pub(crate) fn origin_of(&self, conn: ConnId) -> Option<Origin> {
-        self.consumers.conn(conn)?.origin
+    fn subscriptions(&mut self) -> Subscriptions<'_> {
+        Subscriptions::new(self.store, self.consumers, self.throttles)
     }
 }

@@ -8,8 +8,8 @@ use crate::state::settings::Settings;
 use crate::{ClusterStatus, Millis, Rebalancing};
 
 pub(crate) struct ClusterAdmin<'a> {
-    pub(super) settings: &'a Settings,
-    pub(super) queues: &'a Queues<Queue>,
+    pub(crate) settings: &'a Settings,
+    pub(crate) queues: &'a Queues<Queue>,
 }
 
 impl ClusterAdmin<'_> {
@@ -28,7 +28,7 @@ impl ClusterAdmin<'_> {
     }
 
     /// The rebalancing mode, and the end of its pause.
-    pub(super) fn mode(&self, now: Millis) -> (Rebalancing, Millis) {
+    pub(crate) fn mode(&self, now: Millis) -> (Rebalancing, Millis) {
         match self.settings.rebalancing() {
             (Rebalancing::Paused { .. }, ends_at) if ends_at <= now => {
                 (Rebalancing::Enabled, Millis(0))

@@ -1,20 +1,19 @@
-//! Connects the catalog handlers to the engine.
+//! Everything that is declared, other than queues: virtual hosts, exchanges, bindings, users, API
+//! keys, parameters and quotas.
 //!
-//! A handler borrows the state that it reads and returns a [`Decision`], which the engine commits.
+//! Each `*Admin` type borrows the state that it reads and returns a [`Decision`].
 
 mod api_keys;
 mod bindings;
-mod cluster;
+pub(crate) mod cluster;
 pub(crate) mod exchanges;
 mod parameters;
-pub(crate) mod quotas;
 mod runtime_config;
 mod users;
 mod vhosts;
+pub(crate) mod watches;
 
-use std::sync::Arc;
-
-use tanda_model::ids::ExchangeId;
+use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_routing::{Topology, TopologyRecord};
 
 use self::api_keys::ApiKeyAdmin;
@@ -25,12 +24,17 @@ use self::parameters::ParameterAdmin;
 use self::runtime_config::ConfigAdmin;
 use self::users::UserAdmin;
 use self::vhosts::VhostAdmin;
-use crate::leader::context::Cx;
+use crate::leader::context::{Cx, reply_after};
+use crate::leader::kv::Kv;
+use crate::leader::policy::Policies;
+use crate::leader::routing::RouteScratch;
+use crate::leader::store::QueueStore;
+use crate::leader::watch::Watches;
+use crate::manage::quotas::{ChangeQuota, Reply, Request};
 use crate::record::catalog::CatalogRecord;
 use crate::typed::DataType;
 use crate::{
-    ApiKeyTable, Engine, Event, ExchangeKind, Millis, PublishError, QuotaTable, Rebalancing, SubId,
-    TopologyCode, TopologyError, UserTable, VhostId, WatchEvent, WatchSpec,
+    AdminReply, BindingSpec, PublishError, Quota, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 
 /// The records that an accepted request commits, in order, and its reply.
@@ -68,70 +72,50 @@ impl<T> Decision<T> {
     }
 }
 
-/// The versions of the tables that the node took last; 0 before the first time.
-#[derive(Debug, Default)]
-pub(crate) struct TakenVersions {
-    api_keys: u64,
-    users: u64,
+/// Logs and applies the decisions of the `*Admin` types in this module.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Catalog<'a> {
+    store: &'a mut QueueStore,
+    routes: &'a mut RouteScratch,
+    watches: &'a mut Watches,
+    policies: &'a mut Policies,
 }
 
-impl Engine {
-    /// Returns the API key table if it changed since the last call. Use it only once the journal is
-    /// durable up to its current end.
-    #[must_use]
-    pub fn take_api_keys(&mut self) -> Option<Arc<ApiKeyTable>> {
-        let keys = &self.state.api_keys;
-        let taken = core::mem::replace(&mut self.taken.api_keys, keys.version());
-        (taken != keys.version()).then(|| Arc::new(keys.table().clone()))
+impl Catalog<'_> {
+    /// Logs and applies the decision of `decide`.
+    pub(crate) fn change<T>(
+        &mut self,
+        cx: &mut Cx<'_>,
+        decide: impl FnOnce(&Self) -> Decision<T>,
+    ) -> T {
+        self.execute(cx, decide(self))
     }
 
-    /// Returns the user table if it changed since the last call. Use it only once the journal is
-    /// durable up to its current end.
-    #[must_use]
-    pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
-        let users = &self.state.users;
-        let taken = core::mem::replace(&mut self.taken.users, users.version());
-        (taken != users.version()).then(|| Arc::new(users.table().clone()))
-    }
-
-    /// Returns the quotas if they changed since the last call. Use them only once the journal is
-    /// durable up to its current end.
-    #[must_use]
-    pub fn take_quotas(&mut self) -> Option<Arc<QuotaTable>> {
-        self.quotas.take_table()
-    }
-
-    /// Whether rebalancing is neither disabled nor paused.
-    #[must_use]
-    pub fn is_rebalancing(&self, now: Millis) -> bool {
-        self.cluster_admin().mode(now).0 == Rebalancing::Enabled
-    }
-
-    /// The virtual host with this name. Its creation may not be durable yet.
-    #[must_use]
-    pub fn find_vhost(&self, name: &str) -> Option<VhostId> {
-        self.state.topology.find_vhost(name)
-    }
-
-    /// All virtual hosts, including changes that are not durable yet.
-    pub fn vhosts(&self) -> impl ExactSizeIterator<Item = VhostId> {
-        self.state.topology.vhosts().keys().copied()
+    /// Logs and applies the decision of `decide`, unless that fails.
+    pub(crate) fn try_change<T, E>(
+        &mut self,
+        cx: &mut Cx<'_>,
+        decide: impl FnOnce(&Self) -> Result<Decision<T>, E>,
+    ) -> Result<T, E> {
+        self.try_execute(cx, decide(self))
     }
 
     /// Commits a decision's records and returns its reply.
     pub(crate) fn execute<T>(&mut self, cx: &mut Cx<'_>, decision: Decision<T>) -> T {
         for record in decision.records {
             let CatalogRecord::Topology(change) = &record else {
-                self.commit(cx, record);
+                self.store.commit(cx, record);
                 continue;
             };
-            if self.config.is_replicated || is_durable(change, &self.state.topology) {
-                self.catalog_lsn = self.log(cx, &record);
+            if self.store.config.is_replicated || is_durable(change, &self.store.state.topology) {
+                self.store.catalog_lsn = self.store.log(cx, &record);
             }
             if let TopologyRecord::ExchangesDeleted(ids) = change {
                 for id in ids {
-                    if let Some(it) = self.state.topology.at(*id).map(|it| &it.declaration) {
-                        self.forget_object(cx, it.vhost, &it.name.clone(), DataType::Pubsub, id.0);
+                    if let Some(it) = self.store.state.topology.at(*id).map(|it| &it.declaration) {
+                        let (vhost, name) = (it.vhost, it.name.clone());
+                        self.kv()
+                            .forget_object(cx, vhost, &name, DataType::Pubsub, id.0);
                     }
                 }
             }
@@ -144,9 +128,10 @@ impl Engine {
                 | TopologyRecord::Bound { .. }
                 | TopologyRecord::Unbound { .. } => None,
             };
-            self.apply_catalog(record);
+            self.apply_topology(record);
             if let Some(id) = declared {
-                self.match_exchange(id);
+                self.policies
+                    .match_exchange(&mut self.store.state.topology, id);
             }
         }
         decision.reply
@@ -158,72 +143,6 @@ impl Engine {
         decision: Result<Decision<T>, E>,
     ) -> Result<T, E> {
         Ok(self.execute(cx, decision?))
-    }
-
-    /// Deletes a virtual host with its queues.
-    pub(crate) fn delete_vhost(
-        &mut self,
-        cx: &mut Cx<'_>,
-        name: &str,
-    ) -> Result<VhostId, TopologyError> {
-        let id = self.vhost_admin().open(name)?;
-        if id == VhostId::DEFAULT {
-            let text = format!("the vhost {name} is always there");
-            return Err(TopologyError::new(TopologyCode::NotAllowed, text));
-        }
-        let queues = self.state.queues.iter();
-        let queues =
-            queues.filter(|(_, queue)| queue.identity().vhost == id && !queue.is_dead_letter());
-        for index in queues.map(|(index, _)| index).collect::<Vec<_>>() {
-            self.delete_queue(cx, index);
-        }
-        let record = TopologyRecord::VhostDeleted(id).into();
-        self.catalog_lsn = self.log(cx, &record);
-        // Applying the record drops the keyspace, which holds the waits.
-        self.fail_kv_waits(cx, id);
-        self.policies.on_vhost_deleted(id);
-        self.apply_catalog(record);
-        Ok(id)
-    }
-
-    /// Starts a watch, replacing any with the same id.
-    pub(crate) fn on_watch(&mut self, cx: &mut Cx<'_>, sub: SubId, spec: &WatchSpec) {
-        self.watches.unwatch(&mut self.consumers, sub);
-        let conn = self.consumers.conn(sub.conn);
-        let result = self
-            .watches
-            .check(spec, conn, &self.state.topology, &self.config.limits)
-            .and_then(|()| match spec.is_literal {
-                true => self.find_topic(cx.now, spec.vhost, &spec.exchange),
-                false => self.open_topic(cx, spec.vhost, &spec.exchange),
-            })
-            .map(|exchange| {
-                self.watches
-                    .add(&mut self.consumers, sub, exchange, spec, 0)
-            });
-        let event = Event::Watch(sub.token, WatchEvent::Started(result));
-        cx.emit(sub.conn, self.catalog_lsn, event);
-    }
-
-    /// Resolves a name as the published dialect does, where keys and queues hide exchanges.
-    fn find_topic(
-        &self,
-        now: Millis,
-        vhost: VhostId,
-        name: &str,
-    ) -> Result<ExchangeId, TopologyError> {
-        let state = &self.state;
-        if state.keyspaces.contains(now, vhost, name) || state.queues.find_in(vhost, name).is_some()
-        {
-            let text = format!("the key {name:?} is not of type pubsub");
-            return Err(TopologyError::new(TopologyCode::WrongType, text));
-        }
-        let exchange = state.topology.find(vhost, name);
-        let topic = exchange.filter(|it| it.routes_as == ExchangeKind::Topic);
-        topic.map(|it| it.id()).ok_or_else(|| {
-            let text = format!("there is no key {name:?}; CREATE one of type pubsub");
-            TopologyError::new(TopologyCode::NotFound, text)
-        })
     }
 
     fn open_topic(
@@ -261,104 +180,162 @@ impl Engine {
         })
     }
 
-    /// Updates the leader state that depends on the topology. Call before applying the record.
-    pub(in crate::leader) fn on_catalog_change(&mut self, record: &CatalogRecord) {
-        self.quotas.on_catalog_change(record, &self.state.topology);
-        self.note_shared_change(record);
-        match record {
-            CatalogRecord::Queue(queue) if self.state.queues.index_of(queue.id).is_none() => {}
-            CatalogRecord::QueueDeleted { exchanges, .. }
-            | CatalogRecord::Topology(
-                TopologyRecord::ExchangesDeleted(exchanges)
-                | TopologyRecord::Unbound { exchanges, .. },
-            ) => {
-                self.watches.on_exchanges_deleted(exchanges.iter().copied());
-                self.routes.traffic.on_exchanges_deleted(exchanges);
-            }
-            CatalogRecord::Topology(TopologyRecord::VhostDeleted(vhost)) => {
-                let exchanges = self.state.topology.exchanges_in(*vhost);
-                self.watches
-                    .on_exchanges_deleted(exchanges.map(|it| it.declaration.id));
-                let topology = &self.state.topology;
-                self.routes.traffic.on_vhost_deleted(topology, *vhost);
-            }
-            CatalogRecord::Topology(_) | CatalogRecord::Parameter(_) => {}
-            CatalogRecord::Queue(_)
-            | CatalogRecord::Config { .. }
-            | CatalogRecord::Shard { .. }
-            | CatalogRecord::ApiKey(_)
-            | CatalogRecord::Orphan(_)
-            | CatalogRecord::User(_) => return,
-        }
-        self.dead_lettering.topology_version += 1;
-    }
-
-    pub(super) const fn api_key_admin(&self) -> ApiKeyAdmin<'_> {
+    pub(crate) const fn api_key_admin(&self) -> ApiKeyAdmin<'_> {
         ApiKeyAdmin {
-            keys: &self.state.api_keys,
-            limits: &self.config.limits,
-            space: self.space,
+            keys: &self.store.state.api_keys,
+            limits: &self.store.config.limits,
+            space: self.store.space,
         }
     }
 
-    pub(super) const fn user_admin(&self) -> UserAdmin<'_> {
+    pub(crate) const fn user_admin(&self) -> UserAdmin<'_> {
         UserAdmin {
-            users: &self.state.users,
-            topology: &self.state.topology,
-            limits: &self.config.limits,
-            space: self.space,
+            users: &self.store.state.users,
+            topology: &self.store.state.topology,
+            limits: &self.store.config.limits,
+            space: self.store.space,
         }
     }
 
     pub(crate) const fn vhost_admin(&self) -> VhostAdmin<'_> {
         VhostAdmin {
-            topology: &self.state.topology,
-            limits: &self.config.limits,
-            space: self.space,
+            topology: &self.store.state.topology,
+            limits: &self.store.config.limits,
+            space: self.store.space,
         }
     }
 
-    pub(super) const fn exchange_admin(&self) -> ExchangeAdmin<'_> {
+    pub(crate) const fn exchange_admin(&self) -> ExchangeAdmin<'_> {
         ExchangeAdmin {
-            topology: &self.state.topology,
-            watches: &self.watches,
-            pressure: &self.pressure,
-            limits: &self.config.limits,
-            space: self.space,
+            topology: &self.store.state.topology,
+            watches: self.watches,
+            pressure: &self.store.pressure,
+            limits: &self.store.config.limits,
+            space: self.store.space,
         }
     }
 
-    pub(super) const fn binding_admin(&self) -> BindingAdmin<'_> {
+    pub(crate) const fn binding_admin(&self) -> BindingAdmin<'_> {
         BindingAdmin {
-            topology: &self.state.topology,
-            queues: &self.state.queues,
-            pressure: &self.pressure,
-            limits: &self.config.limits,
-            space: self.space,
+            topology: &self.store.state.topology,
+            queues: &self.store.state.queues,
+            pressure: &self.store.pressure,
+            limits: &self.store.config.limits,
+            space: self.store.space,
         }
     }
 
     pub(crate) const fn parameter_admin(&self) -> ParameterAdmin<'_> {
         ParameterAdmin {
-            parameters: &self.state.parameters,
-            topology: &self.state.topology,
-            space: self.space,
+            parameters: &self.store.state.parameters,
+            topology: &self.store.state.topology,
+            space: self.store.space,
         }
     }
 
-    pub(super) const fn config_admin(&self) -> ConfigAdmin<'_> {
+    pub(crate) const fn config_admin(&self) -> ConfigAdmin<'_> {
         ConfigAdmin {
-            settings: &self.state.settings,
-            limits: &self.config.limits,
-            space: self.space,
+            settings: &self.store.state.settings,
+            limits: &self.store.config.limits,
+            space: self.store.space,
         }
     }
 
-    pub(super) const fn cluster_admin(&self) -> ClusterAdmin<'_> {
+    pub(crate) const fn cluster_admin(&self) -> ClusterAdmin<'_> {
         ClusterAdmin {
-            settings: &self.state.settings,
-            queues: &self.state.queues,
+            settings: &self.store.state.settings,
+            queues: &self.store.state.queues,
         }
+    }
+
+    /// Applies a record that may delete exchanges, whose watches and counters end with them.
+    pub(crate) fn apply_topology(&mut self, record: CatalogRecord) {
+        if let CatalogRecord::QueueDeleted { exchanges, .. }
+        | CatalogRecord::Topology(
+            TopologyRecord::ExchangesDeleted(exchanges) | TopologyRecord::Unbound { exchanges, .. },
+        ) = &record
+        {
+            self.watches.on_exchanges_deleted(exchanges.iter().copied());
+            self.routes.traffic.on_exchanges_deleted(exchanges);
+        } else if let CatalogRecord::Topology(TopologyRecord::VhostDeleted(vhost)) = record {
+            let topology = &self.store.state.topology;
+            let exchanges = topology.exchanges_in(vhost).map(|it| it.declaration.id);
+            self.watches.on_exchanges_deleted(exchanges);
+            self.routes.traffic.on_vhost_deleted(topology, vhost);
+        }
+        self.store.apply_catalog(record);
+    }
+
+    /// Checks that a virtual host can be deleted, and returns the queues to delete first.
+    pub(crate) fn check_delete_vhost(
+        &self,
+        name: &str,
+    ) -> Result<(VhostId, Vec<QueueIndex>), TopologyError> {
+        let id = self.vhost_admin().open(name)?;
+        if id == VhostId::DEFAULT {
+            let text = format!("the vhost {name} is always there");
+            return Err(TopologyError::new(TopologyCode::NotAllowed, text));
+        }
+        let queues = self.store.state.queues.iter();
+        let queues = queues.filter(|(_, it)| it.identity().vhost == id && !it.is_dead_letter());
+        Ok((id, queues.map(|(index, _)| index).collect()))
+    }
+
+    pub(crate) fn delete_empty_vhost(&mut self, cx: &mut Cx<'_>, id: VhostId) {
+        let record = TopologyRecord::VhostDeleted(id).into();
+        self.store.catalog_lsn = self.store.log(cx, &record);
+        // Applying the record drops the keyspace, which holds the waits.
+        self.kv().fail_kv_waits(cx, id);
+        self.policies.on_vhost_deleted(id);
+        self.apply_topology(record);
+    }
+
+    /// A restart removes a transient queue's bindings, so their replies wait only for the exchange.
+    pub(crate) fn on_bind(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: &BindingSpec) {
+        let result = self.try_execute(cx, self.binding_admin().bind(to.conn, spec));
+        let after = match result.is_ok() && self.binding_admin().is_to_transient_queue(spec) {
+            true => self.store.catalog_lsn,
+            false => cx.journal.end(),
+        };
+        reply_after(cx, to, after, AdminReply::Bound(result));
+    }
+
+    pub(crate) fn on_quota_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
+        match request {
+            Request::ChangeQuota(it) => Reply::ChangeQuota(self.change_quota(cx, &it)),
+            Request::ListQuotas(it) => {
+                Reply::ListQuotas(self.store.quotas.list(it.subject.as_ref()))
+            }
+        }
+    }
+
+    fn change_quota(
+        &mut self,
+        cx: &mut Cx<'_>,
+        ChangeQuota { subject, changes }: &ChangeQuota,
+    ) -> Result<Quota, TopologyError> {
+        let key = self.store.state.quota_key(subject);
+        let key =
+            key.ok_or_else(|| TopologyError::new(TopologyCode::NotFound, format!("no {subject}")))?;
+        let before = self.store.quotas.table().get(subject);
+        let before = before.cloned().unwrap_or_default();
+        let mut quota = before.clone();
+        for (resource, value) in changes {
+            match value {
+                Some(value) => quota.0.insert(*resource, *value),
+                None => quota.0.remove(resource),
+            };
+        }
+        if quota != before {
+            let decision = self.parameter_admin().set_quota(key, &quota);
+            self.execute(cx, decision);
+            self.store.quotas.set(subject, quota);
+        }
+        Ok(before)
+    }
+
+    fn kv(&mut self) -> Kv<'_> {
+        Kv::new(self.store, self.routes, self.watches)
     }
 }
 

@@ -7,19 +7,27 @@ use std::sync::Arc;
 use tanda_model::content::fila::Pairs;
 use tanda_model::ids::QueueIndex;
 
+use self::causes::Causes;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::parking::NextTry;
-use crate::leader::store::RECORD_BYTES;
-use crate::record::Kind;
+use crate::leader::store::{QueueStore, RECORD_BYTES};
 use crate::record::classified::{Classified, ClassifiedFields, FailedTry, add_classified};
 use crate::record::image::{begin_counted, finish_counted};
+use crate::record::{Kind, put_short};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::{
-    CallContent, Classification, Content, Engine, EnqueueCall, Form, Lsn, Millis, QueueScripts,
-    ScriptFault,
+    CallContent, Classification, Content, ContentRead, DeadLetterCause, EnqueueCall, Form, Lsn,
+    Millis, PublishError, QueueScripts, ScriptFault,
 };
+
+/// The least that a read from the disk counts for.
+const DISK_READ_BYTES: usize = 16 << 10;
+
+/// Content bytes that one step may copy; its other dead letters move without a cause.
+const STEP_BYTES: usize = 16 << 20;
 
 /// Error texts are truncated to this.
 const ERROR_BYTES: usize = 512;
@@ -109,9 +117,15 @@ pub(crate) struct NewValues<'a> {
     pub(super) attributes: &'a [u8],
 }
 
-impl Engine {
+/// Changes the keys and attributes of stored messages.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Classifier<'a> {
+    store: &'a mut QueueStore,
+}
+
+impl Classifier<'_> {
     /// Counts and logs a failed attempt.
-    pub(super) fn record_try(
+    pub(crate) fn record_try(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -120,13 +134,14 @@ impl Engine {
         out: &mut ClassifiedRecord,
     ) {
         let entry = &Classified::Failed(failed);
-        self.apply(index, MessageChange::Classified(slot, entry));
+        self.store
+            .apply(index, MessageChange::Classified(slot, entry));
         self.add_classified(cx, index, slot, entry, out);
     }
 
     /// Applies and logs a classification. Without `content` the message keeps its current one,
     /// which must have no attributes.
-    pub(super) fn record_classified(
+    pub(crate) fn record_classified(
         &mut self,
         cx: &mut Cx<'_>,
         MessageRef { index, slot }: MessageRef,
@@ -134,7 +149,7 @@ impl Engine {
         content: Option<Content<'_>>,
         out: &mut ClassifiedRecord,
     ) {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let Entry { lane, flags, .. } = *queue.entries.at(slot);
         let mut bytes = Vec::new();
         let mut attributes = flags.has(Flags::ATTRIBUTES);
@@ -157,15 +172,16 @@ impl Engine {
         // The message changes lanes.
         queue.lanes.remove_pending(lane);
         queue.lanes.release(lane, &queue.state.keys);
-        self.apply(index, MessageChange::Classified(slot, entry));
-        let queue = self.state.queues.at_mut(index);
+        self.store
+            .apply(index, MessageChange::Classified(slot, entry));
+        let queue = self.store.queue_mut(index);
         queue
             .lanes
             .add_pending(queue.state.entries.at(slot).lane, &queue.state.keys);
         self.add_classified(cx, index, slot, entry, out);
     }
 
-    pub(crate) fn add_classified(
+    fn add_classified(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -173,7 +189,7 @@ impl Engine {
         entry: &Classified<'_>,
         out: &mut ClassifiedRecord,
     ) {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let Some(position) = queue.logged_position(slot) else {
             return;
         };
@@ -202,14 +218,97 @@ impl Engine {
         finish_counted(&mut out.record, out.count);
         out.count = 0;
         let at = cx.journal.append(&out.record);
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.state.queues.at_mut(index);
         let end = cx.journal.end();
         queue.last_lsn = end;
         queue.stored_lsn = end;
         for (slot, offset) in out.contents.drain(..) {
-            queue
-                .state
-                .locate(slot, Lsn(at.0 + offset as u64), &mut self.storage.segments);
+            queue.state.locate(
+                slot,
+                Lsn(at.0 + offset as u64),
+                &mut self.store.storage.segments,
+            );
+        }
+    }
+
+    /// Rewrites each content with its cause. A cause never delays or prevents a dead-lettering, so
+    /// it is skipped in a transaction, on a full disk and for an unreadable content.
+    pub(crate) fn store_causes(&mut self, cx: &mut Cx<'_>, index: QueueIndex, causes: &mut Causes) {
+        let pending = core::mem::take(&mut causes.pending);
+        if pending.is_empty() || self.store.atomic.is_open() || self.store.space.is_full {
+            return;
+        }
+        let mut record = ClassifiedRecord::default();
+        let mut written_bytes = 0;
+        for (slot, cause) in pending {
+            if causes.spent_bytes >= STEP_BYTES {
+                break;
+            }
+            let queue = self.store.queue(index);
+            let mut bytes = Vec::new();
+            let read = queue.read_whole(cx, slot, &mut bytes);
+            causes.spent_bytes += match read {
+                ContentRead::Cached => bytes.len(),
+                ContentRead::FromDisk | ContentRead::Unavailable | ContentRead::Damaged => {
+                    bytes.len().max(DISK_READ_BYTES)
+                }
+            };
+            let content = Content::new(queue.entries.at(slot).flags.form(), &bytes);
+            if !read.is_read() || content.payload().is_err() {
+                continue;
+            }
+            let content = with_cause(content, &cause);
+            written_bytes += content.len();
+            if !cx.journal.has_room_for(written_bytes) {
+                break;
+            }
+            let entry = &Classified::Rewritten(0, &content);
+            self.store
+                .apply(index, MessageChange::Classified(slot, entry));
+            self.add_classified(cx, index, slot, entry, &mut record);
+        }
+        self.finish_classified(cx, index, &mut record);
+    }
+
+    /// Computes a stored message's keys from its new values.
+    pub(crate) fn late_keys(
+        &self,
+        index: QueueIndex,
+        key: &str,
+        attributes: &[u8],
+        content: Content<'_>,
+        idempotency_key: &[u8],
+    ) -> Result<MessageKeys, ScriptFault> {
+        let new = Incoming {
+            content: content.without_attributes(),
+            buffer: None,
+            form: content.form(),
+            attributes,
+            key,
+            weight: 0,
+            idempotency_key,
+            delay_ms: 0,
+            ttl_ms: None,
+            priority: 0,
+            transient: false,
+            parked: None,
+        };
+        self.store
+            .intake(index)
+            .message_keys(&new)
+            .map_err(|error| {
+                let reason = if error == PublishError::OrderingKeyMissing {
+                    "on_enqueue left no value for the ordering key"
+                } else {
+                    "the message exceeds the broker's current size limit"
+                };
+                ScriptFault::Failed(reason.to_owned())
+            })
+    }
+
+    pub(crate) fn note_script_error(&mut self, index: QueueIndex, error: &str) {
+        if let Some(hooks) = &mut self.store.queue_mut(index).hooks {
+            hooks.note_error(error);
         }
     }
 }
@@ -244,4 +343,22 @@ pub(crate) fn with_content(
             (Err(ScriptFault::Unreadable), nothing)
         }
     }
+}
+
+/// A copy of `content` in which `cause` replaces any earlier cause.
+fn with_cause(content: Content<'_>, cause: &[u8]) -> Vec<u8> {
+    let others = content.attributes();
+    let others = others.filter(|(name, _)| *name != DeadLetterCause::ATTRIBUTE);
+    let pairs: Vec<_> = others
+        .chain([(DeadLetterCause::ATTRIBUTE, cause)])
+        .collect();
+    let mut out = content.without_attributes().to_vec();
+    // Script attributes total under 65,536 bytes and take at least four each, so the count fits.
+    let count = u16::try_from(pairs.len()).unwrap_or(u16::MAX);
+    out.extend_from_slice(&count.to_be_bytes());
+    for (name, value) in pairs {
+        put_short(&mut out, name);
+        put_short(&mut out, value);
+    }
+    out
 }

@@ -1,6 +1,8 @@
 //! Connections and their subscriptions.
 
 pub(crate) mod budget;
+pub(crate) mod conn;
+pub(crate) mod flow;
 mod holders;
 pub(crate) mod options;
 pub(crate) mod subscribe;
@@ -14,53 +16,20 @@ use hashbrown::HashMap;
 use tanda_model::ids::QueueIndex;
 
 use self::budget::outbound::{Body, Outbound};
-use self::budget::waiters::Place;
+use self::budget::waiters::LinePosition;
 use self::budget::{Budgets, Shortage};
+use self::conn::Conn;
 use self::holders::Holders;
 use self::options::ConsumerOptions;
-use self::turn::Recipient;
+use self::turn::{PassScratch, Recipient};
 use self::unacked::Unacked;
 use crate::leader::queue::Queue;
-use crate::leader::queue::leases::Holder;
-use crate::state::queues::Queues;
-use crate::{
-    ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, PoolChange, QueueId, SubId,
-};
+use crate::leader::store::QueueStore;
+use crate::leader::store::lease_budget::LeaseBudget;
+use crate::{ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, PoolChange, SubId};
 
 /// An attached consumer's number is below this, so that the next numbers cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;
-
-/// The scheduler's view of a connection.
-#[derive(Debug)]
-pub(crate) struct Conn {
-    id: ConnId,
-    pub(crate) holder: Holder,
-    /// Set in a cluster.
-    pub(crate) origin: Option<Origin>,
-    pub(crate) limits: ConnLimits,
-    /// Deliveries not yet written to the socket.
-    pub(crate) outbound: Outbound,
-    /// A consumer waits until the connection has written some of them.
-    pub(crate) has_waiters: bool,
-    /// Consumers in any state.
-    pub(crate) consumers: Vec<u32>,
-    /// Number of active subscriptions.
-    pub(crate) subscriptions: u32,
-    /// Total deliveries so far.
-    deliveries: u64,
-    pub(crate) watches: u32,
-    /// Exclusive queues.
-    pub(crate) owned: Vec<QueueId>,
-    /// The shared prefetch pools. Unlimited pools have no entry.
-    pools: BTreeMap<u32, Pool>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Pool {
-    limit: u32,
-    /// The remaining credit.
-    left: i64,
-}
 
 /// A one-shot consumer, which ends after the first turn that delivers to it.
 #[derive(Clone, Copy, Debug)]
@@ -95,7 +64,7 @@ pub(crate) struct Consumer {
     /// The budget that keeps the consumer out of its queue's `turns`.
     pub(crate) shortage: Option<Shortage>,
     /// Its latest place in the line of [`Budgets::waiters`].
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<LinePosition>,
     /// When to next check the acknowledgement timeout.
     pub(crate) ack_timer: Option<Millis>,
 }
@@ -118,6 +87,7 @@ pub(crate) struct Consumers {
     number_step: u64,
     pub(crate) budgets: Budgets,
     pub(crate) holders: Holders,
+    pub(crate) pass: PassScratch,
 }
 
 impl Consumers {
@@ -140,6 +110,7 @@ impl Consumers {
             next_number: first_number + u64::from(config.group.0),
             number_step,
             budgets: Budgets::new(config),
+            pass: PassScratch::default(),
             holders: Holders::new(config.hasher()),
         }
     }
@@ -254,19 +225,18 @@ impl Consumers {
     }
 
     /// Checks the budgets again for a consumer in the line of waiters.
-    pub(crate) fn keeps_waiting(&mut self, consumer: u32, queues: &Queues<Queue>) -> bool {
+    pub(crate) fn keeps_waiting(&mut self, consumer: u32, store: &QueueStore) -> bool {
         let Some((it, conn, budgets)) = self.with_budgets(consumer) else {
             return false;
         };
         let waits = it.shortage.is_some() && it.can_take(conn);
-        let queue = queues.get(it.queue).filter(|_| waits);
-        it.shortage = queue.and_then(|queue| budgets.shortage(queue, it, conn));
+        let queue = store.state.queues.get(it.queue).filter(|_| waits);
+        it.shortage = queue.and_then(|queue| budgets.shortage(&store.leases, queue, it, conn));
         conn.has_waiters |= it.shortage == Some(Shortage::Connection);
         it.shortage.is_some()
     }
 
-    pub(crate) fn assert_invariants<'a>(&self, queues: impl Iterator<Item = &'a Queue>) {
-        self.budgets.leases.assert_invariants(queues);
+    pub(crate) fn assert_invariants(&self) {
         let conns = self.conns.iter().flatten().map(|it| &it.outbound);
         self.budgets.outbound.assert_invariants(conns);
         for it in self.slots.iter().flatten() {
@@ -278,13 +248,19 @@ impl Consumers {
 
     /// Returns a scheduled consumer's delivery parameters, or marks it not ready if it cannot take
     /// the queue's next message.
-    pub(crate) fn ready(&mut self, now: Millis, consumer: u32, queue: &Queue) -> Option<Recipient> {
+    pub(crate) fn ready(
+        &mut self,
+        now: Millis,
+        consumer: u32,
+        queue: &Queue,
+        leases: &LeaseBudget,
+    ) -> Option<Recipient> {
         let (it, conn, budgets) = self.with_budgets(consumer)?;
         if !it.can_take(conn) {
             it.is_ready = false;
             return None;
         }
-        if let Some(shortage) = budgets.shortage(queue, it, conn) {
+        if let Some(shortage) = budgets.shortage(leases, queue, it, conn) {
             (it.is_ready, it.shortage) = (false, Some(shortage));
             conn.has_waiters |= shortage == Shortage::Connection;
             budgets.waiters.push(now, it);
@@ -421,6 +397,10 @@ impl Consumers {
         }
         Some(it)
     }
+
+    pub(crate) fn origin_of(&self, conn: ConnId) -> Option<Origin> {
+        self.conn(conn)?.origin
+    }
 }
 
 impl Consumer {
@@ -461,33 +441,6 @@ impl Consumer {
         }
         if let Some(pool) = self.options.pool {
             conn.change_pool(pool, PoolChange::Add(i64::from(count)));
-        }
-    }
-}
-
-impl Conn {
-    /// Whether the outbound budget allows more deliveries.
-    pub(crate) const fn has_room(&self) -> bool {
-        self.outbound.bytes() < self.limits.outbound_bytes_max
-    }
-
-    pub(crate) fn pool_has_room(&self, pool: u32) -> bool {
-        self.pools.is_empty() || self.pools.get(&pool).is_none_or(|it| it.left > 0)
-    }
-
-    pub(crate) fn pool_limit(&self, pool: u32) -> Option<u32> {
-        self.pools.get(&pool).map(|it| it.limit)
-    }
-
-    pub(crate) fn change_pool(&mut self, pool: u32, change: PoolChange) {
-        match change {
-            PoolChange::Unlimited => _ = self.pools.remove(&pool),
-            PoolChange::Set { limit, left } => _ = self.pools.insert(pool, Pool { limit, left }),
-            PoolChange::Add(more) => {
-                if let Some(Pool { left, .. }) = self.pools.get_mut(&pool) {
-                    *left = left.saturating_add(more);
-                }
-            }
         }
     }
 }

@@ -1,10 +1,7 @@
 //! What the scheduler collects for consumers during the turn of one queue.
 
-use tanda_model::ids::QueueIndex;
-
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::leases::Holder;
-use crate::leader::settle::SettleScratch;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
 use crate::leader::throttle::wanted::Scratch;
 use crate::state::queue::entries::Slot;
@@ -14,9 +11,6 @@ use crate::{DeliveryBatch, FrameLimit, LeaseMode, Millis, SubId};
 #[derive(Debug, Default)]
 pub(crate) struct PassScratch {
     pub(crate) positions: Vec<u64>,
-    pub(crate) settle: SettleScratch,
-    /// Queues whose timers are due.
-    pub(crate) due: Vec<QueueIndex>,
     pub(crate) batches: Vec<OpenBatch>,
     /// Positions leased without a timeout.
     pub(crate) untimed: Vec<u64>,

@@ -5,20 +5,22 @@ use std::sync::Arc;
 use tanda_model::call::{Address, Letter, Message};
 use tanda_model::ids::QueueIndex;
 
-use super::pending::WORK_STEPS;
+use super::sender::WORK_STEPS;
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
-use crate::leader::enqueue::targets::{Planned, Target};
+use crate::leader::enqueue::Inbound;
+use crate::leader::enqueue::admission::{Admitter, Planned, Target};
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::Incoming;
-use crate::leader::routing::Router;
+use crate::leader::routing::{RouteScratch, Router};
+use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::watch::Watches;
 use crate::leader::x_death::copies::{Copies, Hop};
 use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::{DeadLetter, Death};
 use crate::state::queues::Queues;
-use crate::{
-    Content, DeadLetterProblem, Engine, MessageId, PublishError, QueueId, idempotency_hash,
-};
+use crate::{Content, DeadLetterProblem, MessageId, PublishError, QueueId, idempotency_hash};
 
 /// A message to be dead-lettered.
 pub(super) struct Source<'a> {
@@ -71,7 +73,17 @@ impl Source<'_> {
     }
 }
 
-impl Engine {
+/// Finds the queues that accept a dead letter.
+#[derive(derive_more::Constructor)]
+pub(crate) struct DeadLetterRouter<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    inbound: &'a mut Inbound,
+    routes: &'a mut RouteScratch,
+    watches: &'a mut Watches,
+}
+
+impl DeadLetterRouter<'_> {
     /// Builds a message's dead letter and checks which target queues accept it. Adds the cost to
     /// `work`.
     ///
@@ -85,21 +97,24 @@ impl Engine {
         room: &mut AtomicBudget,
         work: &mut usize,
     ) -> Result<Addressed, DeadLetterProblem> {
-        let steps = self.routing_steps();
+        let steps = self.routes.steps;
         let (mut letter, found) = self.route_dead_letter(cx, source);
-        let searched = usize::try_from((self.routing_steps() - steps) / WORK_STEPS);
+        let searched = usize::try_from((self.routes.steps - steps) / WORK_STEPS);
         *work += searched.unwrap_or(0) + found.as_ref().map_or(0, Vec::len).max(1);
         let is_too_costly = found.is_none();
         let mut found = found.unwrap_or_default();
         let is_watched = !self.routes.watches.is_empty() && !source.at_least_once;
-        let mut dropped = match letter.exclude(&self.state.queues, source.reason, &mut found) {
+        let mut dropped = match letter.exclude(&self.store.state.queues, source.reason, &mut found)
+        {
             _ if is_too_costly => Some(DeadLetterProblem::RouteTooCostly),
             Some(DeadLetterProblem::NoRoute) if is_watched => None,
             dropped => dropped,
         };
         if !self.has_storage_for(source, found.len()) {
             // Copies waiting for memory would themselves prolong the shortage.
-            if letter.copies == Copies::ONE || source.at_least_once || !self.space.lacks_only_memory
+            if letter.copies == Copies::ONE
+                || source.at_least_once
+                || !self.store.space.lacks_only_memory
             {
                 return Err(DeadLetterProblem::Storage);
             }
@@ -107,9 +122,10 @@ impl Engine {
             dropped = Some(DeadLetterProblem::Storage);
         }
         // A message that returns to a queue of its history adds nothing to that queue's cycle.
-        let queues = &self.state.queues;
+        let queues = &self.store.state.queues;
         let is_return = |it| letter.history.has(&queues.at(it).identity().name);
-        let may_move = |it: &QueueIndex| self.pressure.allows_move(queues, *it) || is_return(*it);
+        let may_move =
+            |it: &QueueIndex| self.store.pressure.allows_move(queues, *it) || is_return(*it);
         if !found.iter().all(may_move) {
             return Err(DeadLetterProblem::Storage);
         }
@@ -118,7 +134,7 @@ impl Engine {
         }
         let new = source.incoming(&letter);
         room.take_settlements(1)
-            .and_then(|()| room.take_message(&new, &self.state.queues, found.iter().copied()))
+            .and_then(|()| room.take_message(&new, &self.store.state.queues, found.iter().copied()))
             .map_err(|_too_large| DeadLetterProblem::Storage)?;
         if let Some(problem) = dropped.filter(|_| source.at_least_once && found.is_empty()) {
             return Err(problem);
@@ -126,16 +142,16 @@ impl Engine {
         let mut targets = Vec::with_capacity(found.len());
         let mut planned = Planned::default();
         if source.is_stored {
-            let from = self.state.queues.at(source.index);
-            planned.bytes = self.quotas.plan_move(from, new.stored_bytes());
+            let from = self.store.queue(source.index);
+            planned.bytes = self.store.quotas.plan_move(from, new.stored_bytes());
         }
-        found.retain(|it| !source.has_reached(&self.state.queues, *it));
+        found.retain(|it| !source.has_reached(&self.store.state.queues, *it));
         for index in found {
             match self.dead_letter_target(cx, index, &letter, &new, &mut planned) {
                 Ok(target) => targets.push(target),
                 Err(_) if source.at_least_once => return Err(DeadLetterProblem::Refused),
                 Err(error) => {
-                    self.refuse(index, &new, error);
+                    self.admitter().refuse(index, &new, error);
                     dropped = dropped.or(Some(DeadLetterProblem::Refused));
                 }
             }
@@ -145,7 +161,7 @@ impl Engine {
             let content = Content::new(letter.form, &letter.content);
             let keys: Vec<_> = letter.keys.iter().map(String::as_str).collect();
             self.watches
-                .notify(cx, &mut self.consumers, content, &keys, &seen);
+                .notify(cx, self.consumers, content, &keys, &seen);
             self.routes.watches = seen;
         }
         Ok(Addressed {
@@ -181,7 +197,7 @@ impl Engine {
         let death = Death {
             reason,
             at: cx.now,
-            wall_offset: self.config.wall_offset,
+            wall_offset: self.store.config.wall_offset,
             queue: source,
             exchange,
             routing_key: routing_key.as_deref(),
@@ -201,7 +217,7 @@ impl Engine {
             letter.delay();
         }
         let seen = core::mem::take(&mut self.routes.watches);
-        let problem = match letter.exclude(&self.state.queues, reason, &mut found) {
+        let problem = match letter.exclude(&self.store.state.queues, reason, &mut found) {
             _ if routed.is_err() => Some(DeadLetterProblem::RouteTooCostly),
             Some(DeadLetterProblem::NoRoute) if !seen.is_empty() && !at_least_once => None,
             // The letter has gone as far as it ever can.
@@ -211,9 +227,9 @@ impl Engine {
         if !seen.is_empty() && (problem.is_none() || !at_least_once) {
             let content = Content::new(letter.form, &letter.content);
             self.watches
-                .notify(cx, &mut self.consumers, content, &keys, &seen);
+                .notify(cx, self.consumers, content, &keys, &seen);
         }
-        let all = &self.state.queues;
+        let all = &self.store.state.queues;
         let is_return = |it| letter.history.has(&all.at(it).identity().name);
         let queues = found.into_iter().map(|it| (it, is_return(it))).collect();
         let message = Message {
@@ -233,7 +249,7 @@ impl Engine {
     /// queue needs no extra memory, and lets a consumer there end the shortage.
     const fn has_storage_for(&self, source: &Source<'_>, targets: usize) -> bool {
         let is_move = targets == 1 && source.is_stored;
-        !self.space.is_full || targets == 0 || (self.space.lacks_only_memory && is_move)
+        !self.store.space.is_full || targets == 0 || (self.store.space.lacks_only_memory && is_move)
     }
 
     /// Builds a message's dead letter and routes it; the queues are `None` if routing exceeds its
@@ -243,12 +259,12 @@ impl Engine {
         cx: &Cx<'_>,
         source: &Source<'_>,
     ) -> (DeadLetter, Option<Vec<QueueIndex>>) {
-        let queue = self.state.queues.at(source.index);
+        let queue = self.store.queue(source.index);
         let rules = queue.dead_letters.as_ref().map(Arc::clone);
         let death = Death {
             reason: source.reason,
             at: cx.now,
-            wall_offset: self.config.wall_offset,
+            wall_offset: self.store.config.wall_offset,
             queue: &queue.identity().name,
             exchange: rules.as_ref().map_or("", |rules| &rules.exchange),
             routing_key: rules.as_ref().and_then(|it| it.routing_key.as_deref()),
@@ -264,7 +280,7 @@ impl Engine {
         let mut found = Vec::new();
         // An exchange that does not exist routes to no queue.
         let vhost = queue.identity().vhost;
-        let routed = Router::new(&self.state, &self.watches, &mut self.routes).route(
+        let routed = Router::new(&self.store.state, self.watches, self.routes).route(
             vhost,
             death.exchange,
             &keys,
@@ -286,13 +302,22 @@ impl Engine {
         new: &Incoming<'_>,
         planned: &mut Planned,
     ) -> Result<Target, PublishError> {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         // A message may always return to a queue in its history. Otherwise a work queue and its
         // retry queue, both full of dead letters, could deadlock.
         if queue.is_full_of_dead_letters(new, 0) && !letter.history.has(&queue.identity().name) {
             return Err(PublishError::QueueFull);
         }
-        self.target_despite_shortage(cx, index, new, planned)
+        self.admitter()
+            .target_despite_shortage(cx, index, new, planned)
+    }
+
+    fn admitter(&mut self) -> Admitter<'_> {
+        Admitter::new(self.store, self.inbound)
+    }
+
+    fn router(&mut self) -> Router<'_> {
+        Router::new(&self.store.state, self.watches, self.routes)
     }
 }
 

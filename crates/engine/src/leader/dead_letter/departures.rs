@@ -32,6 +32,14 @@ impl Departures {
             self.due.push_back(id);
         }
     }
+
+    /// Sends the waiting dead letter at this position, or with `None` retries the others.
+    pub(super) fn depart(&mut self, id: QueueId, position: Option<u64>) {
+        let progress = self.queues.entry(id).or_default();
+        progress.fresh.extend(position);
+        progress.is_retrying |= position.is_none();
+        self.list(id);
+    }
 }
 
 #[derive(Debug, Default)]

@@ -11,4 +11,4 @@
 
 pub(crate) mod address;
 pub(crate) mod departures;
-pub(crate) mod pending;
+pub(crate) mod sender;

@@ -1,4 +1,4 @@
-//! Fetching messages without a subscription, and shared prefetch pools.
+//! Fetches messages without a subscription.
 //!
 //! A connection's unacknowledged fetched messages belong to a pseudo-consumer, one per queue, that
 //! exists while it holds any.
@@ -6,37 +6,41 @@
 use tanda_model::ids::QueueIndex;
 
 use super::batch::{add_item, new_batch};
-use super::pop::Pop;
-use super::{Delivery, Picked};
+use super::pop::{Pop, Pops};
+use super::turn_log::TurnLog;
+use super::{Delivery, Picked, Scheduler};
+use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
+use crate::leader::consumers::flow::FlowControl;
 use crate::leader::consumers::options::ConsumerOptions;
 use crate::leader::consumers::turn::{PassScratch, Recipient};
 use crate::leader::context::Cx;
 use crate::leader::queue::leases::Holder;
+use crate::leader::store::QueueStore;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::{Flags, Location};
+use crate::throttle::registry::Throttles;
 use crate::{
-    ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, GetError, GetSpec, Got,
-    LeaseMode, Lsn, PoolChange, QueueEvent, ReplyTo, SubId, Take, TopologyCode,
+    ConnId, ConsumerState, DeliveryBatch, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode,
+    Lsn, QueueEvent, ReplyTo, SubId, Take, TopologyCode,
 };
 
-impl Engine {
-    /// Runs the queue's pending expiry and deliveries now, so that results do not depend on how
-    /// requests are split across socket reads.
-    pub(crate) fn catch_up(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        self.finish_store(cx);
-        self.expire_due(cx, index, self.config.slice());
-        if self.state.queues.at(index).can_deliver() {
-            self.pass.allow_reads();
-            self.serve(cx, index, cx.now);
-        }
-        self.touch(index);
-    }
+/// Answers requests for single messages.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Gets<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+}
 
+impl Gets<'_> {
     pub(crate) fn on_get(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, spec: &GetSpec) {
-        let named = self.named_queue(reply.conn, (spec.vhost, &spec.queue));
+        let named = self
+            .store
+            .lookup()
+            .named_queue(reply.conn, (spec.vhost, &spec.queue));
         if let (Ok(index), Take::NoAck | Take::Held { .. }) = (&named, spec.take) {
-            self.catch_up(cx, *index);
+            self.scheduler().catch_up(cx, *index);
         }
         let (after, result) = match named {
             Ok(index) => match spec.take {
@@ -46,7 +50,7 @@ impl Engine {
                     wait_ms,
                 } => {
                     let frame_limit = spec.frame_limit;
-                    return self.pop(
+                    return self.pops().pop(
                         cx,
                         index,
                         reply,
@@ -59,11 +63,11 @@ impl Engine {
                     );
                 }
                 Take::PeekNext { max } => {
-                    let batch = self.peek(cx, index, max);
+                    let batch = self.pops().peek(cx, index, max);
                     self.peek_reply(index, batch)
                 }
                 Take::Oldest => {
-                    let batch = self.peek_oldest(cx, index);
+                    let batch = self.pops().peek_oldest(cx, index);
                     self.peek_reply(index, batch)
                 }
                 Take::NoAck => {
@@ -80,9 +84,9 @@ impl Engine {
                 }
             },
             Err(error) if error.code == TopologyCode::NotFound => {
-                (self.catalog_lsn, Err(GetError::NotFound))
+                (self.store.catalog_lsn, Err(GetError::NotFound))
             }
-            Err(error) => (self.catalog_lsn, Err(GetError::Topology(error))),
+            Err(error) => (self.store.catalog_lsn, Err(GetError::Topology(error))),
         };
         let token = reply.token;
         let event = Event::Queue(token, QueueEvent::Got(result));
@@ -95,7 +99,7 @@ impl Engine {
         index: QueueIndex,
         batch: Option<DeliveryBatch>,
     ) -> (Lsn, Result<Got, GetError>) {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let remaining = queue.depth();
         (queue.stored_lsn, Ok(Got { batch, remaining }))
     }
@@ -108,7 +112,7 @@ impl Engine {
         getter: Option<(u32, u64)>,
         spec: &GetSpec,
     ) -> (Lsn, Got) {
-        self.state.queues.at_mut(index).used_at = cx.now;
+        self.store.queue_mut(index).used_at = cx.now;
         let recipient = Recipient {
             holder: Holder::UNKNOWN,
             number: getter.map_or(0, |(_, number)| number),
@@ -120,22 +124,26 @@ impl Engine {
             frame_limit: spec.frame_limit,
             lease_ms: None,
         };
-        let mut pass = core::mem::take(&mut self.pass);
+        let mut pass = core::mem::take(&mut self.consumers.pass);
         pass.allow_reads();
         let batch = self.get_one(cx, index, reply.conn, recipient, &mut pass);
-        let after = self.write_leases(cx, index, &mut pass);
-        self.pass = pass;
-        let queue = self.state.queues.at_mut(index);
+        let after = TurnLog::new(self.store, self.throttles).write_leases(cx, index, &mut pass);
+        self.consumers.pass = pass;
+        let queue = self.store.state.queues.at_mut(index);
         match (&batch, spec.take) {
-            (None, _) => self.monitor.count(queue, Counter::GetEmpty, 1),
-            (Some(batch), Take::NoAck) => self.monitor.on_delivery(queue, Counter::GetNoAck, batch),
-            (Some(batch), _) => self.monitor.on_delivery(queue, Counter::Get, batch),
+            (None, _) => self.store.metrics.count(queue, Counter::GetEmpty, 1),
+            (Some(batch), Take::NoAck) => {
+                self.store
+                    .metrics
+                    .on_delivery(queue, Counter::GetNoAck, batch)
+            }
+            (Some(batch), _) => self.store.metrics.on_delivery(queue, Counter::Get, batch),
         }
         if let Some((consumer, _)) = getter {
-            self.drop_idle_getter(index, consumer);
+            self.flow().drop_idle_getter(index, consumer);
         }
-        self.touch(index);
-        let remaining = self.state.queues.at(index).depth();
+        self.store.touch(index);
+        let remaining = self.store.queue(index).depth();
         (after, Got { batch, remaining })
     }
 
@@ -151,7 +159,7 @@ impl Engine {
     ) -> Option<DeliveryBatch> {
         /// Maximum individually throttled messages to skip.
         const STEPS_MAX: u32 = 1024;
-        if self.state.queues.at(index).has_expired(cx.now) {
+        if self.store.queue(index).has_expired(cx.now) {
             // Expiry has a backlog, which may include the next message.
             return None;
         }
@@ -159,12 +167,12 @@ impl Engine {
             if !self.may_get(index, recipient) {
                 return None;
             }
-            match self.pick_for(cx, index, recipient, pass) {
+            match self.scheduler().pick_for(cx, index, recipient, pass) {
                 Picked::Again => {}
                 Picked::InPage(lane) if pass.reads > 0 => {
                     pass.reads -= 1;
-                    self.load_page(cx, index, lane);
-                    if self.state.queues.at(index).has_expired(cx.now) {
+                    self.store.load_page(cx, index, lane);
+                    if self.store.queue(index).has_expired(cx.now) {
                         return None;
                     }
                 }
@@ -174,7 +182,7 @@ impl Engine {
                     permit,
                     expires_at,
                 }) => {
-                    let queue = self.state.queues.at(index);
+                    let queue = self.store.queue(index);
                     let mut batch = new_batch(queue, recipient.number, cx.now, expires_at);
                     batch.throttled = permit != 0;
                     let bytes = add_item(queue, slot, permit, &mut batch).budget_bytes();
@@ -187,7 +195,7 @@ impl Engine {
                     if !entry.flags.has(Flags::TRANSIENT) {
                         pass.untimed.push(entry.position);
                     }
-                    self.hold(cx.now, recipient.number, slot);
+                    self.flow().hold(cx.now, recipient.number, slot);
                     return Some(batch);
                 }
             }
@@ -196,10 +204,10 @@ impl Engine {
     }
 
     fn may_get(&self, index: QueueIndex, recipient: Recipient) -> bool {
-        let (queue, budgets) = (self.state.queues.at(index), &self.consumers.budgets);
+        let (queue, budgets) = (self.store.queue(index), &self.consumers.budgets);
         let getter = self.consumers.index_of(recipient.number);
         let own = getter.and_then(|it| Some(self.consumers.at(it)?.unacked()));
-        (recipient.lease == LeaseMode::NoAck || budgets.leases.allows(queue, own))
+        (recipient.lease == LeaseMode::NoAck || self.store.leases.allows(queue, own))
             && budgets.admits_next(queue, recipient.frame_limit)
     }
 
@@ -214,7 +222,7 @@ impl Engine {
             conn: reply.conn,
             token: reply.token,
         };
-        for consumer in self.state.queues.at(index).cancelled.iter() {
+        for consumer in self.store.queue(index).cancelled.iter() {
             if let Some(it) = self.consumers.at(*consumer)
                 && it.state == ConsumerState::Getter
                 && it.sub.conn == reply.conn
@@ -225,25 +233,26 @@ impl Engine {
         let options = ConsumerOptions {
             credit: Some(0),
             lease: LeaseMode::Connection,
-            ack_timeout_ms: self.ack_timeout_ms(index, ack_timeout_ms),
+            ack_timeout_ms: self.store.lookup().ack_timeout_ms(index, ack_timeout_ms),
             default_ack_timeout_ms: Some(ack_timeout_ms),
             ..ConsumerOptions::default()
         };
         let getter = self
             .consumers
             .insert(sub, index, options, ConsumerState::Getter);
-        self.state.queues.at_mut(index).cancelled.push(getter.0);
+        self.store.queue_mut(index).cancelled.push(getter.0);
         getter
     }
 
-    pub(crate) fn on_pool(&mut self, conn: ConnId, pool: u32, change: PoolChange) {
-        let Some(it) = self.consumers.conn_mut(conn) else {
-            return;
-        };
-        let had_room = it.pool_has_room(pool);
-        it.change_pool(pool, change);
-        if !had_room && it.pool_has_room(pool) {
-            self.refresh_consumers_of(conn);
-        }
+    fn scheduler(&mut self) -> Scheduler<'_> {
+        Scheduler::new(self.store, self.consumers, self.throttles)
+    }
+
+    fn pops(&mut self) -> Pops<'_> {
+        Pops::new(self.store, self.consumers, self.throttles)
+    }
+
+    fn flow(&mut self) -> FlowControl<'_> {
+        FlowControl::new(self.store, self.consumers)
     }
 }

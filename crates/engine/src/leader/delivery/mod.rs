@@ -4,28 +4,42 @@
 //! Within a queue the lanes pick the message and the consumers take turns. A turn's leases form one
 //! record, which its deliveries wait for.
 
-mod backlog;
 mod batch;
-mod expire;
-mod get;
-mod pop;
-mod wake;
+pub(crate) mod evict;
+pub(crate) mod get;
+pub(crate) mod pop;
+pub(crate) mod trim;
+mod turn_log;
+pub(crate) mod wake;
 
 use tanda_model::ids::QueueIndex;
 
 use self::batch::{add_item, new_batch};
+use self::evict::Evictor;
+use self::turn_log::TurnLog;
+use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
+use crate::leader::consumers::flow::FlowControl;
+use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::consumers::turn::{OpenBatch, PassScratch, Recipient};
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
 use crate::leader::queue::turns::Turn;
-use crate::leader::throttle::admit::Admission;
+use crate::leader::store::QueueStore;
+use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
 use crate::manage::monitor::Counter;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{Engine, Event, Got, LeaseMode, Millis, QueueEvent};
+use crate::throttle::registry::Throttles;
+use crate::{Event, Got, LeaseMode, Millis, QueueEvent};
+
+/// Maximum older messages expired ahead of them in one step.
+const INSTANT_STEPS: usize = 4096;
+
+/// Maximum delivery turns for a queue with messages whose TTL is zero.
+const INSTANT_TURNS: usize = 64;
 
 /// The result of picking a message.
 #[derive(Clone, Copy, Debug)]
@@ -63,45 +77,105 @@ pub(crate) struct Delivery {
     pub(crate) expires_at: Millis,
 }
 
-impl Engine {
+/// Leases messages to consumers.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Scheduler<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+}
+
+impl Scheduler<'_> {
     /// Gives the next runnable queues one turn each.
     pub(crate) fn deliver(&mut self, cx: &mut Cx<'_>) {
-        self.pass.allow_reads();
-        for _ in 0..PASS_TURNS.min(self.agenda.runnable.len()) {
-            let Some(index) = self.agenda.runnable.pop_front() else {
+        self.consumers.pass.allow_reads();
+        for _ in 0..PASS_TURNS.min(self.store.agenda.runnable.len()) {
+            let Some(index) = self.store.agenda.runnable.pop_front() else {
                 break;
             };
-            self.state.queues.at_mut(index).runnable = false;
+            self.store.queue_mut(index).runnable = false;
             self.serve(cx, index, cx.now);
-            self.touch(index);
+            self.store.touch(index);
         }
+    }
+
+    /// Delivers messages that would otherwise expire in this step. Older expired messages are
+    /// removed first; a large backlog takes several steps, during which the queue's regular expiry
+    /// pauses.
+    pub(crate) fn deliver_instant(&mut self, cx: &mut Cx<'_>) {
+        if self.store.agenda.instant.is_empty() {
+            return;
+        }
+        self.consumers.pass.reads = READS_MAX;
+        self.consumers.pass.throttle.reads = CONTENT_READS_MAX;
+        let mut left = INSTANT_STEPS;
+        let newest = Millis(cx.now.0.saturating_sub(1));
+        for (index, before) in core::mem::take(&mut self.store.agenda.instant) {
+            let before = before.min(newest);
+            for _ in 0..INSTANT_TURNS {
+                if self.store.state.queues.get_mut(index).is_none() {
+                    break;
+                }
+                let expired = self.store.queue(index).expiry.expired;
+                self.evictor().expire_messages(cx, index, before, left);
+                let gone = self.store.queue(index).expiry.expired - expired;
+                left = left.saturating_sub(usize::try_from(gone).unwrap_or(left));
+                if left == 0 && self.store.queue(index).has_expired(before) {
+                    self.store.agenda.instant.push((index, before));
+                    break;
+                }
+                let queue = self.store.queue(index);
+                if !queue.has_expired(cx.now) || !queue.can_deliver() {
+                    break;
+                }
+                self.serve(cx, index, before);
+                self.store.touch(index);
+            }
+            if self.store.state.queues.get_mut(index).is_some() {
+                self.store.touch(index);
+            }
+        }
+    }
+
+    /// Runs the queue's pending expiry and deliveries now, so that results do not depend on how
+    /// requests are split across socket reads.
+    pub(crate) fn catch_up(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let budget = self.store.config.slice();
+        self.evictor().expire_due(cx, index, budget);
+        if self.store.queue(index).can_deliver() {
+            self.consumers.pass.allow_reads();
+            self.serve(cx, index, cx.now);
+        }
+        self.store.touch(index);
     }
 
     /// Runs one turn of a queue, unless messages that expired by `expired_by` must be removed
     /// first.
-    pub(crate) fn serve(&mut self, cx: &mut Cx<'_>, index: QueueIndex, expired_by: Millis) {
-        if self.state.queues.at(index).groups.wants_page() {
-            self.pager().load_for_groups(cx, index, &mut { READS_MAX });
+    fn serve(&mut self, cx: &mut Cx<'_>, index: QueueIndex, expired_by: Millis) {
+        if self.store.queue(index).groups.wants_page() {
+            self.store
+                .pager()
+                .load_for_groups(cx, index, &mut { READS_MAX });
         }
-        if self.state.queues.at(index).has_expired(expired_by) {
+        if self.store.queue(index).has_expired(expired_by) {
             return;
         }
-        let mut pass = core::mem::take(&mut self.pass);
+        let mut pass = core::mem::take(&mut self.consumers.pass);
         for _ in 0..TURN_MESSAGES {
             match self.serve_one(cx, index, &mut pass) {
                 Served::One => {}
                 Served::InPage(lane) if pass.reads > 0 => {
                     pass.reads -= 1;
-                    self.load_page(cx, index, lane);
-                    if self.state.queues.at(index).has_expired(expired_by) {
+                    self.store.load_page(cx, index, lane);
+                    if self.store.queue(index).has_expired(expired_by) {
                         break;
                     }
                 }
                 Served::InPage(_) | Served::Nothing => break,
             }
         }
-        let after = self.write_leases(cx, index, &mut pass);
-        let remaining = self.state.queues.at(index).depth();
+        let after = TurnLog::new(self.store, self.throttles).write_leases(cx, index, &mut pass);
+        let remaining = self.store.queue(index).depth();
         for open in pass.batches.drain(..) {
             let (token, batch) = (open.sub.token, open.batch);
             let (mut is_one_shot, mut counter) = (false, Counter::Deliver);
@@ -114,8 +188,8 @@ impl Engine {
                     counter = Counter::DeliverNoAck;
                 }
             }
-            let queue = self.state.queues.at_mut(index);
-            self.monitor.on_delivery(queue, counter, &batch);
+            let queue = self.store.state.queues.at_mut(index);
+            self.store.metrics.on_delivery(queue, counter, &batch);
             let event = if is_one_shot {
                 pass.served.push(open.consumer);
                 let batch = Some(batch);
@@ -127,18 +201,24 @@ impl Engine {
             cx.emit(open.sub.conn, after, event);
         }
         let mut served = core::mem::take(&mut pass.served);
-        self.pass = pass;
-        self.end_served(cx, &mut served);
-        self.pass.served = served;
+        self.consumers.pass = pass;
+        for consumer in served.drain(..) {
+            Subscriptions::new(self.store, self.consumers, self.throttles)
+                .end_one_shot(cx, consumer);
+        }
+        self.consumers.pass.served = served;
     }
 
     /// Delivers one message to the consumer whose turn it is.
     fn serve_one(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) -> Served {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.state.queues.at_mut(index);
         let Some(turn) = queue.next_turn() else {
             return Served::Nothing;
         };
-        let Some(recipient) = self.consumers.ready(cx.now, turn.consumer, queue) else {
+        let Some(recipient) =
+            self.consumers
+                .ready(cx.now, turn.consumer, queue, &self.store.leases)
+        else {
             queue.turns.pop(turn);
             return Served::One;
         };
@@ -154,14 +234,14 @@ impl Engine {
     }
 
     /// Takes a queue's next unthrottled message.
-    pub(crate) fn pick_for(
+    fn pick_for(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
         recipient: Recipient,
         pass: &mut PassScratch,
     ) -> Picked {
-        let throttled = self.state.queues.at(index).throttled.is_any();
+        let throttled = self.store.queue(index).throttled.is_any();
         if throttled {
             match self
                 .gate()
@@ -173,14 +253,15 @@ impl Engine {
                 Admission::Nothing => return Picked::Nothing,
             }
         }
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let (expires_at, taken) = queue.take_for(recipient, cx.now);
         let slot = match taken {
             Taken::Message(slot) => slot,
             Taken::InPage(lane) => return Picked::InPage(lane),
             Taken::Nothing => return Picked::Nothing,
         };
-        self.change_lease(index, slot, LeaseChange::Leased(expires_at));
+        self.store
+            .change_lease(index, slot, LeaseChange::Leased(expires_at));
         let permit = if throttled {
             self.gate().unwake(cx.now, index, slot);
             self.gate().charge(cx.now, index, &mut pass.throttle)
@@ -207,7 +288,7 @@ impl Engine {
         }: Delivery,
         pass: &mut PassScratch,
     ) {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let consumer = turn.consumer;
         let Some((it, conn, budgets)) = self.consumers.with_budgets(consumer) else {
             return;
@@ -259,8 +340,16 @@ impl Engine {
             queue.turns.pop(turn);
         }
         if let Some(at) = ack_timer {
-            self.arm_ack_timer(consumer, at);
+            FlowControl::new(self.store, self.consumers).arm_ack_timer(consumer, at);
         }
+    }
+
+    fn evictor(&mut self) -> Evictor<'_> {
+        Evictor::new(self.store, self.throttles)
+    }
+
+    fn gate(&mut self) -> ThrottleGate<'_> {
+        ThrottleGate::new(self.store, self.throttles)
     }
 }
 

@@ -5,19 +5,25 @@
 
 use tanda_model::ids::QueueIndex;
 
+use super::Scheduler;
 use super::batch::{add_item, new_batch};
-use crate::leader::consumers::Once;
+use super::evict::Evictor;
 use crate::leader::consumers::budget::Shortage;
+use crate::leader::consumers::flow::FlowControl;
 use crate::leader::consumers::options::ConsumerOptions;
+use crate::leader::consumers::subscribe::Subscriptions;
+use crate::leader::consumers::{Consumers, Once};
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::leases::LEASE_MS_MAX;
 use crate::leader::queue::peek::PeekResult;
+use crate::leader::store::QueueStore;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::Slot;
+use crate::throttle::registry::Throttles;
 use crate::{
-    ConnId, ConsumerState, DeliveryBatch, Engine, Event, FrameLimit, Got, Held, LeaseMode, Millis,
-    QueueEvent, ReplyTo, SubId,
+    ConsumerState, DeliveryBatch, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, ReplyTo,
+    SubId,
 };
 
 /// Maximum expired messages removed before serving a request.
@@ -38,9 +44,17 @@ pub(crate) struct Pop {
     pub(crate) wait_ms: u64,
 }
 
-impl Engine {
+/// Answers pops and peeks.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Pops<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+}
+
+impl Pops<'_> {
     /// Replies immediately or registers a one-shot consumer.
-    pub(crate) fn pop(
+    pub(super) fn pop(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -56,11 +70,12 @@ impl Engine {
             conn: reply.conn,
             token: reply.token,
         };
-        self.state.queues.at_mut(index).used_at = cx.now;
+        self.store.queue_mut(index).used_at = cx.now;
         if max == 0 || self.consumers.find(sub).is_some() {
             return self.reply_empty(cx, index, sub);
         }
-        self.expire_messages(cx, index, cx.now, EXPIRED_MAX);
+        self.evictor()
+            .expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let options = ConsumerOptions {
             credit: Some(max),
             lease: LeaseMode::Timed,
@@ -73,12 +88,12 @@ impl Engine {
         let (consumer, _) = self
             .consumers
             .insert(sub, index, options, ConsumerState::Live);
-        self.state.queues.at_mut(index).consumers.push(consumer);
-        self.choose_active(index);
-        self.refresh_consumer(consumer);
-        self.pass.allow_reads();
-        self.serve(cx, index, cx.now);
-        self.touch(index);
+        self.store.queue_mut(index).consumers.push(consumer);
+        self.flow().choose_active(index);
+        self.flow().refresh_consumer(consumer);
+        self.consumers.pass.allow_reads();
+        Scheduler::new(self.store, self.consumers, self.throttles).serve(cx, index, cx.now);
+        self.store.touch(index);
         if self.consumers.find(sub) != Some(consumer) {
             return;
         }
@@ -86,7 +101,7 @@ impl Engine {
         let shortage = self.consumers.at(consumer).and_then(|it| it.shortage);
         let held_up = conn.is_some_and(|conn| !conn.has_room())
             || matches!(shortage, Some(Shortage::Connection | Shortage::Body))
-            || self.state.queues.at(index).has_expired(cx.now);
+            || self.store.queue(index).has_expired(cx.now);
         let wait_ms = if held_up {
             wait_ms.max(HELD_UP_MS)
         } else {
@@ -95,7 +110,8 @@ impl Engine {
         if wait_ms == 0 {
             self.end_wait(cx, consumer);
         } else {
-            self.arm_ack_timer(consumer, cx.now.after_ms(wait_ms));
+            self.flow()
+                .arm_ack_timer(consumer, cx.now.after_ms(wait_ms));
         }
     }
 
@@ -106,14 +122,11 @@ impl Engine {
         };
         let (sub, index) = (it.sub, it.queue);
         self.reply_empty(cx, index, sub);
-        self.end_consumer(cx, consumer, Held::Requeue);
+        Subscriptions::new(self.store, self.consumers, self.throttles).end_one_shot(cx, consumer);
     }
 
     /// Cancels a blocked pop or key-value command.
     pub(crate) fn on_cancel_wait(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) {
-        if self.cancel_kv_wait(cx, reply) {
-            return;
-        }
         let sub = SubId {
             conn: reply.conn,
             token: reply.token,
@@ -127,85 +140,62 @@ impl Engine {
         }
     }
 
-    /// Requeues popped messages whose connection closed before they were sent.
-    pub(crate) fn on_got_undelivered(
-        &mut self,
-        cx: &mut Cx<'_>,
-        conn: ConnId,
-        mut batch: DeliveryBatch,
-    ) {
-        // Do not deliver them to another request on the same connection.
-        for consumer in self.consumers.one_shot_consumers_of(conn) {
-            self.end_consumer(cx, consumer, Held::Requeue);
-        }
-        for item in &mut batch.items {
-            // Throttles have already counted the delivery as sent.
-            item.permit = 0;
-        }
-        self.on_undelivered(cx, conn, &batch);
-    }
-
     fn reply_empty(&mut self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
-        self.count(index, Counter::GetEmpty, 1);
-        let queue = self.state.queues.at(index);
+        self.store.count(index, Counter::GetEmpty, 1);
+        let queue = self.store.queue(index);
         let (batch, remaining) = (None, queue.depth());
         let event = Event::Queue(sub.token, QueueEvent::Got(Ok(Got { batch, remaining })));
         cx.emit(sub.conn, queue.last_lsn, event);
     }
 
-    /// Ends the one-shot consumers that were served.
-    pub(crate) fn end_served(&mut self, cx: &mut Cx<'_>, served: &mut Vec<u32>) {
-        for consumer in served.drain(..) {
-            self.end_consumer(cx, consumer, Held::Requeue);
-        }
-    }
-
     /// Peeks at the messages that would be delivered next.
-    pub(crate) fn peek(
+    pub(super) fn peek(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
         most: u32,
     ) -> Option<DeliveryBatch> {
-        self.expire_messages(cx, index, cx.now, EXPIRED_MAX);
+        self.evictor()
+            .expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let mut slots = Vec::new();
         for _ in 0..=READS_MAX {
             slots.clear();
-            let queue = self.state.queues.at(index);
+            let queue = self.store.queue(index);
             match queue.lanes.peek(queue, most, &mut slots) {
                 PeekResult::Done => break,
-                PeekResult::InPage(lane) => self.load_page(cx, index, lane),
+                PeekResult::InPage(lane) => self.store.load_page(cx, index, lane),
             }
         }
-        self.touch(index);
+        self.store.touch(index);
         self.peek_batch(cx.now, index, &slots)
     }
 
     /// Peeks at the oldest deliverable message.
-    pub(crate) fn peek_oldest(
+    pub(super) fn peek_oldest(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Option<DeliveryBatch> {
-        self.expire_messages(cx, index, cx.now, EXPIRED_MAX);
+        self.evictor()
+            .expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let mut slots = Vec::new();
         for _ in 0..=READS_MAX {
-            match self.state.queues.at_mut(index).oldest_ready() {
+            match self.store.queue_mut(index).oldest_ready() {
                 Some((_, Some(slot))) => {
                     slots.push(slot);
                     break;
                 }
-                Some((lane, None)) => self.load_page(cx, index, lane),
+                Some((lane, None)) => self.store.load_page(cx, index, lane),
                 None => break,
             }
         }
-        self.touch(index);
+        self.store.touch(index);
         self.peek_batch(cx.now, index, &slots)
     }
 
     /// Builds a delivery batch without leases.
     fn peek_batch(&self, now: Millis, index: QueueIndex, slots: &[Slot]) -> Option<DeliveryBatch> {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         // This consumer number matches no lease.
         let mut batch = new_batch(queue, u64::MAX, now, Millis(0));
         let mut bytes = 0;
@@ -216,5 +206,13 @@ impl Engine {
             }
         }
         (!batch.items.is_empty()).then_some(batch)
+    }
+
+    fn evictor(&mut self) -> Evictor<'_> {
+        Evictor::new(self.store, self.throttles)
+    }
+
+    fn flow(&mut self) -> FlowControl<'_> {
+        FlowControl::new(self.store, self.consumers)
     }
 }

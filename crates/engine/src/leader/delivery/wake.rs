@@ -1,12 +1,18 @@
 //! Wakes waiting messages when deliveries are sent or refunded, windows pass or throttles are
 //! withdrawn.
 
+use super::Scheduler;
+use crate::Millis;
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::queue::throttled::BucketRef;
-use crate::leader::throttle::namespace;
-use crate::throttle::permits::Outcome;
-use crate::throttle::tokens::SEND_MS;
-use crate::{DeliveryBatch, Engine, Millis};
+use crate::leader::store::QueueStore;
+use crate::leader::throttle::admit::ThrottleGate;
+use crate::leader::throttle::namespace::{configured, current};
+use crate::throttle::registry::Throttles;
+
+/// Queues that one pass of [`migrate`] visits.
+const MIGRATE_QUEUES: u32 = 64;
 
 /// Maximum messages woken per pass.
 const WAKE_MESSAGES: u64 = 4096;
@@ -15,30 +21,21 @@ const TURN_COST: u64 = WAKE_MESSAGES / 16;
 /// Maximum buckets visited per pass.
 const WAKE_BUCKETS: usize = 1024;
 
-impl Engine {
-    /// Reports that a delivery is being sent, which is when its throttles count it. Call once for
-    /// every batch with [`DeliveryBatch::throttled`] set, unless it goes to
-    /// [`Engine::undelivered`].
-    pub fn released(&mut self, now: Millis, batch: &mut DeliveryBatch) {
-        if core::mem::replace(&mut batch.throttled, false) {
-            let permits = batch.items.iter_mut();
-            let permits = permits.map(|item| core::mem::take(&mut item.permit));
-            let buckets = self.throttles.end_permits(now, permits, Outcome::Sent);
-            self.throttles.follow_buckets(now, buckets);
-        }
-    }
+/// Returns throttled messages to the schedule.
+#[derive(derive_more::Constructor)]
+pub(crate) struct ThrottleWaker<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+}
 
-    /// Whether a delivery must not be sent, because the grantor has stopped counting its tokens.
-    pub fn is_overdue(&self, now: Millis, batch: &DeliveryBatch) -> bool {
-        batch.throttled && self.is_data_group() && batch.leased_at.after_ms(SEND_MS) < now
-    }
-
+impl ThrottleWaker<'_> {
     /// Runs one bounded pass of throttle timers and wake-ups.
     pub(crate) fn run_throttles(&mut self, cx: &mut Cx<'_>) {
         if !self.throttles.has_work(cx.now) {
             return;
         }
-        namespace::migrate(self, cx.now);
+        self.migrate_throttles(cx.now);
         self.recheck_buckets(cx.now);
         self.drain_queues(cx.now);
         for _ in 0..WAKE_BUCKETS {
@@ -59,13 +56,13 @@ impl Engine {
             self.open(cx.now, bucket, &mut left);
             // Serve it now; otherwise a busy queue that is already scheduled would always take the
             // capacity first.
-            if let Some(index) = first.filter(|it| self.state.queues.get(*it).is_some()) {
-                self.catch_up(cx, index);
+            if let Some(index) = first.filter(|it| self.store.state.queues.get(*it).is_some()) {
+                Scheduler::new(self.store, self.consumers, self.throttles).catch_up(cx, index);
                 left = left.saturating_sub(TURN_COST);
             }
         }
         self.throttles
-            .log_released(&mut cx.writer(&mut self.record));
+            .log_released(&mut cx.writer(&mut self.store.record));
     }
 
     /// Updates one slice of buckets after their limits changed.
@@ -92,7 +89,7 @@ impl Engine {
         let Some(index) = self.throttles.draining.pop() else {
             return;
         };
-        let Some(queue) = self.state.queues.get_mut(index) else {
+        let Some(queue) = self.store.state.queues.get_mut(index) else {
             return;
         };
         let mut waiters = Vec::new();
@@ -105,7 +102,7 @@ impl Engine {
         if !done {
             self.throttles.draining.push(index);
         }
-        self.touch(index);
+        self.store.touch(index);
     }
 
     /// Wakes as many messages as fit in each waiting queue. The first to deliver takes the
@@ -126,7 +123,7 @@ impl Engine {
             let Some((index, priority)) = waiters.pop_front() else {
                 break;
             };
-            let Some(queue) = self.state.queues.get_mut(index) else {
+            let Some(queue) = self.store.state.queues.get_mut(index) else {
                 continue;
             };
             let woken = queue.wake(hold, priority, available.min(*left));
@@ -137,12 +134,42 @@ impl Engine {
                 let waiters = &mut self.throttles.buckets.at_mut(bucket).waiters;
                 waiters.push_back((index, priority));
             }
-            self.touch(index);
+            self.store.touch(index);
         }
         if more || *left == 0 {
             self.throttles.follow(bucket, now);
         } else {
             self.throttles.rest(bucket, now);
         }
+    }
+
+    /// After a change of the cluster version, moves some declarations to their new namespace.
+    fn migrate_throttles(&mut self, now: Millis) {
+        // The queues of the previous pass release their waiting messages first.
+        let is_drained = self.throttles.draining.is_empty();
+        let Some(from) = self.throttles.migrate_from.filter(|_| is_drained) else {
+            return;
+        };
+        let to = from.saturating_add(MIGRATE_QUEUES);
+        self.throttles.migrate_from = (to < self.store.state.queues.end()).then_some(to);
+        for index in from..to {
+            if let Some(queue) = self.store.state.queues.get(index)
+                && current(&self.store.config, self.throttles, queue)
+                    != configured(&self.store.config, queue)
+            {
+                let consumers = queue
+                    .consumers
+                    .iter()
+                    .filter_map(|it| self.consumers.at(*it));
+                let specs = consumers.flat_map(|it| &it.options.throttles);
+                let specs: Vec<_> = specs.chain(queue.policy.throttles()).cloned().collect();
+                self.gate().withdraw(now, index, &specs);
+                self.gate().declare(now, index, &specs);
+            }
+        }
+    }
+
+    fn gate(&mut self) -> ThrottleGate<'_> {
+        ThrottleGate::new(self.store, self.throttles)
     }
 }

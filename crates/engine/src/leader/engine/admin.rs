@@ -1,23 +1,373 @@
-//! Dispatches the requests of the management API.
+//! Dispatches administrative requests, jobs and deletions.
 
-use crate::leader::admin::policies as policy;
-use crate::leader::catalog::quotas;
-use crate::leader::context::Cx;
-use crate::leader::inspect::{
-    consumers, metrics as monitor, routes as routing, throttle_list as throttles,
-};
-use crate::leader::jobs::start as browse;
+use tanda_model::ids::{ExchangeId, QueueIndex};
+
+use crate::leader::admin::remove::OnlyIf;
+use crate::leader::context::{Cx, reply_after};
+use crate::leader::groups::balance::Balancer;
+use crate::leader::groups::orphans::OrphanKeeper;
+use crate::leader::groups::sharing;
+use crate::leader::inspect::consumers::ConsumerQueries;
+use crate::leader::inspect::metrics::MetricQueries;
+use crate::leader::inspect::routes::RouteQueries;
+use crate::leader::inspect::stats::QueueWalk;
+use crate::leader::inspect::throttles::BucketWalk;
+use crate::leader::jobs::{Job, SliceResult, Work};
+use crate::leader::script::ScriptJobs;
+use crate::leader::throttle::namespace;
 use crate::manage::Request;
-use crate::{Engine, ReplyTo};
+use crate::typed::DataType;
+use crate::{
+    AdminReply, AdminRequest, ConnId, Engine, Lsn, ReplyTo, TopologyError, VhostCounts, VhostId,
+};
 
-pub(crate) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
-    match request {
-        Request::Browse(request) => browse::handle(engine, cx, to, request),
-        Request::Consumers(request) => consumers::handle(engine, cx, to, request),
-        Request::Monitor(request) => monitor::handle(engine, cx, to, request),
-        Request::Policy(request) => policy::handle(engine, cx, to, request),
-        Request::Quotas(request) => quotas::handle(engine, cx, to, request),
-        Request::Routing(request) => routing::handle(engine, cx, to, request),
-        Request::Throttles(request) => throttles::handle(engine, cx, to, request),
+impl Engine {
+    #[expect(clippy::too_many_lines, reason = "one arm for each request")]
+    pub(super) fn on_admin(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: AdminRequest) {
+        let (now, wall) = (cx.now, self.store.config.wall_offset.to_wall(cx.now));
+        let reply = match request {
+            AdminRequest::CreateQueue(spec) => {
+                return self.queue_admin().on_create_queue(cx, to, spec);
+            }
+            AdminRequest::UpdateQueue {
+                vhost,
+                name,
+                changes,
+            } => {
+                return self
+                    .queue_admin()
+                    .on_update_queue(cx, to, (vhost, name), changes);
+            }
+            AdminRequest::CheckScripts {
+                on_enqueue,
+                on_failure,
+            } => {
+                return self
+                    .queue_admin()
+                    .on_check_scripts(cx, to, (on_enqueue, on_failure));
+            }
+            AdminRequest::DeleteQueue { vhost, name } => {
+                let found = self.remover().check_delete(to.conn, (vhost, &name));
+                AdminReply::Deleted(found.map(|index| _ = self.delete_queues(cx, [index])))
+            }
+            AdminRequest::PurgeQueue { vhost, name } => {
+                return self.job_starter().purge(cx, to, (vhost, &name));
+            }
+            AdminRequest::Redrive {
+                vhost,
+                name,
+                count,
+                reclassify,
+            } => {
+                return self.job_starter().redrive_queue(
+                    cx,
+                    to,
+                    (vhost, &name),
+                    (count, reclassify),
+                );
+            }
+            AdminRequest::Explain {
+                vhost,
+                name,
+                message,
+            } => {
+                let job = self.explainer().explain(cx, to, (vhost, &name), message);
+                return self.jobs.extend(job);
+            }
+            AdminRequest::ThrottleStats { name, top_buckets } => {
+                let name = namespace::resolve(&self.store, &self.throttles, &name);
+                let work = Work::Buckets(Box::new(BucketWalk::new(name, top_buckets)));
+                return self.run_job(cx, Some(Job::global(to, work)));
+            }
+            AdminRequest::ThrottleBucket {
+                name,
+                shared,
+                values,
+            } => {
+                let name = namespace::resolve(&self.store, &self.throttles, &name);
+                let of = (name.as_str(), shared, values.as_slice());
+                AdminReply::ThrottleBucket(self.inspector().throttle_bucket(now, of))
+            }
+            AdminRequest::QueueStats { vhost, name } => {
+                let job = self.job_starter().stats(cx, to, (vhost, &name));
+                return self.run_job(cx, job);
+            }
+            AdminRequest::InspectQueue { vhost, name } => {
+                AdminReply::Inspected(self.inspector().inspect((vhost, &name)))
+            }
+            AdminRequest::ListQueues(vhost) => {
+                return self.run_job(cx, Some(Job::global(to, Work::List(QueueWalk::new(vhost)))));
+            }
+            AdminRequest::SetConfig { key, value } => AdminReply::ConfigSet(
+                self.catalog()
+                    .try_change(cx, |it| it.config_admin().set(key, value)),
+            ),
+            AdminRequest::GetConfig { key } => {
+                AdminReply::Config(self.store.state.settings.runtime().get(&key).cloned())
+            }
+            AdminRequest::ListConfig { prefix } => {
+                AdminReply::ConfigList(self.catalog().config_admin().list(prefix))
+            }
+            AdminRequest::SetRebalancing(rebalancing) => {
+                self.catalog().change(cx, |it| {
+                    it.cluster_admin().set_rebalancing(now, rebalancing)
+                });
+                AdminReply::RebalancingSet
+            }
+            AdminRequest::ClusterStatus => {
+                let queues = Balancer::new(&self.store, &self.directory, &mut self.moves)
+                    .queues_by_group()
+                    .queues;
+                AdminReply::ClusterStatus(self.catalog().cluster_admin().status(now, queues))
+            }
+            AdminRequest::ChangeCluster(_) => {
+                AdminReply::ClusterChanged(Err(crate::ClusterChangeError::NodeNotFound))
+            }
+            AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
+                self.catalog()
+                    .try_change(cx, |it| it.api_key_admin().create(wall, &new)),
+            ),
+            AdminRequest::Bootstrap { hash } => AdminReply::Bootstrapped(
+                self.catalog()
+                    .try_change(cx, |it| it.api_key_admin().bootstrap(wall, hash)),
+            ),
+            AdminRequest::RevokeApiKey { id } => AdminReply::ApiKeyRevoked(
+                self.catalog()
+                    .try_change(cx, |it| it.api_key_admin().revoke(&id)),
+            ),
+            AdminRequest::ListApiKeys => AdminReply::ApiKeys(self.catalog().api_key_admin().list()),
+            AdminRequest::SetAcl { id, grants } => AdminReply::AclSet(
+                self.catalog()
+                    .try_change(cx, |it| it.api_key_admin().set_acl(&id, grants)),
+            ),
+            AdminRequest::GetAcl { id } => AdminReply::Acl(self.catalog().api_key_admin().acl(&id)),
+            AdminRequest::User(request) => AdminReply::User(
+                self.catalog()
+                    .change(cx, |it| it.user_admin().decide(request)),
+            ),
+            AdminRequest::OpenVhost { name } => {
+                AdminReply::Vhost(self.catalog().vhost_admin().open(&name))
+            }
+            AdminRequest::CreateVhost { name } => AdminReply::VhostChanged(
+                self.catalog()
+                    .try_change(cx, |it| it.vhost_admin().create(&name)),
+            ),
+            AdminRequest::DeleteVhost { name } => {
+                AdminReply::VhostDeleted(self.delete_vhost(cx, &name))
+            }
+            AdminRequest::ListVhosts => AdminReply::Vhosts(self.catalog().vhost_admin().list()),
+            AdminRequest::DeclareExchange(spec) => AdminReply::ExchangeDeclared(
+                self.catalog()
+                    .try_change(cx, |it| it.exchange_admin().declare(&spec)),
+            ),
+            AdminRequest::DeleteExchange {
+                vhost,
+                name,
+                if_unused,
+            } => {
+                let decision = self
+                    .catalog()
+                    .exchange_admin()
+                    .delete(vhost, &name, if_unused);
+                AdminReply::ExchangeDeleted(self.catalog().try_execute(cx, decision))
+            }
+            AdminRequest::Bind(spec) => return self.catalog().on_bind(cx, to, &spec),
+            AdminRequest::Unbind(spec) => AdminReply::Unbound(
+                self.catalog()
+                    .try_change(cx, |it| it.binding_admin().unbind(to.conn, &spec)),
+            ),
+            AdminRequest::ListExchanges { vhost } => {
+                AdminReply::Exchanges(self.catalog().exchange_admin().list(vhost))
+            }
+            AdminRequest::ListBindings { vhost } => {
+                AdminReply::Bindings(self.catalog().binding_admin().list(vhost))
+            }
+            AdminRequest::CountVhost { vhost } => AdminReply::VhostCounts(VhostCounts {
+                keys: self.store.state.keyspaces.count(vhost) as u64,
+                queues: self.store.state.queues.count_in(vhost) as u64,
+            }),
+            AdminRequest::ListChannels {
+                vhost,
+                exchange,
+                answer_bytes_max,
+            } => {
+                let found = self.catalog().exchange_admin().list_channels(
+                    vhost,
+                    &exchange,
+                    answer_bytes_max,
+                );
+                AdminReply::Channels(found)
+            }
+            AdminRequest::ListQueuesOf { vhost } => {
+                let job = self.job_starter().list_queues_of(cx, to, vhost);
+                return self.run_job(cx, job);
+            }
+            AdminRequest::DeclareQueue(declare) => {
+                return self.declarer().on_declare_queue(cx, to, &declare);
+            }
+            AdminRequest::RemoveQueue {
+                vhost,
+                name,
+                if_unused,
+                if_empty,
+            } => {
+                let name = (vhost, name.as_str());
+                let only = OnlyIf {
+                    unused: if_unused,
+                    empty: if_empty,
+                };
+                return self.on_remove_queue(cx, to, name, only);
+            }
+            AdminRequest::Manage(request) => {
+                return self.on_manage(cx, to, *request);
+            }
+            AdminRequest::Group(request) => {
+                self.on_group_request(cx, to, *request);
+                return self.run_local_steps(cx);
+            }
+            AdminRequest::RemoveOwnQueues => {
+                let (after, messages) = self.delete_owned(cx, to.conn);
+                return reply_after(cx, to, after, AdminReply::QueueRemoved(Ok(messages)));
+            }
+            AdminRequest::Purge { vhost, name } => {
+                let job = self.job_starter().purge_named(cx, to, (vhost, &name));
+                return self.run_job(cx, job);
+            }
+        };
+        self.answer(cx, to, reply);
+    }
+
+    fn on_manage(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
+        match request {
+            Request::Browse(it) => self.job_starter().on_browse_request(cx, to, it),
+            Request::Consumers(it) => {
+                ConsumerQueries::new(&self.store, &self.consumers).on_consumer_request(cx, to, it)
+            }
+            Request::Monitor(it) => {
+                MetricQueries::new(&mut self.store).on_metrics_request(cx, to, it)
+            }
+            Request::Routing(it) => RouteQueries::new(&self.store, &mut self.routes, &self.watches)
+                .on_route_request(cx, to, it),
+            Request::Policy(it) => {
+                if let Some((to, reply)) = self.policy_admin().on_policy_request(cx, to, it) {
+                    self.answer(cx, to, reply.into());
+                }
+            }
+            Request::Quotas(it) => {
+                let reply = self.catalog().on_quota_request(cx, it);
+                self.answer(cx, to, reply.into());
+            }
+            Request::Throttles(it) => {
+                let reply = self.inspector().list_throttles(it);
+                reply_after(cx, to, self.store.catalog_lsn, reply.into());
+            }
+        }
+    }
+
+    /// Replies, after the data groups have the change if they need a copy of it.
+    pub(super) fn answer(&mut self, cx: &mut Cx<'_>, to: ReplyTo, reply: AdminReply) {
+        if self.directory.hints.is_empty() || !sharing::is_shared_change(&reply) {
+            return cx.answer(to, reply);
+        }
+        self.sharing
+            .hold(cx.now, self.store.shared.version, to, reply);
+    }
+
+    /// Runs one slice of a job, and passes it to the part that it then waits for.
+    pub(super) fn run_job(&mut self, cx: &mut Cx<'_>, job: Option<Job>) {
+        let Some(mut job) = job else { return };
+        match self.job_runner().job_slice(cx, &mut job) {
+            SliceResult::Done(reply) => cx.answer(job.reply, *reply),
+            SliceResult::Ask(candidates) => ScriptJobs::new(&mut self.store, &mut self.scripts)
+                .classify_dead_letters(job, candidates),
+            SliceResult::Relay(letters) => self.calls.relay_redrive(cx, job, letters),
+            SliceResult::More => self.jobs.push_back(job),
+        }
+    }
+
+    fn on_remove_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        name: (VhostId, &str),
+        only: OnlyIf,
+    ) {
+        let (after, result) = match self.remover().check_remove(cx, to.conn, name, only) {
+            Ok(Some((index, messages))) => (self.delete_queues(cx, [index]), Ok(messages)),
+            Ok(None) => (self.store.catalog_lsn, Ok(0)),
+            Err(error) => (self.store.catalog_lsn, Err(error)),
+        };
+        reply_after(cx, to, after, AdminReply::QueueRemoved(result));
+    }
+
+    /// Deletes a connection's exclusive queues. Returns the log position the reply waits for and
+    /// the number of messages deleted.
+    pub(super) fn delete_owned(&mut self, cx: &mut Cx<'_>, conn: ConnId) -> (Lsn, u64) {
+        let owned = self.consumers.conn_mut(conn);
+        let owned = owned.map(|it| core::mem::take(&mut it.owned));
+        let (mut after, mut messages) = (Lsn::ZERO, 0);
+        for id in owned.unwrap_or_default() {
+            if let Some(index) = self.store.index_of(id) {
+                messages += self.store.queue(index).depth();
+                after = after.max(self.delete_queues(cx, [index]));
+            }
+        }
+        (after, messages)
+    }
+
+    /// Deletes a virtual host with its queues.
+    pub(super) fn delete_vhost(
+        &mut self,
+        cx: &mut Cx<'_>,
+        name: &str,
+    ) -> Result<VhostId, TopologyError> {
+        let (id, queues) = self.catalog().check_delete_vhost(name)?;
+        self.delete_queues(cx, queues);
+        self.catalog().delete_empty_vhost(cx, id);
+        Ok(id)
+    }
+
+    /// Deletes queues with their dead-letter queues, and the auto-delete exchanges that lose their
+    /// last binding. Returns the log position that a reply waits for.
+    pub(super) fn delete_queues(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queues: impl IntoIterator<Item = QueueIndex>,
+    ) -> Lsn {
+        let deleted = queues.into_iter().map(|index| {
+            let id = self.store.queue(index).identity().id;
+            self.delete_with(cx, index, self.store.state.topology.cascade_of_queue(id))
+        });
+        deleted.max().unwrap_or(Lsn::ZERO)
+    }
+
+    /// Tells every handler that has something of the queue.
+    pub(super) fn delete_with(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        exchanges: Vec<ExchangeId>,
+    ) -> Lsn {
+        self.dead_letters().flush_dead_letters(cx, index);
+        OrphanKeeper::new(&mut self.store, &mut self.departures, &mut self.orphans)
+            .on_source_deleted(cx, index);
+        let it = self.store.queue(index).identity();
+        let (id, vhost, name) = (it.id, it.vhost, it.name.clone());
+        let (record, after) = self.remover().log_deletion(cx, index, exchanges);
+        for index in self.store.lookup().with_dead_letters(index) {
+            self.remover().release(cx, index);
+            self.reconfigurer().withdraw_policy_throttles(cx.now, index);
+            ScriptJobs::new(&mut self.store, &mut self.scripts).abandon_scripts(
+                cx,
+                index,
+                &mut self.replies,
+            );
+        }
+        self.locator().on_queue_removed(cx, index);
+        self.catalog().apply_topology(record);
+        self.remover().retire_deleted();
+        self.kv()
+            .forget_object(cx, vhost, &name, DataType::ReliableQueue, id.0.into());
+        after
     }
 }

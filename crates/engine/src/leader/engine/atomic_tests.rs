@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::leader::context::Cx;
-use crate::leader::enqueue::writer::SharedBody;
+use crate::leader::enqueue::open_record::SharedBody;
+use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::picks::Taken;
 use crate::record::atomic::records_in;
@@ -120,11 +121,9 @@ fn incoming(content: &[u8]) -> Incoming<'_> {
 
 /// Contents of all messages of a queue.
 fn contents(engine: &Engine, journal: &mut Memory, name: &str) -> Vec<String> {
-    let queue = engine.state.queues.at(engine
-        .state
-        .queues
-        .find_in(crate::VhostId::DEFAULT, name)
-        .unwrap());
+    let queue = engine
+        .store
+        .queue(engine.store.find_in(crate::VhostId::DEFAULT, name).unwrap());
     let slots = queue.slots_in_order();
     let read = slots.into_iter().map(|slot| {
         let entry = queue.entries.at(slot);
@@ -149,36 +148,38 @@ fn replayed(records: &BTreeMap<u64, Vec<u8>>) -> Result<Engine, crate::ReplayErr
 /// with a shared body, in both.
 fn exchanged() -> (Engine, Memory) {
     let (mut engine, mut journal) = started();
-    let [a, b] = ["a", "b"].map(|name| {
-        engine
-            .state
-            .queues
-            .find_in(crate::VhostId::DEFAULT, name)
-            .unwrap()
-    });
+    let [a, b] =
+        ["a", "b"].map(|name| engine.store.find_in(crate::VhostId::DEFAULT, name).unwrap());
     with_cx(&mut journal, |cx| {
         for (index, content) in [(a, b"first".as_slice()), (b, b"other")] {
-            engine.store_message(cx, index, &incoming(content), &MessageKeys::default(), None);
-            engine.finish_store(cx);
+            writer(&mut engine).store_message(
+                cx,
+                index,
+                &incoming(content),
+                &MessageKeys::default(),
+                None,
+            );
+            writer(&mut engine).finish_store(cx);
         }
-        engine.atomically(cx, |engine, cx| {
-            let queue = engine.state.queues.at_mut(a);
-            let Taken::Message(slot) = queue.lanes.take_first(&queue.state.entries, 0) else {
-                panic!("nothing is ready");
-            };
-            engine.remove_all(cx, a, &[slot]);
-            engine.atomic.note_touched(a);
-            let body = &mut SharedBody::default();
-            for index in [b, a] {
-                engine.store_shared(
-                    cx,
-                    index,
-                    &MessageKeys::default(),
-                    &incoming(b"third"),
-                    body,
-                );
-            }
-        });
+        let mut step = writer(&mut engine).begin_atomic(cx);
+        let cx = &mut step.cx();
+        let queue = engine.store.queue_mut(a);
+        let Taken::Message(slot) = queue.lanes.take_first(&queue.state.entries, 0) else {
+            panic!("nothing is ready");
+        };
+        engine.store.messages().remove_all(cx, a, &[slot]);
+        engine.store.atomic.note_touched(a);
+        let body = &mut SharedBody::default();
+        for index in [b, a] {
+            writer(&mut engine).store_shared(
+                cx,
+                index,
+                &MessageKeys::default(),
+                &incoming(b"third"),
+                body,
+            );
+        }
+        writer(&mut engine).commit_atomic(step);
     });
     engine.assert_invariants();
     (engine, journal)
@@ -198,12 +199,8 @@ fn an_atomic_step_is_one_record_that_reads_back() {
         assert_eq!(contents(&again, &mut journal, name), ["third"]);
     }
     let ends = ["a", "b"].map(|name| {
-        let index = engine
-            .state
-            .queues
-            .find_in(crate::VhostId::DEFAULT, name)
-            .unwrap();
-        engine.state.queues.at(index).last_lsn
+        let index = engine.store.find_in(crate::VhostId::DEFAULT, name).unwrap();
+        engine.store.queue(index).last_lsn
     });
     assert_eq!(ends[1], journal.end(), "the removal");
     assert!(ends[0] < ends[1] && ends[0].0 > 0, "{ends:?}");
@@ -256,20 +253,33 @@ fn a_relative_position_is_invalid_outside_its_record() {
 #[test]
 fn a_single_record_is_not_wrapped() {
     let (mut engine, mut journal) = started();
-    let a = engine
-        .state
-        .queues
-        .find_in(crate::VhostId::DEFAULT, "a")
-        .unwrap();
+    let a = engine.store.find_in(crate::VhostId::DEFAULT, "a").unwrap();
     with_cx(&mut journal, |cx| {
-        engine.atomically(cx, |_, _| ());
-        engine.atomically(cx, |engine, cx| {
-            engine.store_message(cx, a, &incoming(b"alone"), &MessageKeys::default(), None);
-        });
+        let empty = writer(&mut engine).begin_atomic(cx);
+        writer(&mut engine).commit_atomic(empty);
+        let mut step = writer(&mut engine).begin_atomic(cx);
+        let cx = &mut step.cx();
+        writer(&mut engine).store_message(
+            cx,
+            a,
+            &incoming(b"alone"),
+            &MessageKeys::default(),
+            None,
+        );
+        writer(&mut engine).commit_atomic(step);
     });
     engine.assert_invariants();
     let last = journal.records.values().next_back().unwrap();
     assert_eq!(last[0], Kind::Stored as u8);
     assert_eq!(contents(&engine, &mut journal, "a"), ["alone"]);
-    assert_eq!(engine.state.queues.at(a).stored_lsn, journal.end());
+    assert_eq!(engine.store.queue(a).stored_lsn, journal.end());
+}
+
+fn writer(it: &mut Engine) -> Writer<'_> {
+    Writer::new(
+        &mut it.store,
+        &mut it.consumers,
+        &mut it.throttles,
+        &mut it.inbound,
+    )
 }

@@ -4,6 +4,7 @@ use super::atomic_tests::Memory;
 use crate::leader::context::Cx;
 use crate::leader::queue::dead_letters::rules::DeadLetterRules;
 use crate::leader::queue::incoming::Incoming;
+use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::{amqp, put_name};
 use crate::record::put_long;
@@ -62,14 +63,13 @@ fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
     for (name, key) in rules {
         let index = world
             .engine
-            .state
-            .queues
+            .store
             .find_in(crate::VhostId::DEFAULT, name)
             .unwrap();
         // Simulate a queue without a paired dead-letter queue.
         let source = crate::QueueId(u32::MAX);
         world.set_role(index, Role::DeadLetter { source });
-        let queue = world.engine.state.queues.at_mut(index);
+        let queue = world.engine.store.queue_mut(index);
         queue.dead_letters = Some(std::sync::Arc::new(DeadLetterRules {
             exchange: String::new(),
             routing_key: key.map(str::to_owned),
@@ -114,11 +114,10 @@ impl World {
     fn publish(&mut self, queue: &str, name: &str, ttl_ms: Option<u64>) -> PublishResult {
         let index = self
             .engine
-            .state
-            .queues
+            .store
             .find_in(crate::VhostId::DEFAULT, queue)
             .unwrap();
-        let id = self.engine.state.queues.at(index).identity().id;
+        let id = self.engine.store.queue(index).identity().id;
         let mut content = Vec::new();
         put_name(&mut content, "orders");
         put_name(&mut content, queue);
@@ -139,7 +138,7 @@ impl World {
         };
         self.out.clear();
         // The queue has the dead-letter role, which rejects publishes; switch it temporarily.
-        let role = self.engine.state.queues.at(index).identity().role;
+        let role = self.engine.store.queue(index).identity().role;
         let plain = Role::Source {
             dead_letters: crate::QueueId(u32::MAX),
         };
@@ -155,7 +154,7 @@ impl World {
 
     /// Counts the queue again, because its role decides whether quotas count it.
     fn set_role(&mut self, index: u32, role: Role) {
-        let Engine { state, quotas, .. } = &mut self.engine;
+        let QueueStore { state, quotas, .. } = &mut self.engine.store;
         let queue = state.queues.at_mut(index);
         quotas.remove_queue(queue);
         queue.state.set_role(role);
@@ -178,11 +177,10 @@ impl World {
     fn reject(&mut self, queue: &str) -> SettleBatch {
         let index = self
             .engine
-            .state
-            .queues
+            .store
             .find_in(crate::VhostId::DEFAULT, queue)
             .unwrap();
-        let queue = self.engine.state.queues.at(index);
+        let queue = self.engine.store.queue(index);
         let slots = queue.slots_in_order();
         let mut slots = slots.iter();
         let leased = slots.find(|slot| queue.entries.at(**slot).location == Location::Leased);
@@ -206,7 +204,7 @@ impl World {
     fn messages(&mut self) -> Vec<String> {
         let was = core::mem::take(&mut self.journal.is_unreadable);
         let mut lines = Vec::new();
-        for (_, queue) in self.engine.state.queues.iter() {
+        for (_, queue) in self.engine.store.state.queues.iter() {
             for slot in queue.slots_in_order() {
                 let entry = queue.entries.at(slot);
                 let mut bytes = Vec::new();
@@ -229,11 +227,10 @@ impl World {
     fn location(&mut self, name: &str) -> MessageStatus {
         let index = self
             .engine
-            .state
-            .queues
+            .store
             .find_in(crate::VhostId::DEFAULT, name)
             .unwrap();
-        let slots = self.engine.state.queues.at(index).slots_in_order();
+        let slots = self.engine.store.queue(index).slots_in_order();
         let out = &mut Vec::new();
         let cx = &mut Cx {
             now: self.now,
@@ -246,11 +243,10 @@ impl World {
     fn stats(&self, name: &str) -> (u64, u64, u64) {
         let index = self
             .engine
-            .state
-            .queues
+            .store
             .find_in(crate::VhostId::DEFAULT, name)
             .unwrap();
-        let counts = self.engine.state.queues.at(index).counts();
+        let counts = self.engine.store.queue(index).counts();
         (counts.depth, counts.dead_lettering, counts.dead_lettered)
     }
 
@@ -307,7 +303,7 @@ fn a_message_that_cannot_be_read_or_stored_now_stays() {
     for full in [false, true] {
         let mut w = world_with_leased_message();
         w.journal.is_unreadable = !full;
-        w.engine.set_storage_full(full);
+        w.engine.conditions().set_storage_full(full);
         let batch = w.reject("in");
         w.settle(batch);
         assert_eq!(w.messages(), ["in: m"]);
@@ -322,7 +318,7 @@ fn a_message_that_cannot_be_read_or_stored_now_stays() {
         w.advance(999);
         assert_eq!(w.stats("in"), (0, 1, 0));
         w.journal.is_unreadable = false;
-        w.engine.set_storage_full(false);
+        w.engine.conditions().set_storage_full(false);
         // After a restart the message is still in its source queue.
         assert_eq!(w.replayed(), ["in: m"]);
         w.advance(1);
@@ -356,8 +352,7 @@ fn overflow_is_dead_lettered() {
     // Simulate one of several target queues rejecting the message.
     let index = w
         .engine
-        .state
-        .queues
+        .store
         .find_in(crate::VhostId::DEFAULT, "shortest")
         .unwrap();
     let new = Incoming {
@@ -374,7 +369,9 @@ fn overflow_is_dead_lettered() {
         transient: false,
         parked: None,
     };
-    w.engine.refuse(index, &new, PublishError::QueueFull);
+    w.engine
+        .admitter()
+        .refuse(index, &new, PublishError::QueueFull);
     w.run();
     assert_eq!(w.messages(), ["dead: n, shortest maxlen 1", "shortest: m"]);
 }
@@ -387,8 +384,7 @@ fn a_cycle_without_a_rejection_ends() {
         // Queues with the dead-letter role are excluded from routing.
         let index = w
             .engine
-            .state
-            .queues
+            .store
             .find_in(crate::VhostId::DEFAULT, name)
             .unwrap();
         let dead_letters = crate::QueueId(u32::MAX);
@@ -404,21 +400,22 @@ fn a_cycle_without_a_rejection_ends() {
     assert_eq!(w.messages(), ["a: m, b rejected 1, a expired 1"]);
     let a = w
         .engine
-        .state
-        .queues
+        .store
         .find_in(crate::VhostId::DEFAULT, "a")
         .unwrap();
-    let slot = w.engine.state.queues.at(a).slots_in_order()[0];
+    let slot = w.engine.store.queue(a).slots_in_order()[0];
     let out = &mut Vec::new();
     let cx = &mut Cx {
         now: w.now,
         journal: &mut w.journal,
         out,
     };
-    let queue = w.engine.state.queues.at_mut(a);
+    let queue = w.engine.store.queue_mut(a);
     let lane = queue.entries.at(slot).lane;
     queue.lanes.take_first(&queue.state.entries, lane);
     w.engine
+        .store
+        .messages()
         .dead_letter_messages(cx, a, &[slot], Reason::Expired);
     w.run();
     assert_eq!(w.messages(), ["b: m, a expired 2, b rejected 1"]);

@@ -1,95 +1,91 @@
 //! Passes each request and timer to the handler that is responsible for it, and each handler's
 //! result to the next one.
 
-pub(crate) mod admin;
+mod admin;
 #[cfg(test)]
 mod atomic_tests;
 #[cfg(test)]
 mod dead_letter_tests;
-mod invariants;
-mod snapshot;
+mod groups;
+mod handlers;
 mod start;
-mod timers;
 
-use tanda_model::ids::QueueIndex;
+use std::collections::VecDeque;
 
-use crate::leader::agenda::Agenda;
-use crate::leader::attach::grace::Grace;
-use crate::leader::catalog::TakenVersions;
+use crate::leader::attach::client_log::ClientLog;
+use crate::leader::attach::timers::Grace;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
-use crate::leader::consumers::turn::PassScratch;
-use crate::leader::context::{Cx, Space};
-use crate::leader::dead_letter::pending::DeadLettering;
-use crate::leader::enqueue::blocked::Blocked;
-use crate::leader::enqueue::key_limits::KeyLimits;
-use crate::leader::enqueue::message_ids::MessageIds;
-use crate::leader::enqueue::writer::StoreScratch;
-use crate::leader::groups;
-use crate::leader::metrics::Monitor;
+use crate::leader::consumers::subscribe::Subscriptions;
+use crate::leader::context::Cx;
+use crate::leader::dead_letter::departures::Departures;
+use crate::leader::deferred::DeferredReplies;
+use crate::leader::delivery::get::Gets;
+use crate::leader::delivery::pop::Pops;
+use crate::leader::delivery::wake::ThrottleWaker;
+use crate::leader::enqueue::Inbound;
+use crate::leader::groups::calls::Calls;
+use crate::leader::groups::directory::Directory;
+use crate::leader::groups::grantor::Grantor;
+use crate::leader::groups::moves::Moves;
+use crate::leader::groups::orphans::OrphanSchedule;
+use crate::leader::groups::relay::Relays;
+use crate::leader::groups::sharing::Sharing;
+use crate::leader::host::pickup::TakenVersions;
+use crate::leader::inspect::consistency::Consistency;
+use crate::leader::jobs::Job;
 use crate::leader::paging::WRITES_MAX;
+use crate::leader::paging::relocate::Relocator;
 use crate::leader::policy::Policies;
-use crate::leader::pressure::Pressure;
-use crate::leader::queue::Queue;
-use crate::leader::queue::activity::Activity;
-use crate::leader::quota::Quotas;
-use crate::leader::routing::RouteScratch;
+use crate::leader::publish::refuse_overloaded;
+use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::script::Scripts;
-use crate::leader::store::atomic::Atomic;
+use crate::leader::script::runner::AfterScript;
+use crate::leader::settle::outcome::SettleScratch;
+use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::record::catalog::CatalogRecord;
-use crate::state::messages::{LeaseChange, MessageChange};
-use crate::state::queue::entries::Slot;
 use crate::state::snapshot::SnapshotProgress;
-use crate::state::{Change, State};
-use crate::storage::Storage;
+use crate::throttle::permits::Outcome;
 use crate::throttle::registry::Throttles;
 use crate::{
-    ConnId, ConnRequest, DeliveryBatch, EngineConfig, Journal, KvInput, Lsn, Millis, Output,
-    QueueRequest, ReplyTo, Request, SubRequest, WatchRequest,
+    ConnId, ConnRequest, DeliveryBatch, Held, Journal, KvInput, Lsn, Millis, Output, PublishBatch,
+    PublishItem, QueueRequest, ReplyTo, Request, SubRequest, WatchRequest,
 };
 
-/// One shard of the broker, as its leader.
+/// Acknowledgement timeouts, and graces, that end in one pass.
+const CLIENT_TIMERS_MAX: usize = 64;
+
+/// One shard of the broker, as its leader. It owns the state, and lends parts of it to handlers.
 pub struct Engine {
-    pub(crate) config: EngineConfig,
-    pub(crate) state: State<Queue>,
-    pub(crate) storage: Storage,
-
-    // The rest is leader state.
-    pub(crate) agenda: Agenda,
-    pub(crate) consumers: Consumers,
-    pub(crate) grace: Grace,
-    pub(crate) groups: Box<groups::Groups>,
-    pub(crate) blocked: Blocked,
-    pub(crate) pressure: Pressure,
-    pub(crate) watches: Watches,
-    pub(crate) monitor: Monitor,
-    pub(crate) throttles: Throttles,
-    pub(crate) policies: Policies,
-    pub(crate) quotas: Quotas,
-    pub(crate) key_limits: KeyLimits,
-    pub(crate) scripts: Scripts,
-    pub(crate) dead_lettering: DeadLettering,
-    pub(crate) deleted_queues: DeletedQueues,
+    store: QueueStore,
+    consumers: Consumers,
+    throttles: Throttles,
+    inbound: Inbound,
+    routes: RouteScratch,
+    watches: Watches,
+    policies: Policies,
+    scripts: Scripts,
+    replies: DeferredReplies,
+    settle_scratch: SettleScratch,
+    grace: Grace,
+    jobs: VecDeque<Job>,
+    deleted_queues: DeletedQueues,
     snapshot: Option<SnapshotProgress>,
-    pub(crate) space: Space,
-    pub(crate) ids: MessageIds,
-    pub(crate) taken: TakenVersions,
-    /// The log position after the newest record that changed a queue, an exchange or a binding.
-    pub(crate) catalog_lsn: Lsn,
-    /// Approximate memory of all queues, deleted ones included.
-    pub(crate) queue_bytes: usize,
+    taken: TakenVersions,
     /// The number of queue names generated so far.
-    pub(crate) names_generated: u64,
-    /// See [`Self::on_preparing`].
-    pub(crate) is_preparing: bool,
+    names_generated: u64,
+    /// See `Conditions::on_preparing`.
+    is_preparing: bool,
 
-    // Reusable buffers.
-    pub(crate) record: Vec<u8>,
-    pub(crate) store: StoreScratch,
-    pub(crate) atomic: Atomic,
-    pub(crate) routes: RouteScratch,
-    pub(crate) pass: PassScratch,
+    // The work across groups.
+    calls: Calls,
+    directory: Directory,
+    moves: Moves,
+    sharing: Sharing,
+    relays: Relays,
+    grantor: Grantor,
+    departures: Departures,
+    orphans: OrphanSchedule,
 }
 
 impl Engine {
@@ -102,61 +98,24 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let cx = &mut Cx { now, journal, out };
-        self.monitor.now = now;
-        if self.config.has_groups && self.refuse_misdirected(cx, &request) {
+        self.store.metrics.now = now;
+        if self.store.config.has_groups && self.store.lookup().refuse_misdirected(cx, &request) {
             return;
         }
-        match request {
-            Request::Conn(conn, request) => match request {
-                ConnRequest::Connect(limits) => self.consumers.connect(conn, limits, None),
-                ConnRequest::Attach(attachment) => self.on_attach(cx, conn, &attachment),
-                ConnRequest::Adopt(consumer) => self.restore_consumer(cx, conn, &consumer),
-                ConnRequest::Detach => self.on_detach(cx, conn),
-                ConnRequest::Disconnect => self.on_disconnect(cx, conn),
-                ConnRequest::Drained(bytes) => self.on_drained(conn, bytes),
-                ConnRequest::Pool(pool, change) => self.on_pool(conn, pool, change),
-                ConnRequest::CancelWait(token) => self.on_cancel_wait(cx, ReplyTo { conn, token }),
-                ConnRequest::GotUndelivered(batch) => self.on_got_undelivered(cx, conn, *batch),
-            },
-            Request::Queue(reply, request) => match request {
-                QueueRequest::Publish(batch) => self.on_publish(cx, reply, &batch),
-                QueueRequest::Settle(batch) => self.on_settle(cx, reply, &batch),
-                QueueRequest::Get(spec) => self.on_get(cx, reply, &spec),
-                QueueRequest::Transaction(publish, settle) => {
-                    self.on_transaction(cx, reply, (&publish, &settle));
-                }
-            },
-            Request::Sub(sub, request) => match request {
-                SubRequest::Subscribe(spec) => self.on_subscribe(cx, sub, &spec),
-                SubRequest::Grant(credit) => self.on_grant(sub, credit),
-                SubRequest::Unsubscribe(held) => self.on_unsubscribe(cx, sub, held),
-            },
-            Request::Kv(reply, input) => match input {
-                KvInput::Command(request) => self.on_kv(cx, reply, request),
-                KvInput::Undelivered(vhost, answer) => {
-                    self.on_kv_undelivered(cx, reply, vhost, *answer);
-                }
-            },
-            Request::Watch(sub, request) => match request {
-                WatchRequest::Start(spec) => self.on_watch(cx, sub, &spec),
-                WatchRequest::Stop => self.watches.unwatch(&mut self.consumers, sub),
-                WatchRequest::Drained(events) => self.watches.on_drained(sub, events),
-            },
-            Request::Admin { reply, request } => self.on_admin(cx, reply, request),
-            Request::ScriptDone { job, outcome } => self.on_script_done(cx, *job, outcome),
-        }
+        self.dispatch(cx, request);
         self.routes.end_step();
-        if !self.dead_lettering.is_costly {
-            self.run_dead_letters(cx);
+        self.flow().run_handovers();
+        if !self.store.agenda.are_dead_letters_costly {
+            self.dead_letters().run_dead_letters(cx);
         }
         self.watches
-            .end_orphaned(cx, &mut self.consumers, self.catalog_lsn);
-        self.deliver_instant(cx);
-        self.run_scripts(cx);
-        self.apply_pending_policies(cx);
-        self.write_clients(cx);
-        self.run_paging(cx, WRITES_MAX);
-        self.follow_pressure(cx);
+            .end_orphaned(cx, &mut self.consumers, self.store.catalog_lsn);
+        self.scheduler().deliver_instant(cx);
+        self.script_runner().run_scripts(cx);
+        self.reconfigurer().apply_pending_policies(cx);
+        ClientLog::new(&mut self.store, &self.consumers).write_clients(cx);
+        self.store.run_paging(cx, WRITES_MAX);
+        self.admitter().follow_pressure(cx);
     }
 
     /// Runs one bounded pass: due timers, slices of long operations, then deliveries. Returns true
@@ -164,65 +123,72 @@ impl Engine {
     #[must_use]
     pub fn run(&mut self, now: Millis, journal: &mut dyn Journal, out: &mut Vec<Output>) -> bool {
         let cx = &mut Cx { now, journal, out };
-        self.monitor.now = now;
+        self.store.metrics.now = now;
         self.routes.end_step();
-        self.run_ack_timers(cx);
+        for _ in 0..CLIENT_TIMERS_MAX {
+            let Some(consumer) = self.store.agenda.pop_ack_timer(now) else {
+                break;
+            };
+            let abandoned = self.requeuer().on_ack_timer(cx, consumer);
+            self.delete_queues(cx, abandoned);
+        }
         self.run_timers(cx);
-        self.run_grace(cx);
-        self.run_kv(cx);
-        self.run_throttles(cx);
-        self.clean_up_deleted(cx);
-        self.run_returns(cx);
-        self.run_jobs(cx);
-        self.run_policies(cx);
-        self.run_dead_letters(cx);
+        for _ in 0..CLIENT_TIMERS_MAX {
+            let Some(abandoned) = self.graces().end_next_grace(cx) else {
+                break;
+            };
+            self.delete_queues(cx, abandoned);
+        }
+        self.kv().run_kv(cx);
+        ThrottleWaker::new(&mut self.store, &mut self.consumers, &mut self.throttles)
+            .run_throttles(cx);
+        self.remover().clean_up_deleted(cx);
+        self.requeuer().run_returns(cx);
+        self.flow().run_handovers();
+        let job = self.jobs.pop_front();
+        self.run_job(cx, job);
+        self.reconfigurer().retry_conflicts();
+        if let Some((to, reply)) = self.reconfigurer().walk_slice(cx) {
+            self.answer(cx, to, reply.into());
+        }
+        self.trimmer().scan_backlog(cx);
+        self.dead_letters().run_dead_letters(cx);
         self.watches
-            .end_orphaned(cx, &mut self.consumers, self.catalog_lsn);
-        self.deliver_instant(cx);
-        self.run_scripts(cx);
-        self.run_waiters(now);
-        self.deliver(cx);
+            .end_orphaned(cx, &mut self.consumers, self.store.catalog_lsn);
+        self.scheduler().deliver_instant(cx);
+        self.script_runner().run_scripts(cx);
+        self.flow().run_waiters(now);
+        self.scheduler().deliver(cx);
         self.run_groups(cx);
-        self.apply_pending_policies(cx);
-        self.write_clients(cx);
-        self.run_paging(cx, WRITES_MAX);
-        self.follow_pressure(cx);
-        self.agenda.has_work(now)
+        self.reconfigurer().apply_pending_policies(cx);
+        ClientLog::new(&mut self.store, &self.consumers).write_clients(cx);
+        self.store.run_paging(cx, WRITES_MAX);
+        self.admitter().follow_pressure(cx);
+        self.store.agenda.has_work(now)
             || self.throttles.has_work(now)
-            || self.state.keyspaces.has_work(now)
-            || self.has_pending_dead_letters()
-            || self.dead_lettering.is_costly
-            || self.policies.has_work()
-            || self.scripts.has_work()
+            || self.store.state.keyspaces.has_work(now)
+            || !self.inbound.refused.is_empty()
+            || !self.jobs.is_empty()
             || !self.deleted_queues.is_empty()
     }
 
     /// When `run` must next be called if no request arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
-        let kv = self.state.keyspaces.next_time();
-        let (agenda, waiters) = (&self.agenda, self.consumers.budgets.waiters.next_deadline());
-        let (throttles, grace) = (self.throttles.next_time(), self.grace.next_time());
         let times = [
-            agenda.next_timer(),
-            throttles,
-            kv,
-            waiters,
-            grace,
-            self.next_group_deadline(),
+            self.store.agenda.next_timer(),
+            self.store.state.keyspaces.next_time(),
+            self.consumers.budgets.waiters.next_deadline(),
+            self.throttles.next_time(),
+            self.throttles.tokens.as_ref().and_then(|it| it.next_time()),
+            self.grace.next_time(),
+            self.directory.next_time(),
+            self.moves.next_time(),
+            self.sharing.next_time(),
+            self.grantor.next_time(),
+            self.orphans.next_time(),
         ];
         times.into_iter().flatten().min()
-    }
-
-    /// Approximate memory used by queues and messages. Cheap.
-    #[must_use]
-    pub fn memory_bytes(&self) -> u64 {
-        let config = self.state.catalog_bytes() + self.watches.memory_bytes();
-        let records = self.record.capacity() + self.store.record.capacity();
-        let scratch = records + self.atomic.memory_bytes();
-        let throttles = self.throttles.memory_bytes() + self.policies.memory_bytes();
-        let parts = self.queue_bytes + config + scratch + self.scripts.memory_bytes();
-        (parts + throttles + self.routes.traffic.memory_bytes() + self.groups.memory_bytes()) as u64
     }
 
     /// Reverts a delivery that was never released because its subscription is ending or its content
@@ -240,128 +206,112 @@ impl Engine {
             journal,
             out: &mut Vec::new(),
         };
-        self.on_undelivered(cx, conn, batch);
+        self.requeuer().on_undelivered(cx, conn, batch);
+        self.flow().run_handovers();
     }
 
-    /// Messages stored since startup, excluding moves between queues.
-    #[must_use]
-    pub const fn stored(&self) -> u64 {
-        self.store.stored
-    }
-
-    /// Sets [`EngineConfig::cluster_version`].
-    pub const fn set_cluster_version(&mut self, version: u16) {
-        if self.config.cluster_version != version {
-            self.throttles.migrate_from = Some(0);
+    /// Reports that a delivery is being sent, which is when its throttles count it. Call once for
+    /// every batch with [`DeliveryBatch::throttled`] set, unless it goes to
+    /// [`Self::undelivered`].
+    pub fn released(&mut self, now: Millis, batch: &mut DeliveryBatch) {
+        if core::mem::replace(&mut batch.throttled, false) {
+            let permits = batch.items.iter_mut();
+            let permits = permits.map(|item| core::mem::take(&mut item.permit));
+            let buckets = self.throttles.end_permits(now, permits, Outcome::Sent);
+            self.throttles.follow_buckets(now, buckets);
         }
-        self.config.cluster_version = version;
     }
 
-    /// Sets [`EngineConfig::wall_offset`] from a measurement.
-    pub const fn set_wall_offset(&mut self, measured: crate::WallOffset) {
-        self.config.wall_offset = self.config.wall_offset.updated(measured);
+    /// Reports the memory to set aside for everything but `Status::tenant_memory_bytes`, and
+    /// updates the restrictions. Call it periodically.
+    pub fn on_memory_measured(
+        &mut self,
+        now: Millis,
+        journal: &mut dyn Journal,
+        shared_bytes: u64,
+        out: &mut Vec<Output>,
+    ) {
+        self.store.pressure.shared_bytes = usize::try_from(shared_bytes).unwrap_or(usize::MAX);
+        self.admitter()
+            .update_pressure(&mut Cx { now, journal, out });
     }
 
-    /// While set, requests that need space are rejected with `Storage`; settlements still work.
-    pub const fn set_storage_full(&mut self, full: bool) {
-        self.space.is_full = full;
+    /// How many of `items`, from the first, can be routed and copied to their queues within
+    /// `steps_max` steps. Takes no more steps than that itself, so the answer can be 0.
+    ///
+    /// If the next call is [`Self::handle`] with these items of `batch`, it reuses the routes.
+    #[must_use]
+    pub fn items_within(
+        &mut self,
+        batch: &PublishBatch,
+        items: &[PublishItem],
+        steps_max: usize,
+    ) -> usize {
+        Router::new(&self.store.state, &self.watches, &mut self.routes)
+            .items_within(batch, items, steps_max)
     }
 
-    /// Marks memory as the only shortage, so that dead letters may still be moved.
-    pub const fn set_lacks_only_memory(&mut self, only_memory: bool) {
-        self.space.lacks_only_memory = only_memory;
+    /// The destinations of replies that wait for a script or a long operation. They will never be
+    /// sent if the log has failed.
+    pub fn waiting_replies(&self) -> impl Iterator<Item = ReplyTo> {
+        let of_scripts = self.scripts.waiting_replies();
+        let of_jobs = self.jobs.iter().map(|job| job.reply);
+        self.replies.replies().chain(of_scripts).chain(of_jobs)
     }
 
-    /// Sets the cause reported in `Storage` errors, such as "the disk is full".
-    pub const fn set_shortage(&mut self, cause: &'static str) {
-        self.space.shortage = cause;
+    /// Approximate memory used by queues and messages. Cheap.
+    #[must_use]
+    pub fn memory_bytes(&self) -> u64 {
+        let config = self.store.state.catalog_bytes() + self.watches.memory_bytes();
+        let records = self.store.record.capacity() + self.inbound.open.record.capacity();
+        let scratch = records + self.store.atomic.memory_bytes();
+        let throttles = self.throttles.memory_bytes() + self.policies.memory_bytes();
+        let parts = self.store.queue_bytes + config + scratch + self.replies.memory_bytes();
+        (parts + throttles + self.routes.traffic.memory_bytes() + self.orphans.memory_bytes())
+            as u64
     }
 
     /// Frees the scratch buffers, which grow to the largest recent record.
     pub fn release_buffers(&mut self) {
-        self.record = Vec::new();
         self.store.record = Vec::new();
-        self.atomic.release_buffer();
+        self.inbound.open.record = Vec::new();
+        self.store.atomic.release_buffer();
     }
 
-    /// Applies a decision about a message. The caller logs it, together with others of its kind.
-    #[inline(always)]
-    pub(crate) fn apply(&mut self, index: QueueIndex, change: MessageChange<'_>) -> Slot {
-        self.state
-            .apply(Change::Message(index, change), &mut self.storage.segments)
+    /// Begins a snapshot of the state at the end of the journal, and returns that position.
+    /// Call [`Self::snapshot_slice`] until the snapshot is complete.
+    ///
+    /// # Panics
+    /// If a snapshot is in progress.
+    pub fn begin_snapshot(&mut self, now: Millis, journal: &dyn Journal) -> Lsn {
+        assert!(self.snapshot.is_none(), "one snapshot at a time");
+        let now = now.max(self.inbound.ids.newest());
+        self.snapshot = Some(SnapshotProgress::begin(
+            &self.store.state,
+            now,
+            journal.order(),
+        ));
+        journal.end()
     }
 
-    #[inline]
-    pub(crate) fn change_lease(&mut self, index: QueueIndex, slot: Slot, change: LeaseChange) {
-        self.apply(index, MessageChange::Lease(slot, change));
+    /// Appends the records of about `budget` more messages to `out`. True when no snapshot is in
+    /// progress any more.
+    ///
+    /// Replaying all its records, and then the log from its position, gives the current state.
+    pub fn snapshot_slice(&mut self, budget: usize, out: &mut Vec<Vec<u8>>) -> bool {
+        let snapshot = self.snapshot.take();
+        self.snapshot =
+            snapshot.and_then(|it| it.advance(&mut self.store.state, &self.throttles, budget, out));
+        self.snapshot.is_none()
     }
 
-    /// Logs and applies a change of the catalog. Returns the log position after its record.
-    pub(crate) fn commit(&mut self, cx: &mut Cx<'_>, record: CatalogRecord) -> Lsn {
-        let end = self.log(cx, &record);
-        self.apply_catalog(record);
-        end
-    }
-
-    pub(crate) fn log(&mut self, cx: &mut Cx<'_>, record: &CatalogRecord) -> Lsn {
-        record.encode(&mut self.record, cx.now);
-        self.append(cx)
-    }
-
-    pub(crate) fn apply_catalog(&mut self, record: CatalogRecord) {
-        self.on_catalog_change(&record);
-        self.state
-            .apply(Change::Catalog(record), &mut self.storage.segments);
-    }
-
-    /// Appends the record under construction; returns the position after it.
-    pub(crate) fn append(&self, cx: &mut Cx<'_>) -> Lsn {
-        cx.journal.append(&self.record);
-        cx.journal.end()
-    }
-
-    /// Call after changing a queue: sweeps it, arms its timer and schedules it for delivery.
-    pub(crate) fn touch(&mut self, index: QueueIndex) {
-        if self
-            .state
-            .queues
-            .get(index)
-            .is_some_and(|it| it.awaits_handover)
-        {
-            self.choose_active(index);
+    /// Borrows what relocating contents needs.
+    pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
+        Relocator {
+            queues: &mut self.store.state.queues,
+            storage: &mut self.store.storage,
+            journal,
         }
-        let queue = self.state.queues.at_mut(index);
-        if !queue.placement().is_here() {
-            return self.count_queue(index);
-        }
-        queue.sweep();
-        if queue.awaits_empty && queue.messages() == 0 {
-            self.policies.emptied.insert(queue.identity().id);
-        }
-        self.agenda.paging.note(index, queue);
-        if queue.hooks.is_some() {
-            self.list_for_scripts(index);
-        }
-        let queue = self.state.queues.at_mut(index);
-        Activity::on_change(queue, self.monitor.now);
-        if queue.messages() == 0 {
-            self.agenda.emptied.on_empty(index, queue, self.monitor.now);
-        }
-        self.count_queue(index);
-        self.agenda.schedule(index, self.state.queues.at_mut(index));
-    }
-
-    /// Updates the totals that include a queue.
-    #[inline]
-    fn count_queue(&mut self, index: QueueIndex) {
-        let queue = self.state.queues.at_mut(index);
-        self.quotas.count_bytes(queue);
-        self.consumers.budgets.leases.recount(queue);
-        let memory = queue.memory_bytes();
-        let before = core::mem::replace(&mut queue.memory_counted, memory);
-        self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
-        self.pressure.usage.recount(index, queue, before);
-        queue.saves_memory = self.config.is_hot(memory, self.queue_bytes);
     }
 
     /// Checks internal consistency, for tests and the simulator.
@@ -369,6 +319,114 @@ impl Engine {
     /// # Panics
     /// If an invariant is violated.
     pub fn assert_invariants(&self) {
-        invariants::check(self);
+        Consistency {
+            store: &self.store,
+            consumers: &self.consumers,
+            throttles: &self.throttles,
+            inbound: &self.inbound,
+            routes: &self.routes,
+            watches: &self.watches,
+            deleted_queues: &self.deleted_queues,
+        }
+        .assert_all();
+    }
+
+    #[inline]
+    fn dispatch(&mut self, cx: &mut Cx<'_>, request: Request) {
+        match request {
+            Request::Conn(conn, request) => self.on_connection(cx, conn, request),
+            Request::Queue(reply, request) => match request {
+                QueueRequest::Publish(batch)
+                    if self.scripts.are_used() && !self.publisher().has_script_capacity(&batch) =>
+                {
+                    // Nothing is stored, so the producer can retry the whole batch.
+                    refuse_overloaded(cx, reply, batch.items.len());
+                }
+                QueueRequest::Publish(batch) => self.publisher().on_publish(cx, reply, &batch),
+                QueueRequest::Settle(batch) => self.settlements().on_settle(cx, reply, &batch),
+                QueueRequest::Get(spec) => {
+                    Gets::new(&mut self.store, &mut self.consumers, &mut self.throttles)
+                        .on_get(cx, reply, &spec)
+                }
+                QueueRequest::Transaction(publish, settle) => {
+                    self.transaction()
+                        .on_transaction(cx, reply, (&publish, &settle));
+                }
+            },
+            Request::Sub(sub, request) => match request {
+                SubRequest::Subscribe(spec) => {
+                    Subscriptions::new(&mut self.store, &mut self.consumers, &mut self.throttles)
+                        .on_subscribe(cx, sub, &spec)
+                }
+                SubRequest::Grant(credit) => self.flow().on_grant(sub, credit),
+                SubRequest::Unsubscribe(held) => {
+                    let consumer = self.consumers.find(sub);
+                    let abandoned =
+                        consumer.and_then(|it| self.requeuer().end_consumer(cx, it, held));
+                    self.delete_queues(cx, abandoned);
+                }
+            },
+            Request::Kv(reply, input) => match input {
+                KvInput::Command(request) => self.kv().on_kv(cx, reply, request),
+                KvInput::Undelivered(vhost, answer) => {
+                    self.kv().on_kv_undelivered(cx, reply, vhost, *answer);
+                }
+            },
+            Request::Watch(sub, request) => match request {
+                WatchRequest::Start(spec) => self.watch_admin().on_watch(cx, sub, &spec),
+                WatchRequest::Stop => self.watches.unwatch(&mut self.consumers, sub),
+                WatchRequest::Drained(events) => self.watches.on_drained(sub, events),
+            },
+            Request::Admin { reply, request } => self.on_admin(cx, reply, request),
+            Request::ScriptDone { job, outcome } => {
+                match self.script_runner().on_script_done(cx, *job, outcome) {
+                    Some(AfterScript::Checked(to, wanted, outcome)) => {
+                        self.queue_admin().on_checked(cx, to, wanted, outcome)
+                    }
+                    Some(AfterScript::Resume(job)) => self.jobs.push_back(*job),
+                    None => {}
+                }
+            }
+        }
+    }
+
+    fn on_connection(&mut self, cx: &mut Cx<'_>, conn: ConnId, request: ConnRequest) {
+        match request {
+            ConnRequest::Connect(limits) => self.consumers.connect(conn, limits, None),
+            ConnRequest::Attach(attachment) => self.connections().on_attach(cx, conn, &attachment),
+            ConnRequest::Adopt(consumer) => {
+                self.connections().restore_consumer(cx, conn, &consumer)
+            }
+            ConnRequest::Detach => self.connections().on_detach(cx, conn),
+            ConnRequest::Disconnect => {
+                for consumer in self.connections().stop_serving(conn) {
+                    let abandoned = self.requeuer().end_consumer(cx, consumer, Held::Requeue);
+                    self.delete_queues(cx, abandoned);
+                }
+                self.delete_owned(cx, conn);
+                self.consumers.disconnect(conn);
+            }
+            ConnRequest::Drained(bytes) => self.flow().on_drained(conn, bytes),
+            ConnRequest::Pool(pool, change) => self.flow().on_pool(conn, pool, change),
+            ConnRequest::CancelWait(token) => {
+                let reply = ReplyTo { conn, token };
+                if !self.kv().cancel_kv_wait(cx, reply) {
+                    Pops::new(&mut self.store, &mut self.consumers, &mut self.throttles)
+                        .on_cancel_wait(cx, reply);
+                }
+            }
+            ConnRequest::GotUndelivered(batch) => {
+                self.requeuer().on_got_undelivered(cx, conn, *batch)
+            }
+        }
+    }
+
+    fn run_timers(&mut self, cx: &mut Cx<'_>) {
+        for index in self.timers().take_due(cx) {
+            let unused = self.timers().run_queue_timers(cx, index);
+            self.delete_queues(cx, unused);
+            self.flow().run_handovers();
+        }
+        self.timers().trim_emptied(cx);
     }
 }

@@ -2,18 +2,45 @@
 
 use tanda_model::ids::QueueIndex;
 
-use super::key_limits::KeyLimits;
+use super::key_limits::{KeyLimits, PlannedKeys};
+use super::{Inbound, RefusedMessage};
 use crate::leader::context::Cx;
-use crate::leader::queue::incoming::Incoming;
-use crate::{ConnId, Engine, Limit, PublishBatch, PublishError, PublishResult, Reasons};
+use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
+use crate::leader::quota::PlannedBytes;
+use crate::leader::store::QueueStore;
+use crate::leader::x_death::death::Reason;
+use crate::{
+    DeadLetterFate, DeadLetterProblem, Limit, MessageId, PublishBatch, PublishError, PublishResult,
+    QueueId, Reasons,
+};
 
-impl Engine {
-    /// Whether a limit blocks the connection's publishes.
-    #[must_use]
-    pub fn is_blocked(&self, conn: ConnId) -> bool {
-        self.blocked.has(conn)
-    }
+/// Maximum rejected publishes awaiting dead-lettering; the rest are dropped. Otherwise queues that
+/// reject each other's dead letters would multiply them forever.
+const REFUSED_MAX: usize = 1 << 15;
 
+/// A queue that accepts a message.
+#[derive(Debug)]
+pub(crate) struct Target {
+    pub(crate) index: QueueIndex,
+    pub(crate) keys: MessageKeys,
+    pub(super) parked: Option<NewParked>,
+}
+
+/// What the messages of a step add that were checked but are not stored yet.
+#[derive(Debug, Default)]
+pub(crate) struct Planned {
+    pub(crate) keys: PlannedKeys,
+    pub(crate) bytes: PlannedBytes,
+}
+
+/// Checks a message against the limits of its queue, before anything is stored.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Admitter<'a> {
+    store: &'a mut QueueStore,
+    inbound: &'a mut Inbound,
+}
+
+impl Admitter<'_> {
     /// Checks the memory restrictions of a message's queues. A publisher that can be blocked is
     /// blocked, and its messages in flight are accepted.
     #[inline]
@@ -23,7 +50,7 @@ impl Engine {
         batch: &PublishBatch,
         targets: &[QueueIndex],
     ) -> Result<(), PublishError> {
-        if self.pressure.is_active() {
+        if self.store.pressure.is_active() {
             self.apply_restrictions(cx, batch, targets)?;
         }
         Ok(())
@@ -36,10 +63,11 @@ impl Engine {
         batch: &PublishBatch,
         targets: &[QueueIndex],
     ) -> Result<(), PublishError> {
-        let (pressure, queues) = (&self.pressure, &self.state.queues);
+        let (pressure, queues) = (&self.store.pressure, &self.store.state.queues);
         for limit in targets.iter().flat_map(|it| pressure.on_queue(queues, *it)) {
             if let Some(conn) = batch.blockable {
-                self.blocked
+                self.inbound
+                    .blocked
                     .block(cx, conn, limit, || pressure.describe(limit));
             }
             if batch.blockable.is_none() || pressure.is_refusing(limit) {
@@ -56,10 +84,12 @@ impl Engine {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Result<(), PublishError> {
-        self.intake(index).check_capacity(new)?;
-        let queue = self.state.queues.at_mut(index);
-        self.key_limits.check(queue, new, None)?;
-        self.quotas.check_bytes(queue, new.stored_bytes(), None)
+        self.store.intake(index).check_capacity(new)?;
+        let queue = self.store.state.queues.at_mut(index);
+        self.inbound.key_limits.check(queue, new, None)?;
+        self.store
+            .quotas
+            .check_bytes(queue, new.stored_bytes(), None)
     }
 
     /// Adds the text for a message that a limit refused.
@@ -74,11 +104,164 @@ impl Engine {
     fn describe_limit(&self, limit: Limit) -> String {
         match limit {
             Limit::QueueMemory(_) | Limit::KeyspaceMemory(_) | Limit::VhostMemory(_) => {
-                self.pressure.describe(limit)
+                self.store.pressure.describe(limit)
             }
-            Limit::StoredBytes(account) => self.quotas.describe_stored_bytes(account),
+            Limit::StoredBytes(account) => self.store.quotas.describe_stored_bytes(account),
             Limit::PublishRate => "a publish rate limit is reached".to_owned(),
-            Limit::KeyLength(queue, lane) => KeyLimits::describe(&self.state.queues, queue, lane),
+            Limit::KeyLength(queue, lane) => {
+                KeyLimits::describe(&self.store.state.queues, queue, lane)
+            }
+        }
+    }
+
+    /// Checks one of several targets. Returns no keys if a script will decide.
+    pub(crate) fn check_target(
+        &mut self,
+        cx: &Cx<'_>,
+        id: QueueId,
+        new: &Incoming<'_>,
+    ) -> Result<(QueueIndex, Option<MessageKeys>), PublishError> {
+        if self.store.space.is_full {
+            return Err(PublishError::Storage);
+        }
+        let index = self.store.index_of(id);
+        let index = index.ok_or(PublishError::QueueNotFound)?;
+        if self.store.queue(index).is_dead_letter() {
+            return Err(PublishError::ReservedQueueName);
+        }
+        if self.store.queue(index).holds_publishes() {
+            return self
+                .store
+                .intake(index)
+                .check_size(new)
+                .map(|()| (index, None));
+        }
+        let keys = self.store.intake(index).message_keys(new)?;
+        if self.store.remembered(cx, index, keys.dedup).is_none() {
+            self.check_room(index, new)?;
+        }
+        Ok((index, Some(keys)))
+    }
+
+    /// Checks that a queue accepts a message, which must then be stored in the same step. A queue
+    /// with `on_enqueue` cannot decide within an atomic step, so it stores the message
+    /// unclassified.
+    pub(crate) fn target(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        planned: &mut Planned,
+    ) -> Result<Target, PublishError> {
+        if self.store.space.is_full {
+            return Err(PublishError::Storage);
+        }
+        self.target_despite_shortage(cx, index, new, planned)
+    }
+
+    /// Like [`Self::target`], for a move that needs no extra space.
+    pub(crate) fn target_despite_shortage(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        planned: &mut Planned,
+    ) -> Result<Target, PublishError> {
+        let (keys, parked) = if self.store.queue(index).holds_publishes() {
+            let (keys, parked) = self.store.intake(index).keys_before_script(new)?;
+            (keys, Some(parked))
+        } else {
+            (self.store.intake(index).message_keys(new)?, None)
+        };
+        if self.store.remembered(cx, index, keys.dedup).is_none() {
+            self.store.intake(index).check_capacity(new)?;
+            let (queue, bytes) = (self.store.state.queues.at_mut(index), new.stored_bytes());
+            self.inbound
+                .key_limits
+                .check(queue, new, Some(&mut planned.keys))?;
+            self.store
+                .quotas
+                .check_bytes(queue, bytes, Some(&mut planned.bytes))?;
+        }
+        Ok(Target {
+            index,
+            keys,
+            parked,
+        })
+    }
+
+    /// Detects a duplicate before running the script, if the script cannot affect the key.
+    pub(crate) fn early_duplicate(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+    ) -> Option<MessageId> {
+        if self.store.queue(index).config().dedup_needs_script() {
+            return None;
+        }
+        let dedup = self.store.intake(index).dedup_of(new);
+        self.store.remembered(cx, index, dedup)
+    }
+
+    /// Queues a rejected publish for dead-lettering if the queue is configured for it.
+    pub(crate) fn refuse(&mut self, index: QueueIndex, new: &Incoming<'_>, error: PublishError) {
+        let queue = self.store.queue(index);
+        let takes = queue
+            .dead_letters
+            .as_ref()
+            .is_some_and(|rules| rules.takes_refused);
+        if error != PublishError::QueueFull || !takes {
+            return;
+        }
+        if self.inbound.refused.len() >= REFUSED_MAX {
+            return self.store.messages().report(
+                index,
+                DeadLetterProblem::Limit,
+                DeadLetterFate::Dropped,
+                1,
+            );
+        }
+        let queue = self.store.state.queues.at_mut(index);
+        self.store
+            .metrics
+            .on_dead_letters(queue, Reason::MaxLength.public(), 1);
+        // Share the content when several queues reject the same message.
+        let last = self.inbound.refused.back().map(|it| &it.content);
+        let same = last.filter(|it| it.strip_suffix(new.attributes) == Some(new.content));
+        let copy = || [new.content, new.attributes].concat().into();
+        let content = same.cloned().unwrap_or_else(copy);
+        self.inbound.refused.push_back(RefusedMessage {
+            queue: queue.identity().id,
+            form: new.form,
+            content,
+            transient: new.transient,
+            priority: new.priority,
+        });
+    }
+
+    /// Updates the restrictions if queues have grown or shrunk much since the last update.
+    #[inline]
+    pub(crate) fn follow_pressure(&mut self, cx: &mut Cx<'_>) {
+        if self
+            .store
+            .queue_bytes
+            .abs_diff(self.store.pressure.queue_bytes)
+            > self.store.pressure.step_bytes
+        {
+            self.update_pressure(cx);
+        }
+    }
+
+    pub(crate) fn update_pressure(&mut self, cx: &mut Cx<'_>) {
+        let ended = self
+            .store
+            .pressure
+            .update(&self.store.state, self.store.queue_bytes);
+        if !ended.is_empty() {
+            self.inbound
+                .blocked
+                .release(cx, |limit| ended.contains(&limit));
         }
     }
 }

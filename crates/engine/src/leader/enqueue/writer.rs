@@ -1,91 +1,211 @@
-//! Builds `Stored` records and enforces length limits.
+//! Adds messages to queues and to the log.
 
 use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
 
+use super::Inbound;
+use super::admission::{Admitter, Target};
+use super::open_record::SharedBody;
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
-use crate::leader::paging::{Next, READS_MAX, TakeResult};
+use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
-use crate::leader::store::RECORD_BYTES;
-use crate::leader::x_death::death::Reason;
-use crate::record::atomic::is_relative;
+use crate::leader::store::atomic::AtomicStep;
+use crate::leader::store::{QueueStore, RECORD_BYTES};
+use crate::manage::monitor::Counter;
+use crate::record::atomic::{absolute, is_relative};
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
+use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{NIL, Slot};
-use crate::{Engine, Lsn, MessageId, Ordering, Overflow};
+use crate::throttle::registry::Throttles;
+use crate::{Lsn, MessageId, PublishError, PublishResult};
 
-/// The `Stored` record under construction: consecutive messages of one queue.
-#[derive(Debug)]
-pub(crate) struct StoreScratch {
-    pub(crate) queue: QueueIndex,
-    pub(crate) record: Vec<u8>,
-    /// A large content that ends the record, and is not copied into `record`.
-    pub(crate) large: Option<Bytes>,
-    pub(crate) head: StoredHead,
-    /// Messages stored since startup.
-    pub(crate) stored: u64,
-    /// Of those, transient messages that spilled to the log.
-    pub(crate) spilled: u64,
-    /// The queue received transient messages and needs a `touch` when the record is finished.
-    pub(crate) transient: bool,
-    /// Messages with their content offsets, resolved once the record is appended.
-    pub(crate) contents: Vec<(Slot, StoredAt)>,
+/// The result of storing a message in its targets.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Placed {
+    /// The id in the first queue that stored the message.
+    pub(crate) stored: Option<MessageId>,
+    /// The earlier message with the same deduplication key.
+    pub(crate) duplicate: Option<MessageId>,
 }
 
-/// The shared content of a multi-queue message, set by the first queue that stores it.
-#[derive(Debug, Default)]
-pub(crate) struct SharedBody {
-    /// In the log.
-    pub(crate) at: Option<Lsn>,
-    /// In memory, for queues in which it is transient.
-    bytes: Option<Bytes>,
-    /// The number of queues, each of which counts a body in memory in full.
-    pub(crate) queues: usize,
+/// Stores messages. When a record is complete, it has the queue trimmed to its limits.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Writer<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    inbound: &'a mut Inbound,
 }
 
-impl SharedBody {
-    pub(crate) fn for_queues(queues: usize) -> Self {
-        Self {
-            queues,
-            ..Self::default()
-        }
-    }
-}
-
-impl Default for StoreScratch {
-    fn default() -> Self {
-        Self {
-            queue: NIL,
-            record: Vec::new(),
-            large: None,
-            head: StoredHead::default(),
-            stored: 0,
-            spilled: 0,
-            transient: false,
-            contents: Vec::new(),
-        }
-    }
-}
-
-impl StoreScratch {
-    /// Adds a message to the record. Its content is left out if the log has it at `shared`.
-    #[inline]
-    pub(crate) fn encode(
+impl Writer<'_> {
+    /// Stores a classified message unless it is a duplicate.
+    pub(crate) fn store_one(
         &mut self,
-        message: &StoredMessage<'_>,
-        new: &Incoming<'_>,
-        shared: Option<Lsn>,
-    ) -> StoredAt {
-        if new.content.len() >= RECORD_BYTES
-            && let (Some((buffer, _)), [], None) = (new.buffer, new.attributes, shared)
-        {
-            self.large = Some(buffer.slice_ref(new.content));
-            return message.encode(&mut self.record, [&[], &[]], None);
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        incoming: &Incoming<'_>,
+    ) -> Result<PublishResult, PublishError> {
+        self.store_into(cx, index);
+        let keys = self.store.intake(index).message_keys(incoming)?;
+        if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
+            return Ok(PublishResult::Duplicate(id));
         }
-        message.encode(&mut self.record, [new.content, new.attributes], shared)
+        if let Err(error) = self.admitter().check_room(index, incoming) {
+            self.admitter().refuse(index, incoming, error);
+            return Err(error);
+        }
+        let id = self.store_message(cx, index, incoming, &keys, None);
+        Ok(PublishResult::Stored(id))
     }
-}
 
-impl Engine {
+    /// Finishes the current record if it is full or belongs to another queue.
+    pub(crate) fn store_into(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        if self.inbound.open.queue != index || self.inbound.open.record.len() >= RECORD_BYTES {
+            self.finish_store(cx);
+        }
+    }
+
+    /// Adds one message to its queue and to the record being built.
+    pub(crate) fn store_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        keys: &MessageKeys,
+        shared: Option<&mut SharedBody>,
+    ) -> MessageId {
+        if self.inbound.open.large.is_some() {
+            self.finish_store(cx);
+        }
+        let queues = shared.as_ref().map_or(1, |shared| shared.queues.max(1));
+        let (is_transient, is_spilled) = self.place_transient(index, new, queues);
+        if is_transient && (self.inbound.open.head.count > 0 || self.inbound.open.queue != index) {
+            // The message takes a position, and the positions of a record are consecutive.
+            self.finish_store(cx);
+        }
+        let queue = self.store.queue(index);
+        let (id, position) = (self.inbound.ids.next(cx.now), queue.next_position());
+        let due = (new.delay_ms > 0).then(|| id.enqueued_at().after_ms(new.delay_ms));
+        let key = queue.fairness_key(new);
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "checked against message_bytes_max"
+        )]
+        let message = &StoredMessage {
+            key: &key,
+            weight: new.weight,
+            due,
+            dedup: keys.dedup,
+            group: keys.group,
+            priority: queue.priority(new),
+            attributes: !new.attributes.is_empty(),
+            unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
+            expires: queue.expiry_of(id, new.ttl_ms, due),
+            form: new.form,
+            body_len: queue.measure_body(new.form, new.content),
+            is_spilled,
+            len: (new.content.len() + new.attributes.len()) as u32,
+        };
+        if new.delay_ms == 0 && [new.ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
+            self.store.note_instant(index, id.enqueued_at());
+        }
+        let slot = self.store.apply(
+            index,
+            MessageChange::Stored {
+                id,
+                position,
+                message,
+                is_transient,
+            },
+        );
+        let queue = self.store.state.queues.at_mut(index);
+        self.store.metrics.count(queue, Counter::Enqueue, 1);
+        match &new.parked {
+            None => queue.admit(slot, due),
+            Some(parked) => queue.park(slot, due, parked.next, &parked.error),
+        }
+        if is_transient {
+            self.store_transient(cx, index, slot, new, shared);
+            return id;
+        }
+        let open = &mut self.inbound.open;
+        if open.head.count == 0 {
+            StoredHead::begin(&mut open.record, queue.identity().id, cx.now);
+            open.queue = index;
+            (open.head.first_position, open.head.first_id) = (position, id);
+        }
+        open.head.count += 1;
+        let shared = shared.and_then(|shared| shared.at);
+        let at = open.encode(message, new, shared);
+        open.contents.push((slot, at));
+        id
+    }
+
+    /// Whether a new message stays in memory only, and whether it is transient but goes to the log
+    /// to save memory.
+    #[inline]
+    fn place_transient(
+        &mut self,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        queues: usize,
+    ) -> (bool, bool) {
+        let queue = self.store.queue(index);
+        if !queue.takes_as_transient(new) || self.store.config.is_replicated {
+            return (false, false);
+        }
+        let len = new.content.len();
+        let total = self
+            .store
+            .queue_bytes
+            .saturating_add(len.saturating_mul(queues));
+        let spills = self.store.config.is_hot(queue.memory_counted + len, total);
+        self.inbound.open.spilled += u64::from(spills);
+        (!spills, spills)
+    }
+
+    /// Stores a message with a shared body in checked targets. Call within an atomic step.
+    pub(crate) fn put_in_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        new: &Incoming<'_>,
+        targets: Vec<Target>,
+    ) -> Placed {
+        let mut placed = Placed::default();
+        let mut body = SharedBody::for_queues(targets.len());
+        for target in targets {
+            let Target {
+                index,
+                keys,
+                parked,
+            } = target;
+            if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
+                placed.duplicate = placed.duplicate.or(Some(id));
+                continue;
+            }
+            let new = Incoming {
+                parked,
+                ..new.clone()
+            };
+            let id = self.store_shared(cx, index, &keys, &new, &mut body);
+            placed.stored = placed.stored.or(Some(id));
+        }
+        placed
+    }
+
+    /// Like [`Self::put_in_all`], as an atomic step of its own.
+    pub(crate) fn put_atomically(
+        &mut self,
+        cx: &mut Cx<'_>,
+        new: &Incoming<'_>,
+        targets: Vec<Target>,
+    ) {
+        let mut step = self.begin_atomic(cx);
+        self.put_in_all(&mut step.cx(), new, targets);
+        self.commit_atomic(step);
+    }
+
     /// Stores a multi-queue message in one more queue. Call within an atomic step.
     pub(crate) fn store_shared(
         &mut self,
@@ -100,49 +220,51 @@ impl Engine {
         let at = self.finish_store(cx);
         body.at = body.at.or(at);
         // The queue is touched only after the step, which may check the same quota again.
-        self.quotas.count_bytes(self.state.queues.at_mut(index));
+        self.store
+            .quotas
+            .count_bytes(self.store.state.queues.at_mut(index));
         id
     }
 
     /// Appends the current record, updates its messages' content locations and returns the last
     /// one. Also completes any pending transient messages.
     pub(crate) fn finish_store(&mut self, cx: &mut Cx<'_>) -> Option<Lsn> {
-        let store = &mut self.store;
-        let index = core::mem::replace(&mut store.queue, NIL);
-        let transient = core::mem::take(&mut store.transient);
+        let open = &mut self.inbound.open;
+        let index = core::mem::replace(&mut open.queue, NIL);
+        let transient = core::mem::take(&mut open.transient);
         if transient {
-            self.state.queues.at_mut(index).state.close_bodies();
+            self.store.queue_mut(index).state.close_bodies();
         }
         let last = self.append_stored(cx, index);
         if last.is_none() && !transient {
             return None;
         }
-        if self.atomic.is_open() {
-            self.atomic.note_stored(index);
+        if self.store.atomic.is_open() {
+            self.store.atomic.note_stored(index);
             return last;
         }
-        self.drop_overflow(cx, index);
-        self.touch(index);
+        self.trimmer().drop_overflow(cx, index);
+        self.store.touch(index);
         last
     }
 
     fn append_stored(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<Lsn> {
-        let store = &mut self.store;
-        if store.head.count == 0 {
+        let open = &mut self.inbound.open;
+        if open.head.count == 0 {
             return None;
         }
-        store.head.finish(&mut store.record);
-        let record = match store.large.take() {
-            None => cx.journal.append(&store.record),
+        open.head.finish(&mut open.record);
+        let record = match open.large.take() {
+            None => cx.journal.append(&open.record),
             Some(large) => cx
                 .journal
-                .append_parts(&[Bytes::copy_from_slice(&store.record), large]),
+                .append_parts(&[Bytes::copy_from_slice(&open.record), large]),
         };
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.state.queues.at_mut(index);
         queue.last_lsn = cx.journal.end();
         queue.stored_lsn = queue.last_lsn;
         let mut last = None;
-        for (slot, at) in store.contents.drain(..) {
+        for (slot, at) in open.contents.drain(..) {
             let at = match at {
                 StoredAt::Here(offset) => Lsn(record.0 + offset as u64),
                 StoredAt::Log(at) => at,
@@ -150,22 +272,24 @@ impl Engine {
             last = Some(at);
             if is_relative(at) {
                 queue.state.locate_relative(slot, at);
-                self.atomic.note_placed(index, slot);
+                self.store.atomic.note_placed(index, slot);
             } else {
-                queue.state.locate(slot, at, &mut self.storage.segments);
+                queue
+                    .state
+                    .locate(slot, at, &mut self.store.storage.segments);
             }
         }
-        store.stored += u64::from(store.head.count);
-        store.head.count = 0;
-        if store.record.capacity() > 4 * RECORD_BYTES {
-            store.record = Vec::new();
+        self.store.stored += u64::from(open.head.count);
+        open.head.count = 0;
+        if open.record.capacity() > 4 * RECORD_BYTES {
+            open.record = Vec::new();
         }
         last
     }
 
     /// Stores a transient body. Post-processing is batched per request unless the queue has a
     /// length limit.
-    pub(crate) fn store_transient(
+    fn store_transient(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -173,7 +297,7 @@ impl Engine {
         new: &Incoming<'_>,
         shared: Option<&mut SharedBody>,
     ) {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let copy = || Bytes::from([new.content, new.attributes].concat());
         match (shared, new.buffer.filter(|_| new.attributes.is_empty())) {
             (Some(shared), _) => queue
@@ -182,101 +306,59 @@ impl Engine {
             (None, Some((buffer, start))) => queue.state.share_body(slot, buffer, start),
             (None, None) => queue.state.keep_body(slot, &copy()),
         }
-        self.store.queue = index;
-        self.store.transient = true;
+        self.inbound.open.queue = index;
+        self.inbound.open.transient = true;
         if queue.overflow().is_some() {
             self.finish_store(cx);
         }
     }
 
-    /// Enforces a declared queue's length limit after a requeue.
-    pub(crate) fn trim_after_requeue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        if self.state.queues.at(index).config().amqp.is_some() {
-            self.drop_overflow(cx, index);
-        }
+    /// Opens a step whose records survive a crash together or not at all. What it stores must fit
+    /// its `AtomicBudget`.
+    ///
+    /// No message stored by the step is removed during it: [`Self::commit_atomic`] enforces length
+    /// limits. Register queues that change without receiving messages with `Atomic::note_touched`.
+    pub(crate) fn begin_atomic<'c>(&mut self, cx: &'c mut Cx<'_>) -> AtomicStep<'c> {
+        self.finish_store(cx);
+        self.store.atomic.begin(cx)
     }
 
-    /// Drops the oldest ready or delayed messages of a queue over its maximum length.
-    pub(crate) fn drop_overflow(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.state.queues.at_mut(index);
-        if queue.overflow() != Some(Overflow::DropHead) || !queue.is_over(0, 0) {
-            return;
+    pub(crate) fn commit_atomic(&mut self, mut step: AtomicStep<'_>) {
+        self.finish_store(&mut step.cx());
+        let (ref mut cx, base) = self.store.atomic.end(step);
+        let end = cx.journal.end();
+        let mut placed = core::mem::take(&mut self.store.atomic.placed);
+        for (index, slot) in placed.drain(..) {
+            let queue = &mut self.store.state.queues.at_mut(index).state;
+            let at = absolute(queue.entries.at(slot).at, base.unwrap_or(Lsn::ZERO));
+            queue.locate(slot, at, &mut self.store.storage.segments);
         }
-        // Expire first, so that requeued expired messages neither displace others nor block
-        // consumers.
-        queue.refresh_oldest_expiry();
-        self.expire_due(cx, index, self.config.slice());
-        let queue = self.state.queues.at_mut(index);
-        if queue.config().amqp.is_some() && queue.can_deliver() {
-            // Deliver first, since messages that consumers can take do not count against the limit.
-            self.serve(cx, index, cx.now);
+        self.store.atomic.placed = placed;
+        let mut touched = core::mem::take(&mut self.store.atomic.touched);
+        for index in touched.drain(..) {
+            let queue = self.store.queue_mut(index);
+            (queue.last_lsn, queue.stored_lsn) = (end, end);
+            self.store.touch(index);
         }
-        let queue = self.state.queues.at(index);
-        // In an ordered queue, dropping a message makes its successor ready, which may then be the
-        // oldest.
-        let one_by_one = queue.config().ordering != Ordering::None;
-        let mut dropped = Vec::new();
-        let mut reads = READS_MAX;
-        // A lowered limit may leave millions over it, which the scan of the backlog drops.
-        let mut left = match queue.policy.is_catching_up() {
-            true => self.config.slice().min(queue.pending_dead_letters.room()),
-            false => usize::MAX,
-        };
-        loop {
-            let mut bytes = 0;
-            while left > 0
-                && self
-                    .state
-                    .queues
-                    .at(index)
-                    .is_over(dropped.len() as u64, bytes)
-            {
-                let Some(slot) = self.take_head(cx, index, &mut reads) else {
-                    break;
-                };
-                bytes += self.state.queues.at(index).body_bytes(slot);
-                dropped.push(slot);
-                left -= 1;
-                if one_by_one {
-                    break;
-                }
-            }
-            if dropped.is_empty() {
-                let queue = self.state.queues.at_mut(index);
-                if reads == 0 && queue.is_over(0, 0) {
-                    self.policies.scan_later(queue);
-                }
-                return;
-            }
-            self.dead_letter_messages(cx, index, &dropped, Reason::MaxLength);
-            dropped.clear();
+        self.store.atomic.touched = touched;
+        let mut stored_in = core::mem::take(&mut self.store.atomic.stored_in);
+        // A step that wrote no record has nothing to wait for.
+        for index in stored_in.iter().filter(|_| base.is_some()) {
+            let queue = self.store.queue_mut(*index);
+            (queue.last_lsn, queue.stored_lsn) = (end, end);
         }
+        for index in stored_in.drain(..) {
+            self.trimmer().drop_overflow(cx, index);
+            self.store.touch(index);
+        }
+        self.store.atomic.stored_in = stored_in;
     }
 
-    /// Takes the oldest message that is ready or delayed.
-    fn take_head(&mut self, cx: &mut Cx<'_>, index: QueueIndex, reads: &mut u32) -> Option<Slot> {
-        self.pager().load_for_groups(cx, index, reads);
-        if self.state.queues.at(index).groups.wants_page() {
-            return None;
-        }
-        loop {
-            let queue = self.state.queues.at(index);
-            let in_memory = queue.oldest_delayed_position().unwrap_or(u64::MAX);
-            let paged = queue
-                .paged
-                .oldest_delayed()
-                .filter(|(first, _)| *first < in_memory);
-            let limit = paged.map_or(in_memory, |(first, _)| first);
-            match self.take_ready(cx, index, limit, &mut Next::Oldest, reads) {
-                TakeResult::Message(slot) => return Some(slot),
-                TakeResult::OutOfReads => return None,
-                TakeResult::Nothing => {}
-            }
-            let Some((_, page)) = paged else {
-                return self.state.queues.at_mut(index).take_oldest_delayed();
-            };
-            *reads = reads.checked_sub(1)?;
-            self.pager().load_mixed(cx, index, page)?;
-        }
+    fn admitter(&mut self) -> Admitter<'_> {
+        Admitter::new(self.store, self.inbound)
+    }
+
+    fn trimmer(&mut self) -> Trimmer<'_> {
+        Trimmer::new(self.store, self.consumers, self.throttles)
     }
 }

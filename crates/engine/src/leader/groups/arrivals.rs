@@ -6,16 +6,32 @@
 use tanda_model::call::{Arrival, Fate};
 use tanda_model::ids::QueueIndex;
 
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::address::arrival_key;
-use crate::leader::engine::Engine;
-use crate::leader::enqueue::targets::{Planned, Target};
+use crate::leader::enqueue::Inbound;
+use crate::leader::enqueue::admission::{Admitter, Planned, Target};
+use crate::leader::enqueue::writer::Writer;
+use crate::leader::policy::Policies;
 use crate::leader::queue::incoming::Incoming;
+use crate::leader::reconfigure::Reconfigurer;
+use crate::leader::store::QueueStore;
 use crate::manage::browse::Load;
+use crate::throttle::registry::Throttles;
 use crate::{Content, DeadLetterProblem, PublishError, idempotency_hash};
 
-impl Engine {
-    pub(super) fn arrive(&mut self, cx: &mut Cx<'_>, arrival: &Arrival) -> Fate {
+/// Stores relayed messages once each.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Arrivals<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    inbound: &'a mut Inbound,
+    policies: &'a mut Policies,
+}
+
+impl Arrivals<'_> {
+    pub(crate) fn arrive(&mut self, cx: &mut Cx<'_>, arrival: &Arrival) -> Fate {
         let message = &arrival.message;
         let key = arrival_key(message.id, message.source);
         let new = Incoming {
@@ -39,13 +55,16 @@ impl Engine {
         for (index, is_return) in queues {
             // A limit that the new policies remove must not drop the message.
             if self
+                .store
+                .agenda
                 .policies
-                .is_walking_in(self.state.queues.at(index).identity().vhost)
+                .is_walking_in(self.store.queue(index).identity().vhost)
             {
-                self.match_queue(cx, index);
-                self.touch(index);
+                self.reconfigurer().match_queue(cx, index);
+                self.store.touch(index);
             }
             if self
+                .store
                 .remembered(cx, index, Some(idempotency_hash(&key)))
                 .is_some()
             {
@@ -61,13 +80,13 @@ impl Engine {
                 Ok(target) => targets.push(target),
                 Err(error) => {
                     if !arrival.is_redrive {
-                        self.refuse(index, &new, error);
+                        self.admitter().refuse(index, &new, error);
                     }
                     fate = Fate::Failed(DeadLetterProblem::Refused);
                 }
             }
         }
-        self.atomically(cx, |engine, cx| engine.put_in_all(cx, &new, targets));
+        self.writer().put_atomically(cx, &new, targets);
         fate
     }
 
@@ -78,17 +97,19 @@ impl Engine {
         arrival: &Arrival,
         new: &Incoming<'_>,
     ) -> Option<Vec<(QueueIndex, bool)>> {
-        let queues = &self.state.queues;
+        let queues = &self.store.state.queues;
         let find = |&(id, is_return): &(_, bool)| {
             let index = queues
                 .index_of(id)
-                .filter(|it| self.placement(*it).is_here())?;
-            (is_return || self.pressure.allows_move(queues, index)).then_some((index, is_return))
+                .filter(|it| self.store.placement(*it).is_here())?;
+            (is_return || self.store.pressure.allows_move(queues, index))
+                .then_some((index, is_return))
         };
         let found: Vec<_> = arrival.queues.iter().map(find).collect::<Option<_>>()?;
         // Moving a message to one queue may let a consumer end a shortage of memory.
-        let has_space = !self.space.is_full || self.space.lacks_only_memory && found.len() == 1;
-        let mut room = self.atomic_budget();
+        let has_space =
+            !self.store.space.is_full || self.store.space.lacks_only_memory && found.len() == 1;
+        let mut room = self.store.atomic_budget();
         let fits = room
             .take_message(new, queues, found.iter().map(|it| it.0))
             .is_ok();
@@ -103,7 +124,7 @@ impl Engine {
         (is_redrive, is_return): (bool, bool),
         planned: &mut Planned,
     ) -> Result<Target, PublishError> {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let payload = Content::new(new.form, new.content).payload();
         let load = Load {
             messages: 1,
@@ -119,10 +140,24 @@ impl Engine {
         if is_redrive && queue.holds_publishes() && queue.config().dedup_needs_script() {
             return Err(PublishError::ScriptFailed);
         }
-        let mut target = self.target_despite_shortage(cx, index, new, planned)?;
+        let mut target = self
+            .admitter()
+            .target_despite_shortage(cx, index, new, planned)?;
         // The queue may remember its own key from the original publish of a redriven message.
         let own = target.keys.dedup.filter(|_| !is_redrive);
         target.keys.dedup = own.or_else(|| Some(idempotency_hash(new.idempotency_key)));
         Ok(target)
+    }
+
+    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
+        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
+    }
+
+    fn admitter(&mut self) -> Admitter<'_> {
+        Admitter::new(self.store, self.inbound)
+    }
+
+    fn writer(&mut self) -> Writer<'_> {
+        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
     }
 }

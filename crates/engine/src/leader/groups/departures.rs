@@ -8,92 +8,53 @@ use std::collections::VecDeque;
 use tanda_model::call::{Address, CallKind, Fate, Letter, Message, ReturnKind};
 use tanda_model::ids::QueueIndex;
 
-use super::Purpose;
+use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
-use crate::leader::dead_letter::departures::{
-    BATCH_BYTES, BATCH_LETTERS, REFUSED_WAITING_MAX, refused_image,
-};
-use crate::leader::engine::Engine;
+use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departures};
 use crate::leader::jobs::{Job, Work};
 use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
-use crate::record::Kind;
-use crate::record::image::{begin_counted, finish_counted};
-use crate::{DeadLetterFate, DeadLetterProblem, Form, GroupId, QueueId};
+use crate::{DeadLetterFate, DeadLetterProblem, GroupId, QueueId};
 
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
 
 /// A batch in flight.
 #[derive(Debug)]
-pub(super) struct Departure {
+pub(crate) struct Departure {
     queue: QueueId,
     positions: Vec<u64>,
     bytes: usize,
 }
 
-impl Engine {
-    /// Sends the waiting dead letter at this position, or with `None` retries the others.
-    pub(crate) fn depart(&mut self, id: QueueId, position: Option<u64>) {
-        let progress = self.groups.departures.queues.entry(id).or_default();
-        progress.fresh.extend(position);
-        progress.is_retrying |= position.is_none();
-        self.groups.departures.list(id);
-    }
+/// Sends batches of letters, and removes those that have arrived.
+#[derive(derive_more::Constructor)]
+pub(crate) struct DepartureSender<'a> {
+    store: &'a mut QueueStore,
+    calls: &'a mut Calls,
+    departures: &'a mut Departures,
+}
 
-    /// Logs a publish that a queue has rejected as one of its waiting dead letters.
-    pub(crate) fn depart_refused(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        form: Form,
-        content: &[u8],
-    ) -> Result<(), DeadLetterProblem> {
-        let queue = self.state.queues.at_mut(index);
-        let waiting = &queue.pending_dead_letters.waiting;
-        // Unconfirmed messages must not pile up behind a missing route or a full target.
-        if let Some(problem) = (waiting.problem()).filter(|it| *it != DeadLetterProblem::Storage) {
-            return Err(problem);
-        }
-        if waiting.len() >= REFUSED_WAITING_MAX
-            || self.space.is_full
-            || !cx.journal.has_room_for(content.len())
-            || (self.quotas.check_bytes(queue, content.len() as u64, None)).is_err()
+impl DepartureSender<'_> {
+    pub(crate) fn run_departures(&mut self, cx: &mut Cx<'_>) {
+        while self.departures.in_flight_bytes < IN_FLIGHT_BYTES_MAX
+            && let Some(id) = self.departures.due.pop_front()
         {
-            return Err(DeadLetterProblem::Storage);
-        }
-        let (id, mut record) = (queue.identity().id, Vec::new());
-        let image = refused_image(queue, self.ids.next(cx.now), form, content);
-        begin_counted(&mut record, Kind::Image, id, cx.now);
-        finish_counted(&mut record, 1);
-        for slot in self.store_images(cx, index, &[image], record) {
-            let queue = self.state.queues.at_mut(index);
-            queue.resume_waiting(slot, Reason::MaxLength.marker(), cx.now);
-        }
-        self.depart(id, Some(image.position));
-        self.touch(index);
-        Ok(())
-    }
-
-    pub(super) fn run_departures(&mut self, cx: &mut Cx<'_>) {
-        while self.groups.departures.in_flight_bytes < IN_FLIGHT_BYTES_MAX
-            && let Some(id) = self.groups.departures.due.pop_front()
-        {
-            self.groups.departures.listed.remove(&id);
+            self.departures.listed.remove(&id);
             match self
-                .state
-                .queues
+                .store
                 .index_of(id)
-                .filter(|it| self.placement(*it).is_here())
+                .filter(|it| self.store.placement(*it).is_here())
             {
                 Some(index) => self.send_batch(cx, index, id),
-                None => _ = self.groups.departures.queues.remove(&id),
+                None => _ = self.departures.queues.remove(&id),
             }
         }
     }
 
     fn send_batch(&mut self, cx: &mut Cx<'_>, index: QueueIndex, id: QueueId) {
-        let (queue, departures) = (self.state.queues.at(index), &mut self.groups.departures);
+        let (queue, departures) = (self.store.queue(index), &mut self.departures);
         let Some(it) = departures.queues.get_mut(&id).filter(|it| !it.is_in_flight) else {
             return;
         };
@@ -129,31 +90,31 @@ impl Engine {
         }
         it.is_in_flight = true;
         departures.in_flight_bytes += departure.bytes;
-        self.call(
+        self.calls.call(
             cx,
             GroupId::META,
             CallKind::Relay(letters),
-            Purpose::Depart(departure),
+            CallPurpose::Depart(departure),
         );
     }
 
-    pub(super) fn on_departed(
+    pub(crate) fn on_departed(
         &mut self,
         cx: &mut Cx<'_>,
         sent: &Departure,
         result: Option<ReturnKind>,
     ) {
-        let departures = &mut self.groups.departures;
+        let departures = &mut self.departures;
         departures.in_flight_bytes -= sent.bytes;
-        let index = self.state.queues.index_of(sent.queue);
-        let Some(index) = index.filter(|it| self.state.queues.at(*it).placement().is_here()) else {
+        let index = self.store.index_of(sent.queue);
+        let Some(index) = index.filter(|it| self.store.queue(*it).placement().is_here()) else {
             departures.queues.remove(&sent.queue);
             return;
         };
         let (mut slots, mut problem) = (Vec::new(), None);
-        let at_least_once = self.state.queues.at(index).keeps_dead_letters();
+        let at_least_once = self.store.queue(index).keeps_dead_letters();
         for (position, fate) in sent.positions.iter().zip(fates(result)) {
-            let pending = &mut self.state.queues.at_mut(index).pending_dead_letters;
+            let pending = &mut self.store.queue_mut(index).pending_dead_letters;
             let Some(slot) = pending.waiting.at(*position).map(|it| it.slot) else {
                 continue;
             };
@@ -165,64 +126,59 @@ impl Engine {
                     pending.sent += 1;
                     slots.push(slot);
                     if let Fate::Failed(cause) = fate {
-                        self.report(index, cause, DeadLetterFate::Dropped, 1);
+                        self.store
+                            .messages()
+                            .report(index, cause, DeadLetterFate::Dropped, 1);
                     }
                 }
             }
         }
-        self.remove_all(cx, index, &slots);
-        let waiting = &mut self.state.queues.at_mut(index).pending_dead_letters.waiting;
+        self.store.messages().remove_all(cx, index, &slots);
+        let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
         let was_stuck = waiting.set_problem(problem, !slots.is_empty()).is_some();
-        let progress = self.groups.departures.queues.entry(sent.queue).or_default();
+        let progress = self.departures.queues.entry(sent.queue).or_default();
         progress.is_in_flight = false;
         progress.is_retrying |=
             !slots.is_empty() && (was_stuck || progress.fresh.is_empty()) && problem.is_none();
-        self.groups.departures.list(sent.queue);
+        self.departures.list(sent.queue);
         if let Some(cause) = problem.filter(|it| !was_stuck && *it != DeadLetterProblem::Storage) {
             let count = (sent.positions.len() - slots.len()) as u64;
-            self.report(index, cause, DeadLetterFate::Waiting, count);
+            self.store
+                .messages()
+                .report(index, cause, DeadLetterFate::Waiting, count);
         }
         self.await_retry(cx, index, problem);
     }
 
     /// Arms the queue's timer for the letters that remain.
     fn await_retry(&mut self, cx: &Cx<'_>, index: QueueIndex, problem: Option<DeadLetterProblem>) {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         if queue.pending_dead_letters.waiting.len() == 0 {
-            self.groups.departures.queues.remove(&queue.identity().id);
+            self.departures.queues.remove(&queue.identity().id);
         } else {
             queue.pending_dead_letters.waiting.schedule(cx.now, problem);
         }
-        self.touch(index);
+        self.store.touch(index);
     }
 
-    /// Suspends a redrive until the targets of its letters have answered.
-    pub(crate) fn relay_redrive(&mut self, cx: &mut Cx<'_>, job: Job, letters: Vec<Letter>) {
-        let purpose = Purpose::Redrive(Box::new(job));
-        self.call(cx, GroupId::META, CallKind::Relay(letters), purpose);
-    }
-
-    pub(super) fn on_redrive_relayed(
+    pub(crate) fn on_redrive_relayed(
         &mut self,
         cx: &mut Cx<'_>,
         mut job: Job,
         result: Option<ReturnKind>,
-    ) {
-        let exists = job
-            .queue
-            .and_then(|id| self.state.queues.index_of(id))
-            .is_some();
+    ) -> Job {
+        let exists = job.queue.and_then(|id| self.store.index_of(id)).is_some();
         if let Work::RedriveStep(step) = &mut job.work
             && exists
         {
-            step.on_relayed(self, cx, fates(result));
+            step.on_relayed(self.store, cx, fates(result));
         }
-        self.agenda.jobs.push_back(job);
+        job
     }
 }
 
 /// The fate of each letter, however many were sent.
-pub(super) fn fates(result: Option<ReturnKind>) -> impl Iterator<Item = Fate> {
+pub(crate) fn fates(result: Option<ReturnKind>) -> impl Iterator<Item = Fate> {
     let known = if let Some(ReturnKind::Relayed(fates)) = result {
         fates
     } else {

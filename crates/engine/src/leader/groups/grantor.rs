@@ -5,13 +5,15 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_model::call::{Ask, Grant, ReturnKind, TokenRequest};
+use tanda_model::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
 
+use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
-use crate::leader::engine::Engine;
+use crate::leader::store::QueueStore;
 use crate::throttle::buckets::BucketKey;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::permits::Outcome;
+use crate::throttle::registry::Throttles;
 use crate::throttle::tokens::{SEND_MS, USE_MS};
 use crate::{GroupId, KeyPart, Millis, ThrottleSpec};
 
@@ -25,7 +27,7 @@ const TURN_MS: u64 = 200;
 const TOKENS_MAX: u32 = 64 << 10;
 
 #[derive(Debug, Default)]
-pub(super) struct Grantor {
+pub(crate) struct Grantor {
     declared: BTreeMap<GroupId, Vec<ThrottleSpec>>,
     /// By id, which is in the order of their ends.
     open: BTreeMap<u64, (Millis, Vec<u32>)>,
@@ -36,7 +38,7 @@ pub(super) struct Grantor {
 }
 
 impl Grantor {
-    pub(super) fn next_time(&self) -> Option<Millis> {
+    pub(crate) fn next_time(&self) -> Option<Millis> {
         self.open.first_key_value().map(|(_, it)| it.0)
     }
 
@@ -57,10 +59,39 @@ impl Grantor {
         }
         is_served
     }
+
+    /// The names and keys that other data groups declare.
+    pub(super) fn throttles_outside(&self, group: GroupId) -> Vec<(String, Vec<KeyPart>)> {
+        let others = self.declared.iter().filter(|it| *it.0 != group);
+        let specs = others.flat_map(|(_, specs)| specs);
+        specs.map(|it| (it.name.clone(), it.key.clone())).collect()
+    }
 }
 
-impl Engine {
-    pub(super) fn grant_tokens(&mut self, cx: &mut Cx<'_>, request: TokenRequest) -> ReturnKind {
+/// Both sides of the exchange of tokens.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Granting<'a> {
+    store: &'a mut QueueStore,
+    throttles: &'a mut Throttles,
+    calls: &'a mut Calls,
+    grantor: &'a mut Grantor,
+}
+
+impl Granting<'_> {
+    /// Reopens the grants that the previous leader had not ended.
+    pub(crate) fn start_tokens(&mut self, cx: &mut Cx<'_>, granted: Vec<(u32, u64)>) {
+        for (bucket, count) in granted {
+            self.open_grant(cx, bucket, u32::try_from(count).unwrap_or(u32::MAX));
+            self.throttles
+                .buckets
+                .change(bucket, crate::throttle::history::History::refund);
+        }
+        if self.store.is_data_group() {
+            self.throttles.tokens = Some(Box::default());
+        }
+    }
+
+    pub(crate) fn grant_tokens(&mut self, cx: &mut Cx<'_>, request: TokenRequest) -> ReturnKind {
         let group = request.group;
         if let Some(declared) = request.declared {
             self.redeclare(cx.now, group, declared);
@@ -73,7 +104,7 @@ impl Engine {
         let grants = asks
             .map(|ask| self.grant(cx, group, ask, &mut left))
             .collect();
-        ReturnKind::Granted(grants, !self.groups.grantor.declared.contains_key(&group))
+        ReturnKind::Granted(grants, !self.grantor.declared.contains_key(&group))
     }
 
     fn redeclare(&mut self, now: Millis, group: GroupId, declared: Vec<ThrottleSpec>) {
@@ -86,25 +117,13 @@ impl Engine {
                 .collect()
         };
         let new = names(&declared);
-        let old = self.groups.grantor.declared.insert(group, declared);
+        let old = self.grantor.declared.insert(group, declared);
         for spec in old.iter().flatten() {
             self.throttles.withdraw_remote(spec, now);
         }
         if names(&old.unwrap_or_default()) != new {
-            self.groups.sharing.on_change();
+            self.store.shared.version += 1;
         }
-    }
-
-    /// The names and keys that other data groups declare.
-    pub(super) fn throttles_outside(&self, group: GroupId) -> Vec<(String, Vec<KeyPart>)> {
-        let others = self
-            .groups
-            .grantor
-            .declared
-            .iter()
-            .filter(|it| *it.0 != group);
-        let specs = others.flat_map(|(_, specs)| specs);
-        specs.map(|it| (it.name.clone(), it.key.clone())).collect()
     }
 
     fn grant(&mut self, cx: &mut Cx<'_>, group: GroupId, ask: &Ask, left: &mut u32) -> Grant {
@@ -124,7 +143,7 @@ impl Engine {
             NextAvailable::At(at) => now.until(at),
             NextAvailable::OnRelease => RETRY_MS,
         };
-        if !self.groups.grantor.take_turn(now, bucket, group, wait_ms) {
+        if !self.grantor.take_turn(now, bucket, group, wait_ms) {
             throttles.follow(bucket, now);
             let ms = if wait_ms == 0 { RETRY_MS } else { wait_ms };
             return Grant::Wait { ms };
@@ -137,49 +156,72 @@ impl Engine {
     }
 
     /// Logs tokens as charged, and returns the id of their grant.
-    pub(crate) fn open_grant(&mut self, cx: &mut Cx<'_>, bucket: u32, count: u32) -> u64 {
+    fn open_grant(&mut self, cx: &mut Cx<'_>, bucket: u32, count: u32) -> u64 {
         let mut take = |_| {
             self.throttles.reserve(bucket, cx.now);
             self.throttles.permits.grant([bucket].into_iter())
         };
         let permits: Vec<_> = (0..count).map(&mut take).collect();
         let (log, charged) = (
-            &mut cx.writer(&mut self.record),
+            &mut cx.writer(&mut self.store.record),
             &mut vec![bucket; permits.len()],
         );
         self.throttles.write_charges(log, charged, count);
         self.throttles.follow(bucket, cx.now);
         // A report that was meant for an earlier leader must match no grant.
-        let grantor = &mut self.groups.grantor;
+        let grantor = &mut self.grantor;
         grantor.next_id += 1;
-        let id = (self.groups.epoch << 32).wrapping_add(grantor.next_id);
+        let id = (self.calls.epoch << 32).wrapping_add(grantor.next_id);
         grantor.open.insert(id, (cx.now.after_ms(OPEN_MS), permits));
         id
     }
 
     fn end_grant(&mut self, cx: &mut Cx<'_>, id: u64, used: u32) {
-        let Some((_, permits)) = self.groups.grantor.open.remove(&id) else {
+        let Some((_, permits)) = self.grantor.open.remove(&id) else {
             return;
         };
         let (throttles, mut permits) = (&mut self.throttles, permits.into_iter());
         let sent = permits.by_ref().take(used as usize);
         let mut buckets = throttles.end_permits(cx.now, sent, Outcome::Sent);
         let mut unused = throttles.end_permits(cx.now, permits, Outcome::Refunded);
-        throttles.write_refunded(&mut cx.writer(&mut self.record), &mut unused);
+        throttles.write_refunded(&mut cx.writer(&mut self.store.record), &mut unused);
         buckets.append(&mut unused);
         throttles.follow_buckets(cx.now, buckets);
     }
 
-    pub(super) fn run_grantor(&mut self, cx: &mut Cx<'_>) {
-        while let Some((id, (until, _))) = self.groups.grantor.open.first_key_value()
+    pub(crate) fn run_grantor(&mut self, cx: &mut Cx<'_>) {
+        while let Some((id, (until, _))) = self.grantor.open.first_key_value()
             && *until <= cx.now
         {
             self.end_grant(cx, *id, u32::MAX);
         }
-        let grantor = &mut self.groups.grantor;
+        let grantor = &mut self.grantor;
         if grantor.sweep_at <= cx.now {
             grantor.sweep_at = cx.now.after_ms(OPEN_MS);
             (grantor.lines).retain(|_, line| line.iter().any(|it| cx.now < it.1));
         }
+    }
+
+    pub(crate) fn run_tokens(&mut self, cx: &mut Cx<'_>) {
+        if let Some(request) = self
+            .throttles
+            .take_token_request(cx.now, self.store.config.group)
+        {
+            self.calls.call(
+                cx,
+                GroupId::META,
+                CallKind::Tokens(request),
+                CallPurpose::Tokens,
+            );
+        }
+    }
+
+    pub(crate) fn on_granted(&mut self, now: Millis, result: Option<ReturnKind>) {
+        let answer = if let Some(ReturnKind::Granted(grants, is_unknown)) = result {
+            Some((grants, is_unknown))
+        } else {
+            None
+        };
+        self.throttles.on_granted(now, answer);
     }
 }

@@ -3,20 +3,31 @@
 //! `Moving` is logged, the source freezes the queue, and its parts pass through here to the target.
 //! Logging `Activating` then decides the move. Any failure before that activates the source again.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::call::{ExportCursor, Order, ReturnKind};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
-use super::Purpose;
+use super::balance::Balancer;
+use super::calls::{CallPurpose, Calls};
+use super::directory::{Directory, Placements};
+use super::export::Export;
+use super::grantor::Grantor;
+use super::sharing::{Sharer, Sharing};
 use crate::leader::context::Cx;
-use crate::leader::engine::Engine;
+use crate::leader::store::QueueStore;
+use crate::record::catalog::CatalogRecord;
 use crate::{
-    AdminReply, ClusterChangeError, GroupId, GroupReply, Millis, NodeId, QueueId, QueueMove,
+    AdminReply, ClusterChangeError, GroupId, GroupReply, Millis, NodeId, QueueId, RemainingGraces,
     ReplyTo, VhostId,
 };
+
+/// How long a [`GroupRequest::Hold`] lasts.
+const HOLD_MS: u64 = 60_000;
+
+/// Orders that one pass sends.
+const PASS_ORDERS: usize = 256;
 
 /// The most messages of a queue that an operator moves. The queue is paused while they are copied.
 const MESSAGES_MAX: u64 = 100_000;
@@ -30,27 +41,29 @@ const BUSY_RETRY_MS: u64 = 2;
 const CALM_MS: u64 = 5_000;
 /// How long the result of an operator's move is left alone.
 const PINNED_MS: u64 = 60_000;
-const BALANCE_EVERY_MS: u64 = 20;
-const IDLE_MS: u64 = 1_000;
-/// The queues that one search for a queue to move visits.
-const SEARCH_QUEUES: u32 = 4096;
 
 #[derive(Debug, Default)]
-pub(super) struct Moves {
-    running: BTreeMap<QueueId, Move>,
+pub(crate) struct Moves {
+    pub(super) running: BTreeMap<QueueId, RunningMove>,
     /// The number of moves that this engine has started.
     started: u64,
     /// `None` while balancing is off.
-    balance_at: Option<Millis>,
-    pinned_until: Millis,
+    pub(super) balance_at: Option<Millis>,
+    pub(super) pinned_until: Millis,
     /// Where the search for a queue to move continues.
-    cursor: QueueIndex,
+    pub(super) cursor: QueueIndex,
+    /// Nothing moves between groups until then, because a backup is starting.
+    pub(crate) held_until: Millis,
+    /// The number of holds that have begun.
+    holds: u64,
+    /// The engine takes these after each call of the [`Mover`].
+    pub(crate) local: VecDeque<LocalStep>,
 }
 
 #[derive(Debug)]
-struct Move {
-    from: GroupId,
-    to: GroupId,
+pub(super) struct RunningMove {
+    pub(super) from: GroupId,
+    pub(super) to: GroupId,
     /// The operator who waits, and the node that is to lead.
     requester: Option<(ReplyTo, NodeId)>,
     /// The next part; `None` once the last has been sent to the target.
@@ -61,7 +74,7 @@ struct Move {
 }
 
 impl Moves {
-    pub(super) fn on_hints(&mut self, now: Millis, may_balance: bool, has_changed: bool) {
+    pub(crate) fn on_hints(&mut self, now: Millis, may_balance: bool, has_changed: bool) {
         if !may_balance {
             self.balance_at = None;
         } else if has_changed || self.balance_at.is_none() {
@@ -69,47 +82,60 @@ impl Moves {
         }
     }
 
-    pub(super) fn next_time(&self) -> Option<Millis> {
+    pub(crate) fn next_time(&self) -> Option<Millis> {
         let retries = self.running.values().filter_map(|it| it.retry_at);
         retries.chain(self.balance_at).min()
     }
 }
 
-impl Engine {
-    pub(super) fn on_move(
+/// Orders the steps of each move.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Mover<'a> {
+    store: &'a mut QueueStore,
+    calls: &'a mut Calls,
+    directory: &'a mut Directory,
+    moves: &'a mut Moves,
+    sharing: &'a mut Sharing,
+    grantor: &'a Grantor,
+}
+
+impl Mover<'_> {
+    pub(crate) fn on_move(
         &mut self,
         cx: &mut Cx<'_>,
         reply: ReplyTo,
         (vhost, name): (VhostId, &str),
         node: NodeId,
     ) {
-        let found = self.state.queues.find_in(vhost, name);
-        let Some(index) = found.map(|it| self.state.queues.dedup_owner(it)) else {
-            return self.answer(cx, reply, refused(format!("queue '{name}' does not exist")));
+        let found = self.store.find_in(vhost, name);
+        let Some(index) = found.map(|it| self.store.state.queues.dedup_owner(it)) else {
+            return cx.answer(reply, refused(format!("queue '{name}' does not exist")));
         };
-        self.groups.moves.pinned_until = cx.now.after_ms(PINNED_MS);
+        self.moves.pinned_until = cx.now.after_ms(PINNED_MS);
         let (hints, from) = (
-            &self.groups.hints,
-            self.placement(index).group(GroupId::META),
+            &self.directory.hints,
+            self.store.placement(index).group(GroupId::META),
         );
         let is_there = hints
             .iter()
             .any(|it| (it.group, it.leader) == (from, Some(node)));
-        let to = self.groups.directory.emptiest(hints, Some(node));
-        let answer = match to.filter(|_| !self.state.queues.at(index).is_transient()) {
-            _ if !self.is_settled(index) || self.groups.moves.running.len() >= MOVES_MAX => {
+        let to = self.directory.emptiest(hints, Some(node));
+        let answer = match to.filter(|_| !self.store.queue(index).is_transient()) {
+            _ if !self.directory.is_settled(self.store, index)
+                || self.moves.running.len() >= MOVES_MAX =>
+            {
                 refused(format!(
                     "queue '{name}' or too many others are moving; try again"
                 ))
             }
             _ if is_there => AdminReply::ClusterChanged(Ok(())),
-            Some(_) if cx.now < self.groups.held_until => {
+            Some(_) if cx.now < self.moves.held_until => {
                 refused("a backup is starting; try again".to_owned())
             }
             Some(to) => return self.begin_move(cx, index, to.group, Some((reply, node))),
             None => GroupReply::MoveGroup(from, node).into(),
         };
-        self.answer(cx, reply, answer);
+        cx.answer(reply, answer);
     }
 
     fn begin_move(
@@ -120,12 +146,12 @@ impl Engine {
         requester: Option<(ReplyTo, NodeId)>,
     ) {
         let (id, from) = (
-            self.source_id(index),
-            self.placement(index).group(GroupId::META),
+            self.store.lookup().source_id(index),
+            self.store.placement(index).group(GroupId::META),
         );
-        let moves = &mut self.groups.moves;
+        let moves = &mut self.moves;
         moves.started += 1;
-        let it = Move {
+        let it = RunningMove {
             from,
             to,
             requester,
@@ -137,46 +163,30 @@ impl Engine {
         moves.running.insert(id, it);
         // A queue of the meta group logs its home when it is frozen.
         if !from.is_meta() {
-            self.set_home(cx, index, QueuePlacement::Moving { from, to });
+            self.placements()
+                .set_placement(cx, index, QueuePlacement::Moving { from, to });
         }
-        self.share_with(cx, to);
-        self.request_part(cx, id);
+        self.sharer().share_with(cx, to);
+        self.request_chunk(cx, id);
     }
 
-    fn request_part(&mut self, cx: &mut Cx<'_>, queue: QueueId) {
-        let Some(it) = self.groups.moves.running.get(&queue) else {
-            return;
-        };
-        let (group, to, from) = (it.from, it.to, it.next.unwrap_or_default());
-        let messages_max = it.requester.map_or(BALANCE_MESSAGES_MAX, |_| MESSAGES_MAX);
-        if group.is_meta() {
-            let home = QueuePlacement::Moving { from: group, to };
-            let result = self.export(cx, queue, from, (messages_max, home));
-            return self.on_exported(cx, queue, Some(result));
-        }
-        let order = Order::Export {
-            queue,
-            from,
-            messages_max,
-        };
-        self.order(cx, group, order, Purpose::Export(queue));
-    }
-
-    pub(super) fn on_exported(&mut self, cx: &mut Cx<'_>, id: QueueId, result: Option<ReturnKind>) {
-        let Some(it) = self.groups.moves.running.get_mut(&id) else {
+    pub(crate) fn on_exported(&mut self, cx: &mut Cx<'_>, id: QueueId, result: Option<ReturnKind>) {
+        let Some(it) = self.moves.running.get_mut(&id) else {
             return;
         };
         let from = it.from;
         match result {
-            Some(ReturnKind::Exported(part)) => {
-                it.next = part.next;
+            Some(ReturnKind::Exported(chunk)) => {
+                it.next = chunk.next;
                 let to = it.to;
-                self.order(cx, to, Order::Import(part), Purpose::Import(id));
+                self.calls
+                    .order(cx, to, Order::Import(chunk), CallPurpose::Import(id));
             }
-            Some(ReturnKind::ExportedWithGraces(part, graces)) => {
+            Some(ReturnKind::ExportedWithGraces(chunk, graces)) => {
                 let to = it.to;
-                self.on_exported(cx, id, Some(ReturnKind::Exported(part)));
-                self.order(cx, to, Order::KeepGraces(graces), Purpose::Notice);
+                self.on_exported(cx, id, Some(ReturnKind::Exported(chunk)));
+                self.calls
+                    .order(cx, to, Order::KeepGraces(graces), CallPurpose::Notice);
             }
             Some(ReturnKind::Busy) if cx.now < it.busy_until => {
                 it.retry_at = Some(cx.now.after_ms(BUSY_RETRY_MS));
@@ -194,13 +204,13 @@ impl Engine {
         }
     }
 
-    pub(super) fn on_imported(&mut self, cx: &mut Cx<'_>, id: QueueId, result: Option<ReturnKind>) {
-        let Some(it) = self.groups.moves.running.get_mut(&id) else {
+    pub(crate) fn on_imported(&mut self, cx: &mut Cx<'_>, id: QueueId, result: Option<ReturnKind>) {
+        let Some(it) = self.moves.running.get_mut(&id) else {
             return;
         };
         let (from, to) = (it.from, it.to);
-        match (result, self.state.queues.index_of(id)) {
-            (Some(ReturnKind::Done), Some(_)) if it.next.is_some() => self.request_part(cx, id),
+        match (result, self.store.index_of(id)) {
+            (Some(ReturnKind::Done), Some(_)) if it.next.is_some() => self.request_chunk(cx, id),
             (Some(ReturnKind::Done), Some(index)) => {
                 it.is_decided = true;
                 self.decide_move(cx, index, (to, from));
@@ -210,34 +220,32 @@ impl Engine {
     }
 
     fn abort_move(&mut self, cx: &mut Cx<'_>, id: QueueId, answer: AdminReply) {
-        let Some(it) = self.groups.moves.running.remove(&id) else {
+        let Some(it) = self.moves.running.remove(&id) else {
             return;
         };
         if let Some(index) = self
-            .state
-            .queues
+            .store
             .index_of(id)
-            .filter(|it| !self.placement(*it).is_here())
+            .filter(|it| !self.store.placement(*it).is_here())
         {
             self.decide_move(cx, index, (it.from, it.to));
         }
         if let Some((reply, _)) = it.requester {
-            self.answer(cx, reply, answer);
+            cx.answer(reply, answer);
         }
     }
 
     /// Ends a move that an earlier leader began.
-    pub(super) fn resolve_orphaned_move(
+    fn resolve_orphaned_move(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
         (from, to): (GroupId, GroupId),
     ) {
         if !self
-            .groups
             .moves
             .running
-            .contains_key(&self.source_id(index))
+            .contains_key(&self.store.lookup().source_id(index))
         {
             self.decide_move(cx, index, (from, to));
         }
@@ -250,136 +258,144 @@ impl Engine {
         index: QueueIndex,
         (winner, loser): (GroupId, GroupId),
     ) {
-        let id = self.source_id(index);
+        let id = self.store.lookup().source_id(index);
         if winner.is_meta() {
-            self.activate(cx, index, self.stamp(cx));
+            let since = self.calls.stamp(cx);
+            let graces = self.placements().place_here(cx, index, since);
+            self.moves.local.push_back(LocalStep::Thaw(index, graces));
         } else {
             // The home is logged first, so that no crash leaves the queue here without its
             // messages.
-            self.set_home(cx, index, QueuePlacement::Activating(winner));
-            self.groups.directory.schedule(cx.now, id);
+            self.placements()
+                .set_placement(cx, index, QueuePlacement::Activating(winner));
+            self.directory.schedule(cx.now, id);
         }
         if loser.is_meta() {
-            self.discard_messages(cx, index);
+            self.store.messages().discard_messages(cx, index);
         } else {
-            self.order(cx, loser, Order::Drop(id), Purpose::Notice);
+            self.calls
+                .order(cx, loser, Order::Drop(id), CallPurpose::Notice);
         }
     }
 
-    pub(super) fn run_moves(&mut self, cx: &mut Cx<'_>) {
-        let ids: Vec<_> = self.groups.moves.running.keys().copied().collect();
+    pub(crate) fn run_moves(&mut self, cx: &mut Cx<'_>) {
+        let ids: Vec<_> = self.moves.running.keys().copied().collect();
         for id in ids {
-            let index = self.state.queues.index_of(id);
-            let is_settled = index.is_none_or(|it| self.is_settled(it));
-            let Some(it) = self.groups.moves.running.get_mut(&id) else {
+            let index = self.store.index_of(id);
+            let is_settled = index.is_none_or(|it| self.directory.is_settled(self.store, it));
+            let Some(it) = self.moves.running.get_mut(&id) else {
                 continue;
             };
             if it.retry_at.take_if(|at| *at <= cx.now).is_some() {
-                self.request_part(cx, id);
+                self.request_chunk(cx, id);
             } else if it.is_decided && is_settled {
                 let requester = it.requester;
-                self.groups.moves.running.remove(&id);
+                self.moves.running.remove(&id);
                 if let Some((reply, _)) = requester {
-                    self.answer(cx, reply, AdminReply::ClusterChanged(Ok(())));
+                    cx.answer(reply, AdminReply::ClusterChanged(Ok(())));
                 }
             }
         }
-        if self.groups.moves.balance_at.is_some_and(|at| at <= cx.now) {
-            let pause_ms = if self.balance(cx) {
-                BALANCE_EVERY_MS
-            } else {
-                IDLE_MS
-            };
-            self.groups.moves.balance_at = Some(cx.now.after_ms(pause_ms));
+        if let Some((index, to)) =
+            Balancer::new(self.store, self.directory, self.moves).next_move(cx.now)
+        {
+            self.begin_move(cx, index, to, None);
         }
-    }
-
-    /// Moves one queue out of the meta group, or away from a node that leads over 10 % more than
-    /// another. Returns whether a move is in progress.
-    fn balance(&mut self, cx: &mut Cx<'_>) -> bool {
-        let groups = &self.groups;
-        if !groups.moves.running.is_empty() {
-            return true;
-        }
-        let is_paused = cx.now < groups.held_until.max(groups.moves.pinned_until);
-        let (directory, hints) = (&groups.directory, &groups.hints);
-        let Some(to) = directory.emptiest(hints, None).filter(|_| !is_paused) else {
-            return false;
-        };
-        let is_above = |count: u32, fewest: u32| count > fewest + (fewest / 10).max(1);
-        let is_crowded = |group: GroupId| {
-            let hint = hints.iter().find(|it| it.group == group && it.is_open);
-            hint.is_some_and(|it| match it.leader == to.leader {
-                true => is_above(directory.queues_in(group), directory.queues_in(to.group)),
-                false => is_above(
-                    directory.led_by(hints, it.leader),
-                    directory.led_by(hints, to.leader),
-                ),
-            })
-        };
-        let crowded: Vec<_> = hints
-            .iter()
-            .map(|it| it.group)
-            .filter(|it| is_crowded(*it))
-            .collect();
-        if crowded.is_empty() && directory.queues_in(GroupId::META) == 0 {
-            return false;
-        }
-        let (queues, start) = (&self.state.queues, groups.moves.cursor);
-        let end = queues.end().min(start.saturating_add(SEARCH_QUEUES));
-        let found = (start..end).find(|index| {
-            let queue = queues.get(*index).filter(|it| !it.is_dead_letter());
-            queue.is_some_and(|it| match it.placement() {
-                QueuePlacement::In(group) => crowded.contains(&group) && self.is_settled(*index),
-                home @ (QueuePlacement::Here { .. }
-                | QueuePlacement::Frozen
-                | QueuePlacement::Creating(_)
-                | QueuePlacement::Moving { .. }
-                | QueuePlacement::Activating(_)) => home.is_here() && !it.is_transient(),
-            })
-        });
-        let next = found.map_or(end, |index| index + 1);
-        let has_wrapped = next >= queues.end();
-        self.groups.moves.cursor = if has_wrapped { 0 } else { next };
-        if let Some(index) = found {
-            self.begin_move(cx, index, to.group, None);
-        }
-        // The pause after each round limits the attempts to move queues that are too long.
-        !has_wrapped
     }
 
     /// See [`GroupReply::Held`].
-    pub(super) fn move_stamp(&self) -> Option<u64> {
-        let (moves, directory) = (&self.groups.moves, &self.groups.directory);
-        let is_activating = |it: &(GroupId, Purpose)| matches!(it.1, Purpose::Activate(_));
+    fn move_stamp(&self) -> Option<u64> {
+        let (moves, directory) = (&self.moves, &self.directory);
+        let is_activating = |it: &(GroupId, CallPurpose)| matches!(it.1, CallPurpose::Activate(_));
         let is_moving = !moves.running.is_empty()
-            || self.groups.calls.values().any(is_activating)
-            || !self.groups.relays.is_idle()
+            || self.calls.open.values().any(is_activating)
             || directory.has_due();
         (!is_moving)
-            .then_some((self.groups.epoch << 20).wrapping_add(moves.started + self.groups.holds))
+            .then_some((self.calls.epoch << 20).wrapping_add(moves.started + self.moves.holds))
     }
 
-    pub(super) fn describe_moves(&self) -> Vec<QueueMove> {
-        let describe = |(id, it): (&QueueId, &Move)| {
-            let identity = self
-                .state
-                .queues
-                .at(self.state.queues.index_of(*id)?)
-                .identity();
-            Some(QueueMove {
-                vhost: self.vhost_text(identity.vhost),
-                queue: Arc::clone(&identity.name),
-                from: it.from,
-                to: it.to,
-            })
+    fn request_chunk(&mut self, cx: &mut Cx<'_>, queue: QueueId) {
+        let Some(it) = self.moves.running.get(&queue) else {
+            return;
         };
-        self.groups
-            .moves
-            .running
-            .iter()
-            .filter_map(describe)
-            .collect()
+        let (group, to, from) = (it.from, it.to, it.next.unwrap_or_default());
+        let messages_max = it.requester.map_or(BALANCE_MESSAGES_MAX, |_| MESSAGES_MAX);
+        if group.is_meta() {
+            let frozen = QueuePlacement::Moving { from: group, to };
+            let export = Export {
+                queue,
+                from,
+                messages_max,
+                frozen,
+            };
+            return self.moves.local.push_back(LocalStep::Export(export));
+        }
+        let order = Order::Export {
+            queue,
+            from,
+            messages_max,
+        };
+        self.calls
+            .order(cx, group, order, CallPurpose::Export(queue));
+    }
+
+    /// Sends the orders that are due.
+    pub(crate) fn place_due(&mut self, cx: &mut Cx<'_>) {
+        for _ in 0..PASS_ORDERS {
+            let due = &mut self.directory.due;
+            let Some((at, id)) = due.first().copied().filter(|it| it.0 <= cx.now) else {
+                break;
+            };
+            due.remove(&(at, id));
+            if let Some(index) = self.store.index_of(id) {
+                self.place(cx, index, id);
+            }
+        }
+    }
+
+    /// Sends the order that takes a queue toward its final home.
+    fn place(&mut self, cx: &mut Cx<'_>, index: QueueIndex, id: QueueId) {
+        match self.store.placement(index) {
+            QueuePlacement::Creating(group) => {
+                // The queue needs its virtual host and its policies.
+                self.sharer().share_with(cx, group);
+                let record = CatalogRecord::Queue(Box::new(self.store.state.queues.record(index)));
+                let order = Order::Create(record.to_bytes(cx.now).into());
+                self.calls.order(cx, group, order, CallPurpose::Create(id));
+            }
+            QueuePlacement::Activating(group) => {
+                let (queue, since) = (id, self.calls.stamp(cx));
+                let order = Order::Activate { queue, since };
+                self.calls
+                    .order(cx, group, order, CallPurpose::Activate(id));
+            }
+            QueuePlacement::Moving { from, to } => {
+                self.resolve_orphaned_move(cx, index, (from, to))
+            }
+            QueuePlacement::In(_) => self.directory.end_check(id),
+            QueuePlacement::Here { .. } | QueuePlacement::Frozen => {}
+        }
+    }
+
+    /// Starts or ends a hold. Returns the stamp if nothing is moving.
+    pub(crate) fn hold_moves(&mut self, now: Millis, is_held: bool) -> Option<u64> {
+        self.moves.holds += u64::from(self.moves.held_until <= now);
+        self.moves.held_until = now.after_ms(HOLD_MS * u64::from(is_held));
+        self.move_stamp()
+    }
+
+    fn placements(&mut self) -> Placements<'_> {
+        Placements::new(self.store, self.directory)
+    }
+
+    fn sharer(&mut self) -> Sharer<'_> {
+        Sharer::new(
+            self.store,
+            self.calls,
+            self.directory,
+            self.sharing,
+            self.grantor,
+        )
     }
 }
 
@@ -392,4 +408,11 @@ fn failed(group: GroupId) -> AdminReply {
         "group {group} did not answer or is short of space, so the queue stays where it was; see \
          `tanda cluster status`"
     ))
+}
+
+/// A step of a move that the meta group must take itself, because it holds the queue.
+#[derive(Debug)]
+pub(crate) enum LocalStep {
+    Export(Export),
+    Thaw(QueueIndex, RemainingGraces),
 }

@@ -5,18 +5,17 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use tanda_model::call::{CallKind, Fate};
+use tanda_model::call::Fate;
 use tanda_model::ids::QueueIndex;
 
-use super::Purpose;
 use crate::leader::context::Cx;
-use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS};
-use crate::leader::engine::Engine;
+use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departures};
 use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::state::orphans::Orphans;
-use crate::{DeadLetterFate, DeadLetterReport, GroupId, Millis, QueueId};
+use crate::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, Millis, QueueId};
 
 const RETRY_MS: u64 = 200;
 const BATCHES_IN_FLIGHT_MAX: usize = 16;
@@ -26,7 +25,7 @@ const BYTES_MIN: usize = 1 << 20;
 const BYTES_MAX: usize = 32 << 20;
 
 #[derive(Debug, Default)]
-pub(super) struct OrphanSchedule {
+pub(crate) struct OrphanSchedule {
     /// The orphans that the log cannot hold: before cluster version 2, or on a full disk.
     unlogged: Orphans,
     /// The queues whose next batch can be sent at once.
@@ -37,7 +36,7 @@ pub(super) struct OrphanSchedule {
 }
 
 impl OrphanSchedule {
-    pub(super) fn resume(logged: &Orphans) -> Self {
+    pub(crate) fn resume(logged: &Orphans) -> Self {
         let queues: BTreeSet<_> = logged.after(None).map(|it| it.queue).collect();
         Self {
             ready: queues.into_iter().collect(),
@@ -45,15 +44,19 @@ impl OrphanSchedule {
         }
     }
 
-    pub(super) const fn memory_bytes(&self) -> usize {
+    pub(crate) const fn memory_bytes(&self) -> usize {
         self.unlogged.memory_bytes()
     }
 
-    pub(super) fn next_time(&self) -> Option<Millis> {
+    pub(crate) fn next_time(&self) -> Option<Millis> {
         Some(self.paused.front()?.0)
     }
 
-    fn next_batch(&mut self, now: Millis, logged: &Orphans) -> Option<(QueueId, Vec<Orphan>)> {
+    pub(crate) fn next_batch(
+        &mut self,
+        now: Millis,
+        logged: &Orphans,
+    ) -> Option<(QueueId, Vec<Orphan>)> {
         while let Some((_, id)) = self.paused.pop_front_if(|it| it.0 <= now) {
             self.ready.push_back(id);
         }
@@ -70,97 +73,101 @@ impl OrphanSchedule {
     }
 }
 
-/// Logs, sends and removes an engine's orphans.
-pub(crate) struct OrphanSender<'a>(pub(crate) &'a mut Engine);
+/// Keeps orphans until they are sent.
+#[derive(derive_more::Constructor)]
+pub(crate) struct OrphanKeeper<'a> {
+    store: &'a mut QueueStore,
+    departures: &'a mut Departures,
+    orphans: &'a mut OrphanSchedule,
+}
 
-impl OrphanSender<'_> {
+impl OrphanKeeper<'_> {
+    /// Adopts the dead letters that a queue still has at its deletion, or reports them as dropped.
+    pub(crate) fn on_source_deleted(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let adopted = match self.store.config.has_groups {
+            true => self.adopt_orphans(cx, index),
+            false => 0,
+        };
+        let left = (self.store.queue(index).pending_dead_letters.len() - adopted) as u64;
+        if left > 0 {
+            let problem = DeadLetterProblem::QueueDeleted;
+            self.store
+                .messages()
+                .report(index, problem, DeadLetterFate::Dropped, left);
+        }
+    }
+
     /// Keeps the waiting dead letters of a queue that is being deleted. Returns their number.
     ///
     /// If a crash keeps these records but not the deletion, the targets recognize the repetitions.
-    pub(crate) fn adopt(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
+    fn adopt_orphans(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
         // One queue leaves room for others.
-        let (room, engine) = (self.room_bytes() / 2, &mut *self.0);
-        let queue = engine.state.queues.at(index);
+        let room = self.room_bytes() / 2;
+        let queue = self.store.queue(index);
         let positions = queue.pending_dead_letters.waiting.positions(0);
         let orphans = take_bytes(positions.filter_map(|it| read(cx, queue, it)), room);
         let (id, count) = (queue.identity().id, orphans.len());
         let bytes = orphans.iter().map(Orphan::memory_bytes).sum();
-        let may_log = engine.config.cluster_version >= 2 && cx.journal.has_room_for(bytes);
+        let may_log = self.store.config.cluster_version >= 2 && cx.journal.has_room_for(bytes);
         for orphan in orphans {
             let record = OrphanRecord::Added(Box::new(orphan));
             if may_log {
-                engine.commit(cx, CatalogRecord::Orphan(record));
+                self.store.commit(cx, CatalogRecord::Orphan(record));
             } else {
-                engine.groups.orphans.unlogged.apply(record);
+                self.orphans.unlogged.apply(record);
             }
         }
-        engine.groups.departures.forget(id);
+        self.departures.forget(id);
         if count > 0 {
-            engine.groups.orphans.ready.push_back(id);
+            self.orphans.ready.push_back(id);
         }
         count
     }
 
     fn room_bytes(&self) -> usize {
-        let limit = match usize::try_from(self.0.config.memory_limit_bytes) {
+        let limit = match usize::try_from(self.store.config.memory_limit_bytes) {
             Ok(limit @ 1..) => (limit / MEMORY_DIVISOR).clamp(BYTES_MIN, BYTES_MAX),
             Ok(0) | Err(_) => BYTES_MAX,
         };
-        let used = self.0.state.orphans.memory_bytes() + self.0.groups.orphans.memory_bytes();
+        let used = self.store.state.orphans.memory_bytes() + self.orphans.memory_bytes();
         limit.saturating_sub(used)
     }
 
-    /// Sends the batches that are due.
-    pub(crate) fn run(&mut self, cx: &mut Cx<'_>) {
-        while let Some((id, batch)) =
-            (self.0.groups.orphans).next_batch(cx.now, &self.0.state.orphans)
-        {
-            let letters = batch.iter().map(Orphan::letter).collect();
-            if self.0.config.has_groups {
-                let (call, purpose) = (CallKind::Relay(letters), Purpose::Orphans(id, batch));
-                self.0.call(cx, GroupId::META, call, purpose);
-            } else {
-                // This node was restored from the backup of a cluster.
-                let (fates, _) = self.0.route_letters(cx, letters);
-                self.on_sent(cx, id, batch, fates.into_iter());
-            }
-        }
-    }
-
     /// Keeps the orphans whose fate is unknown, and reports those that are dropped.
-    pub(super) fn on_sent(
+    pub(crate) fn on_orphans_sent(
         &mut self,
         cx: &mut Cx<'_>,
         id: QueueId,
         batch: Vec<Orphan>,
         fates: impl Iterator<Item = Fate>,
     ) {
-        let (engine, sent, mut positions) = (&mut *self.0, batch.len(), Vec::new());
+        let (sent, mut positions) = (batch.len(), Vec::new());
         for (orphan, fate) in batch.into_iter().zip(fates) {
             positions.extend((fate != Fate::Unknown).then_some(orphan.position));
             if let Fate::Failed(problem) = fate {
                 let report = DeadLetterReport {
-                    vhost: engine.vhost_text(orphan.vhost),
+                    vhost: self.store.lookup().vhost_text(orphan.vhost),
                     queue: orphan.queue_name.into(),
                     problem,
                     fate: DeadLetterFate::Dropped,
                     count: 1,
                 };
-                engine.dead_lettering.reports.add(id, report);
+                self.store.dead_letter_reports.add(id, report);
             }
         }
-        let schedule = &mut engine.groups.orphans;
+        let schedule = &mut self.orphans;
         schedule.in_flight -= 1;
         if positions.len() == sent {
             schedule.ready.push_back(id);
         } else {
             schedule.paused.push_back((cx.now.after_ms(RETRY_MS), id));
         }
-        let must_log = !positions.is_empty() && engine.state.orphans.of_queue(id).next().is_some();
+        let must_log =
+            !positions.is_empty() && self.store.state.orphans.of_queue(id).next().is_some();
         let record = OrphanRecord::Removed(id, positions);
         schedule.unlogged.apply(record.clone());
         if must_log {
-            engine.commit(cx, CatalogRecord::Orphan(record));
+            self.store.commit(cx, CatalogRecord::Orphan(record));
         }
     }
 }

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::call::{ByteLimit, Order, ReturnKind, Shared};
 use tanda_model::group::QueuePlacement;
-use tanda_routing::TopologyRecord;
 
-use super::Purpose;
+use super::calls::{CallPurpose, Calls};
+use super::directory::Directory;
+use super::grantor::Grantor;
+use super::locate::Locator;
 use crate::leader::context::Cx;
-use crate::leader::engine::Engine;
+use crate::leader::store::QueueStore;
 use crate::manage::{policy, quotas};
 use crate::record::catalog::CatalogRecord;
 use crate::{AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject, manage};
@@ -22,17 +24,17 @@ const COMPARE_MS: u64 = 10_000;
 const QUOTA_MS: u64 = 250;
 
 #[derive(Debug, Default)]
-pub(super) struct Sharing {
-    /// Counts the changes.
-    version: u64,
-    copies: BTreeMap<GroupId, Copy>,
+pub(crate) struct Sharing {
+    copies: BTreeMap<GroupId, GroupCopy>,
     /// Replies with their deadline and the version that they wait for.
     held: VecDeque<(Millis, u64, ReplyTo, AdminReply)>,
+    /// In a data group, the `Share` orders that are answered once their policies apply.
+    pub(super) unapplied: Vec<ReplyTo>,
 }
 
 /// What the meta group knows about one group that has a leader.
 #[derive(Debug, Default)]
-struct Copy {
+struct GroupCopy {
     /// The versions that the group has confirmed, and that it was last sent.
     confirmed: Option<u64>,
     sent: Option<u64>,
@@ -46,7 +48,7 @@ struct Copy {
 }
 
 impl Sharing {
-    pub(super) fn on_hints(&mut self, old: &[GroupHint], new: &[GroupHint]) {
+    pub(crate) fn on_hints(&mut self, old: &[GroupHint], new: &[GroupHint]) {
         // A new leader has lost what is not logged.
         let is_new = |it: &&GroupHint| {
             !old.iter()
@@ -54,25 +56,21 @@ impl Sharing {
         };
         for hint in new.iter().filter(is_new) {
             let copy = self.copies.entry(hint.group).or_default();
-            *copy = Copy {
+            *copy = GroupCopy {
                 survey_at: hint.leader.map(|_| Millis(0)),
                 retry_at: hint.leader.map(|_| Millis(0)),
                 stored_bytes: core::mem::take(&mut copy.stored_bytes),
-                ..Copy::default()
+                ..GroupCopy::default()
             };
         }
     }
 
-    pub(super) const fn on_change(&mut self) {
-        self.version += 1;
-    }
-
-    pub(super) fn hold(&mut self, now: Millis, to: ReplyTo, reply: AdminReply) {
+    pub(crate) fn hold(&mut self, now: Millis, version: u64, to: ReplyTo, reply: AdminReply) {
         self.held
-            .push_back((now.after_ms(WAIT_MS), self.version, to, reply));
+            .push_back((now.after_ms(WAIT_MS), version, to, reply));
     }
 
-    pub(super) fn next_time(&self) -> Option<Millis> {
+    pub(crate) fn next_time(&self) -> Option<Millis> {
         let timers = self
             .copies
             .values()
@@ -93,7 +91,7 @@ impl Sharing {
 }
 
 /// Whether a reply reports a change that the data groups must have first.
-pub(super) fn is_shared_change(reply: &AdminReply) -> bool {
+pub(crate) fn is_shared_change(reply: &AdminReply) -> bool {
     use policy::Reply::{ClearPolicy, SetPolicies, SetPolicy, SetVhostMetadata};
     if let AdminReply::Manage(reply) = reply {
         return matches!(
@@ -109,37 +107,40 @@ pub(super) fn is_shared_change(reply: &AdminReply) -> bool {
     )
 }
 
-impl Engine {
-    /// Call before a record is applied.
-    pub(crate) fn note_shared_change(&mut self, record: &CatalogRecord) {
-        use TopologyRecord::{VhostCreated, VhostDeleted};
-        let sharing = &mut self.groups.sharing;
-        if let CatalogRecord::Config { key, .. } = record {
-            let changed = sharing
-                .copies
-                .values_mut()
-                .filter_map(|it| it.config.as_mut());
-            changed.for_each(|keys| _ = keys.insert(key.clone()));
-            sharing.on_change();
-        } else if let CatalogRecord::Parameter(_)
-        | CatalogRecord::Topology(VhostCreated(..) | VhostDeleted(_)) = record
-        {
-            sharing.on_change();
-        }
-    }
+/// Sends copies and surveys, and handles their results.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Sharer<'a> {
+    store: &'a mut QueueStore,
+    calls: &'a mut Calls,
+    directory: &'a mut Directory,
+    sharing: &'a mut Sharing,
+    grantor: &'a Grantor,
+}
 
+impl Sharer<'_> {
     /// Sends a group the catalog, unless it has been sent this version.
-    pub(super) fn share_with(&mut self, cx: &mut Cx<'_>, group: GroupId) {
-        let version = self.groups.sharing.version;
-        let copy = self.groups.sharing.copies.entry(group).or_default();
+    pub(crate) fn share_with(&mut self, cx: &mut Cx<'_>, group: GroupId) {
+        let (version, changed) = (
+            self.store.shared.version,
+            core::mem::take(&mut self.store.shared.config_keys),
+        );
+        for keys in self
+            .sharing
+            .copies
+            .values_mut()
+            .filter_map(|it| it.config.as_mut())
+        {
+            keys.extend(changed.iter().cloned());
+        }
+        let copy = self.sharing.copies.entry(group).or_default();
         if copy.sent.replace(version) == Some(version) {
             return;
         }
         let changed = copy.config.replace(BTreeSet::new());
-        let runtime = self.state.settings.runtime();
+        let runtime = self.store.state.settings.runtime();
         let entry = |key: &String| Some((key.clone(), runtime.get(key)?.clone()));
-        let vhosts = self.state.topology.vhosts().iter();
-        let parameters = self.state.parameters.of_vhosts();
+        let vhosts = self.store.state.topology.vhosts().iter();
+        let parameters = self.store.state.parameters.of_vhosts();
         let parameters = parameters.filter(|(key, _)| key.is_reserved() && !key.is_quota());
         let shared = Shared {
             vhosts: vhosts.map(|(id, name)| (*id, name.to_string())).collect(),
@@ -151,32 +152,32 @@ impl Engine {
                 None => runtime.keys().filter_map(entry).collect(),
             },
             limits: self.byte_limits(group),
-            throttles: self.throttles_outside(group),
+            throttles: self.grantor.throttles_outside(group),
         };
-        self.order(
+        self.calls.order(
             cx,
             group,
             Order::Share(Box::new(shared)),
-            Purpose::Share(version),
+            CallPurpose::Share(version),
         );
     }
 
     fn byte_limits(&self, group: GroupId) -> Vec<ByteLimit> {
-        let mut limits = self.quotas.byte_limits();
+        let mut limits = self.store.quotas.byte_limits();
         for it in &mut limits {
-            it.elsewhere += self.groups.sharing.stored_bytes(&it.subject, group);
+            it.elsewhere += self.sharing.stored_bytes(&it.subject, group);
         }
         limits
     }
 
-    pub(super) fn on_shared(
+    pub(crate) fn on_shared(
         &mut self,
         cx: &Cx<'_>,
         group: GroupId,
         version: u64,
         result: Option<ReturnKind>,
     ) {
-        let copy = self.groups.sharing.copies.entry(group).or_default();
+        let copy = self.sharing.copies.entry(group).or_default();
         if result == Some(ReturnKind::Done) {
             copy.confirmed = copy.confirmed.max(Some(version));
             // The change may be a new quota.
@@ -187,13 +188,13 @@ impl Engine {
         }
     }
 
-    pub(super) fn run_sharing(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn run_sharing(&mut self, cx: &mut Cx<'_>) {
         let mut confirmed = Some(u64::MAX);
-        for at in 0..self.groups.hints.len() {
-            let Some(hint) = self.groups.hints.get(at).copied() else {
+        for at in 0..self.directory.hints.len() {
+            let Some(hint) = self.directory.hints.get(at).copied() else {
                 break;
             };
-            let copy = self.groups.sharing.copies.entry(hint.group).or_default();
+            let copy = self.sharing.copies.entry(hint.group).or_default();
             if hint.leader.is_none() {
                 (copy.retry_at, copy.survey_at) = (None, None);
                 continue;
@@ -215,28 +216,28 @@ impl Engine {
                     limits,
                     with_queues,
                 };
-                self.order(cx, hint.group, order, Purpose::Survey);
+                self.calls.order(cx, hint.group, order, CallPurpose::Survey);
             }
         }
         let now = cx.now;
         let is_due = |it: &mut (Millis, u64, _, _)| it.0 <= now || Some(it.1) <= confirmed;
-        while let Some((.., to, reply)) = self.groups.sharing.held.pop_front_if(is_due) {
-            self.answer_now(cx, to, reply);
+        while let Some((.., to, reply)) = self.sharing.held.pop_front_if(is_due) {
+            cx.answer(to, reply);
         }
     }
 
-    pub(super) fn on_surveyed(
+    pub(crate) fn on_surveyed(
         &mut self,
         cx: &mut Cx<'_>,
         group: GroupId,
         result: Option<ReturnKind>,
     ) {
-        let copy = self.groups.sharing.copies.entry(group).or_default();
+        let copy = self.sharing.copies.entry(group).or_default();
         let Some(ReturnKind::Surveyed(survey)) = result else {
             copy.survey_at = Some(cx.now.after_ms(QUOTA_MS));
             return;
         };
-        let pause_ms = if self.quotas.limits_bytes() {
+        let pause_ms = if self.store.quotas.limits_bytes() {
             QUOTA_MS
         } else {
             COMPARE_MS
@@ -254,18 +255,18 @@ impl Engine {
             copy.compare_at = cx.now.after_ms(COMPARE_MS);
         }
         for subject in subjects {
-            let bytes = self.groups.sharing.stored_bytes(&subject, GroupId::META);
-            self.quotas.set_elsewhere(&subject, bytes);
+            let bytes = self.sharing.stored_bytes(&subject, GroupId::META);
+            self.store.quotas.set_elsewhere(&subject, bytes);
         }
         // After a forced recovery, a group may know ids that the meta group has forgotten.
-        if survey.next_id > self.state.queues.next_id().0 {
-            let (rebalancing, pause_ends_at) = self.state.settings.rebalancing();
+        if survey.next_id > self.store.state.queues.next_id().0 {
+            let (rebalancing, pause_ends_at) = self.store.state.settings.rebalancing();
             let record = CatalogRecord::Shard {
                 next_queue_id: survey.next_id,
                 rebalancing,
                 pause_ends_at,
             };
-            self.commit(cx, record);
+            self.store.commit(cx, record);
         }
         if let Some(queues) = survey.queues {
             self.compare(cx, group, &queues);
@@ -274,20 +275,22 @@ impl Engine {
 
     /// Repairs what lost calls have left: entries of deleted queues, and copies of moved ones.
     fn compare(&mut self, cx: &mut Cx<'_>, group: GroupId, queues: &[(QueueId, bool)]) {
-        let own = self.state.queues.iter().map(|(_, queue)| queue);
+        let own = self.store.state.queues.iter().map(|(_, queue)| queue);
         let expected =
             own.filter(|it| it.placement() == QueuePlacement::In(group) && !it.is_dead_letter());
         let ids = expected.map(|it| it.identity().id);
         let missing = ids.filter(|id| queues.binary_search_by_key(id, |it| it.0).is_err());
         for id in missing.collect::<Vec<_>>() {
-            self.check_queue(cx, id, group);
+            Locator::new(self.store, self.calls, self.directory).check_queue(cx, id, group);
         }
         for (id, _) in queues.iter().filter(|(_, is_frozen)| *is_frozen) {
-            let index = self.state.queues.index_of(*id);
+            let index = self.store.index_of(*id);
             if index.is_none_or(|it| {
-                self.is_settled(it) && self.placement(it) != QueuePlacement::In(group)
+                self.directory.is_settled(self.store, it)
+                    && self.store.placement(it) != QueuePlacement::In(group)
             }) {
-                self.order(cx, group, Order::Drop(*id), Purpose::Notice);
+                self.calls
+                    .order(cx, group, Order::Drop(*id), CallPurpose::Notice);
             }
         }
     }

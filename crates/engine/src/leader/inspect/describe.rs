@@ -8,7 +8,8 @@ use std::sync::Arc;
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::consumers::budget::Shortage;
-use crate::leader::consumers::{Conn, Consumer, Consumers};
+use crate::leader::consumers::conn::Conn;
+use crate::leader::consumers::{Consumer, Consumers};
 use crate::leader::queue::Queue;
 use crate::manage::consumers::{ConsumerInfo, ConsumerStatus, OldestUnacked};
 use crate::state::queues::Queues;

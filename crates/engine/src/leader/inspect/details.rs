@@ -43,7 +43,7 @@ impl Inspector<'_> {
         let mut details = ExplanationDetails {
             is_dead_letter_queue: queue.is_dead_letter(),
             awaits_handover: queue.awaits_handover,
-            is_at_unacked_share: !self.consumers.budgets.leases.allows(queue, None),
+            is_at_unacked_share: !self.leases.allows(queue, None),
             reached_limit: queue.reached_limit(),
             memory: self.memory(index),
             restriction: self.restriction(index),

@@ -4,8 +4,8 @@ use tanda_model::ids::QueueIndex;
 
 use super::Inspector;
 use super::details::VISITS_MAX;
-use crate::leader::consumers::Conn;
 use crate::leader::consumers::budget::Shortage;
+use crate::leader::consumers::conn::Conn;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::Found;

@@ -1,5 +1,6 @@
 //! Read-only views of the leader: statistics, listings, explanations and invariant checks.
 
+pub(crate) mod consistency;
 pub(crate) mod consumers;
 mod describe;
 pub(crate) mod details;
@@ -11,22 +12,25 @@ pub(crate) mod metrics;
 pub(crate) mod routes;
 mod sampler;
 pub(crate) mod stats;
-pub(crate) mod throttle_list;
 pub(crate) mod throttles;
 
 use tanda_routing::Topology;
 
+use crate::EngineConfig;
 use crate::leader::agenda::Agenda;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
+use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::key_limits::KeyLimits;
 use crate::leader::pressure::Pressure;
 use crate::leader::queue::Queue;
 use crate::leader::quota::Quotas;
+use crate::leader::routing::RouteScratch;
 use crate::leader::routing::traffic::Traffic;
+use crate::leader::store::QueueStore;
+use crate::leader::store::lease_budget::LeaseBudget;
 use crate::state::queues::Queues;
 use crate::throttle::registry::Throttles;
-use crate::{Engine, EngineConfig};
 
 pub(crate) struct Inspector<'a> {
     config: &'a EngineConfig,
@@ -40,22 +44,31 @@ pub(crate) struct Inspector<'a> {
     agenda: &'a Agenda,
     pressure: &'a Pressure,
     deleted_queues: &'a DeletedQueues,
+    leases: &'a LeaseBudget,
 }
 
-impl Engine {
-    pub(crate) const fn inspector(&self) -> Inspector<'_> {
-        Inspector {
-            config: &self.config,
-            queues: &self.state.queues,
-            consumers: &self.consumers,
-            throttles: &self.throttles,
-            quotas: &self.quotas,
-            key_limits: &self.key_limits,
-            topology: &self.state.topology,
-            traffic: &self.routes.traffic,
-            agenda: &self.agenda,
-            pressure: &self.pressure,
-            deleted_queues: &self.deleted_queues,
+impl<'a> Inspector<'a> {
+    pub(crate) const fn new(
+        store: &'a QueueStore,
+        consumers: &'a Consumers,
+        throttles: &'a Throttles,
+        inbound: &'a Inbound,
+        routes: &'a RouteScratch,
+        deleted_queues: &'a DeletedQueues,
+    ) -> Self {
+        Self {
+            config: &store.config,
+            queues: &store.state.queues,
+            consumers,
+            throttles,
+            quotas: &store.quotas,
+            key_limits: &inbound.key_limits,
+            topology: &store.state.topology,
+            traffic: &routes.traffic,
+            agenda: &store.agenda,
+            pressure: &store.pressure,
+            deleted_queues,
+            leases: &store.leases,
         }
     }
 }

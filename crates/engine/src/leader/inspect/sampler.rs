@@ -1,6 +1,6 @@
 //! Samples queues for the management API, one bounded slice per request.
 
-use crate::leader::metrics::Monitor;
+use crate::leader::metrics::Metrics;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::trend::Level;
 use crate::leader::queue::found::PageReader;
@@ -30,7 +30,7 @@ pub(crate) enum Scope {
 
 pub(crate) struct Sampler<'a> {
     pub(crate) queues: &'a Queues<Queue>,
-    pub(crate) monitor: &'a Monitor,
+    pub(crate) monitor: &'a Metrics,
     pub(crate) group: crate::GroupId,
     pub(crate) storage: &'a mut Storage,
     pub(crate) journal: &'a mut dyn Journal,

@@ -7,6 +7,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::Inspector;
 use crate::leader::queue::throttled::BucketRef;
+use crate::manage::throttles::{Reply, Request};
 use crate::throttle::buckets::{Bucket, BucketKey};
 use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
@@ -228,6 +229,11 @@ impl Inspector<'_> {
             .collect();
         summaries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         summaries
+    }
+
+    pub(crate) fn list_throttles(&self, request: Request) -> Reply {
+        let Request::ListThrottles(list) = request;
+        Reply::ListThrottles(self.throttles_after(list.after.as_deref(), list.limit))
     }
 }
 

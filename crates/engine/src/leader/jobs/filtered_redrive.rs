@@ -9,21 +9,23 @@ use tanda_model::ids::QueueIndex;
 
 use super::SliceResult;
 use super::filter::{Matcher, state_of};
-use super::redrive::{Candidates, Redrive};
+use super::redrive::{Candidates, Redrive, Redriver};
 use super::relayed::Relayed;
 use super::scan::{Scan, WINDOW_MESSAGES};
-use super::transfer::Transfer;
+use super::transfer::{Transfer, Transfers};
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::pager::LoadedPage;
 use crate::leader::queue::Queue;
 use crate::leader::queue::extract::{Extracted, Extractor};
 use crate::leader::queue::found::Found;
+use crate::leader::store::QueueStore;
+use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::x_death::origin::Origins;
 use crate::manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveStep, Reply, Skip};
 use crate::state::queue::entries::{Flags, Location};
 use crate::state::queues::Queues;
-use crate::{AdminReply, Content, Engine, Reclassify, ReplyTo};
+use crate::{AdminReply, Content, Reclassify, ReplyTo};
 
 /// A step ends once it has loaded this many pages.
 const LOADED_PAGES_MAX: usize = 256;
@@ -87,16 +89,16 @@ impl Redriving {
         }
     }
 
-    pub(crate) fn slice(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> SliceResult {
-        let queue = engine.state.queues.at_mut(self.from);
+    pub(crate) fn slice(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> SliceResult {
+        let queue = parts.store.queue_mut(self.from);
         while let Some(slot) = self.to_parent.held_for_redrive.pop_front() {
             queue.put_back(slot);
         }
         let result = match self.is_over {
-            true => self.finish(engine, cx),
-            false => self.move_some(engine, cx),
+            true => self.finish(parts, cx),
+            false => self.move_some(parts, cx),
         };
-        engine.touch(self.from);
+        parts.store.touch(self.from);
         result
     }
 
@@ -117,10 +119,10 @@ impl Redriving {
         Reply::RedriveStep(Ok(progress)).into()
     }
 
-    fn move_some(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> SliceResult {
-        let queue = engine.state.queues.at_mut(self.from);
+    fn move_some(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> SliceResult {
+        let queue = parts.store.state.queues.at_mut(self.from);
         // The window holds every message, so that `examined` shows the progress.
-        match (self.scan).begin_slice(cx, queue, &mut engine.storage, &Filter::default()) {
+        match (self.scan).begin_slice(cx, queue, &mut parts.store.storage, &Filter::default()) {
             Ok(true) => {}
             Ok(false) => return SliceResult::More,
             Err(error) => {
@@ -128,9 +130,14 @@ impl Redriving {
                 return SliceResult::done(self.reply(Some(error)));
             }
         }
-        self.is_over = self.visit_some(engine, cx);
+        self.is_over = self.visit_some(parts, cx);
         let batch = core::mem::take(&mut self.batch);
-        let result = engine.move_or_classify(cx, self.from, batch, &mut self.to_parent);
+        let result = Redriver::new(parts.store, parts.throttles).move_or_classify(
+            cx,
+            self.from,
+            batch,
+            &mut self.to_parent,
+        );
         // A step has either a parent or other destinations.
         self.relayed
             .take_letters()
@@ -138,15 +145,15 @@ impl Redriving {
     }
 
     /// Returns true at the end of the step.
-    fn visit_some(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> bool {
+    fn visit_some(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> bool {
         while self.moved + self.to_parent.done.redriven + self.batch.len() + self.relayed.len()
             < self.request.count
-            && let Some(found) = self.scan.current(engine.state.queues.at_mut(self.from))
+            && let Some(found) = self.scan.current(parts.store.queue_mut(self.from))
         {
             if self.scan.is_slice_over() || self.batch.is_full() || self.relayed.is_full() {
                 return self.scan.is_last_slice();
             }
-            match self.visit(engine, cx, &found) {
+            match self.visit(parts, cx, &found) {
                 Ok(()) | Err(Stay::Filtered) => {}
                 Err(Stay::Skipped(reason, to)) => {
                     *self.progress.skipped.entry((reason, to)).or_default() += 1;
@@ -155,13 +162,18 @@ impl Redriving {
                 Err(Stay::EndOfStep) => return true,
             }
             self.progress.examined += 1;
-            self.scan.advance(engine.state.queues.at_mut(self.from));
+            self.scan.advance(parts.store.queue_mut(self.from));
         }
         true
     }
 
-    fn visit(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, found: &Found) -> Result<(), Stay> {
-        let (queues, filter) = (&engine.state.queues, &self.request.filter);
+    fn visit(
+        &mut self,
+        parts: &mut Transfers<'_>,
+        cx: &mut Cx<'_>,
+        found: &Found,
+    ) -> Result<(), Stay> {
+        let (queues, filter) = (&parts.store.state.queues, &self.request.filter);
         let queue = queues.at(self.from);
         if !Matcher(filter).matches_metadata(
             queue,
@@ -186,14 +198,14 @@ impl Redriving {
             return Err(Stay::Skipped(Skip::InUse, None));
         }
         match parent {
-            Some((index, name)) => self.return_to_parent(engine, cx, found, (index, &name)),
-            None => self.transfer(engine, cx, found, content),
+            Some((index, name)) => self.return_to_parent(parts, cx, found, (index, &name)),
+            None => self.transfer(parts, cx, found, content),
         }
     }
 
     fn return_to_parent(
         &mut self,
-        engine: &mut Engine,
+        parts: &mut Transfers<'_>,
         cx: &mut Cx<'_>,
         found: &Found,
         to: (QueueIndex, &str),
@@ -202,7 +214,7 @@ impl Redriving {
             messages: 1,
             bytes: 0,
         };
-        self.check_destination(engine, to, load)?;
+        self.check_destination(parts.store, to, load)?;
         let is_unclassified = Flags::from_bits(found.message.flags).has(Flags::UNCLASSIFIED);
         if is_unclassified && self.request.reclassify == Reclassify::None {
             return Err(Stay::Skipped(Skip::Unclassified, None));
@@ -211,11 +223,11 @@ impl Redriving {
             self.count(to.1, load);
             return Ok(());
         }
-        let slot = self.take(engine, cx, found)?;
-        let queue = engine.state.queues.at_mut(self.from);
+        let slot = self.take(parts, cx, found)?;
+        let queue = parts.store.queue_mut(self.from);
         let is_delayed = queue.entries.at(slot).location == Location::Delayed;
         queue.hold_for_redrive(slot, queue.due(slot).filter(|_| is_delayed));
-        let queues = &engine.state.queues;
+        let queues = &parts.store.state.queues;
         let (from, to) = (queues.at(self.from), queues.at(to.0));
         self.batch.push(from, to, slot, self.request.reclassify);
         Ok(())
@@ -223,7 +235,7 @@ impl Redriving {
 
     fn transfer(
         &mut self,
-        engine: &mut Engine,
+        parts: &mut Transfers<'_>,
         cx: &mut Cx<'_>,
         found: &Found,
         content: Content<'_>,
@@ -232,36 +244,37 @@ impl Redriving {
         let name = self.request.to.clone().or_else(latest);
         let name = name.ok_or(Stay::Skipped(Skip::NoDestination, None))?;
         let skipped = |reason| Stay::Skipped(reason, Some(name.clone()));
-        let queue = engine.state.queues.at(self.from);
-        let index = engine.state.queues.find_in(queue.identity().vhost, &name);
-        if engine.is_elsewhere(index) {
-            return self.relay(engine, cx, found, content, name);
+        let queue = parts.store.queue(self.from);
+        let index = parts.store.find_in(queue.identity().vhost, &name);
+        if parts.store.lookup().is_elsewhere(index) {
+            return self.relay(parts, cx, found, content, name);
         }
         let to = (index.ok_or_else(|| skipped(Skip::Missing))?, name.as_str());
         let load = Load {
             messages: 1,
             bytes: content.payload().map_or(0, |it| it.len() as u64),
         };
-        self.check_destination(engine, to, load)?;
+        self.check_destination(parts.store, to, load)?;
         self.scan.charge_transfer();
         let transfer = Transfer::new(cx.now, queue, found, content, &name);
-        transfer.check(engine, to.0).map_err(skipped)?;
+        transfer.check(parts.store, to.0).map_err(skipped)?;
         let bytes = transfer.content_bytes() as u64;
-        let mut moved = engine.quotas.plan_move(queue, bytes);
-        let destination = engine.state.queues.at_mut(to.0);
-        let fits = engine
+        let mut moved = parts.store.quotas.plan_move(queue, bytes);
+        let destination = parts.store.state.queues.at_mut(to.0);
+        let fits = parts
+            .store
             .quotas
             .check_bytes(destination, bytes, Some(&mut moved));
         fits.map_err(|_limited| skipped(Skip::Full))?;
         if self.request.dry_run.is_none() {
             // A move needs no memory, and may let a consumer end a shortage of it.
-            let is_full = engine.space.is_full && !engine.space.lacks_only_memory;
+            let is_full = parts.store.space.is_full && !parts.store.space.lacks_only_memory;
             if is_full || !cx.journal.has_room_for(transfer.content_bytes()) {
                 self.progress.failure = Some(BrowseError::Storage);
                 return Err(Stay::EndOfStep);
             }
-            let slot = self.take(engine, cx, found)?;
-            transfer.commit(engine, cx, (self.from, to.0), slot);
+            let slot = self.take(parts, cx, found)?;
+            transfer.commit(parts, cx, (self.from, to.0), slot);
         }
         self.count(&name, load);
         Ok(())
@@ -269,7 +282,7 @@ impl Redriving {
 
     fn relay(
         &mut self,
-        engine: &mut Engine,
+        parts: &mut Transfers<'_>,
         cx: &mut Cx<'_>,
         found: &Found,
         content: Content<'_>,
@@ -285,9 +298,9 @@ impl Redriving {
         self.scan.charge_transfer();
         let slot = match self.request.dry_run {
             Some(_) => None,
-            None => Some(self.take(engine, cx, found)?),
+            None => Some(self.take(parts, cx, found)?),
         };
-        let queue = engine.state.queues.at_mut(self.from);
+        let queue = parts.store.queue_mut(self.from);
         let transfer = Transfer::new(cx.now, queue, found, content, &name);
         let bytes = content.payload().map_or(0, |it| it.len() as u64);
         self.relayed
@@ -298,11 +311,11 @@ impl Redriving {
     /// Takes the fates of the messages that went to other groups.
     pub(crate) fn on_relayed(
         &mut self,
-        engine: &mut Engine,
+        store: &mut QueueStore,
         cx: &mut Cx<'_>,
         fates: impl Iterator<Item = Fate>,
     ) {
-        for (name, result) in self.relayed.finish(engine, cx, self.from, fates) {
+        for (name, result) in self.relayed.finish(store, cx, self.from, fates) {
             match result {
                 Ok(load) => self.count(&name, load),
                 Err(Some(reason)) => {
@@ -326,59 +339,35 @@ impl Redriving {
         })
     }
 
-    fn check_destination(
-        &mut self,
-        engine: &Engine,
-        (index, name): (QueueIndex, &str),
-        mut added: Load,
-    ) -> Result<(), Stay> {
-        let is_permitted = self.is_permitted(name)?;
-        added.messages += self.batch.len();
-        if let Some(earlier) = &self.request.dry_run {
-            for moved in [earlier, &self.progress.moved] {
-                added.add(moved.get(name).copied().unwrap_or_default());
-            }
-        }
-        let queue = engine.state.queues.at(index);
-        // A queue and its dead-letter queue are one user of memory.
-        let queues = &engine.state.queues;
-        let may_move =
-            queues.dedup_owner(self.from) == index || engine.pressure.allows_move(queues, index);
-        let reason = if !is_permitted {
-            Skip::Forbidden
-        } else if index == self.from || queue.is_dead_letter() {
-            Skip::Refused
-        } else if !queue.has_room_for(added) || !may_move {
-            Skip::Full
-        } else {
-            return Ok(());
-        };
-        Err(Stay::Skipped(reason, Some(name.to_owned())))
-    }
-
     /// Takes a message out of its lane or list, loading its page first.
-    fn take(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, found: &Found) -> Result<u32, Stay> {
+    fn take(
+        &mut self,
+        parts: &mut Transfers<'_>,
+        cx: &mut Cx<'_>,
+        found: &Found,
+    ) -> Result<u32, Stay> {
         let Some(slot) = found.slot else {
             if self.loaded.len() >= LOADED_PAGES_MAX {
                 return Err(Stay::EndOfStep);
             }
             self.scan.charge_disk();
             if let Some(page) = found.mixed_page {
-                let slots = engine.pager().load_mixed(cx, self.from, page);
+                let slots = parts.store.pager().load_mixed(cx, self.from, page);
                 return Err(slots.map_or(Stay::Skipped(Skip::Unreadable, None), |_| Stay::Again));
             }
             let page =
-                engine
+                parts
+                    .store
                     .pager()
                     .load_page_of(cx, self.from, found.lane, found.message.position);
             let page = page.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
             self.loaded.push(page);
             return Err(Stay::Again);
         };
-        let queue = engine.state.queues.at_mut(self.from);
+        let queue = parts.store.queue_mut(self.from);
         match self.extractor.take(queue, slot) {
             Extracted::Taken => {
-                engine.gate().unwake(cx.now, self.from, slot);
+                ThrottleGate::new(parts.store, parts.throttles).unwake(cx.now, self.from, slot);
                 Ok(slot)
             }
             Extracted::Later => {
@@ -398,14 +387,44 @@ impl Redriving {
             .add(load);
     }
 
-    fn finish(&mut self, engine: &mut Engine, cx: &mut Cx<'_>) -> SliceResult {
+    fn finish(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> SliceResult {
         for _ in 0..READS_MAX {
             let Some(page) = self.loaded.pop() else {
-                self.progress.next = self.scan.close(engine.state.queues.at_mut(self.from));
+                self.progress.next = self.scan.close(parts.store.queue_mut(self.from));
                 return SliceResult::done(self.reply(None));
             };
-            engine.pager().page_out_rest(cx, self.from, &page);
+            parts.store.pager().page_out_rest(cx, self.from, &page);
         }
         SliceResult::More
+    }
+
+    fn check_destination(
+        &mut self,
+        store: &QueueStore,
+        (index, name): (QueueIndex, &str),
+        mut added: Load,
+    ) -> Result<(), Stay> {
+        let is_permitted = self.is_permitted(name)?;
+        added.messages += self.batch.len();
+        if let Some(earlier) = &self.request.dry_run {
+            for moved in [earlier, &self.progress.moved] {
+                added.add(moved.get(name).copied().unwrap_or_default());
+            }
+        }
+        let queue = store.state.queues.at(index);
+        // A queue and its dead-letter queue are one user of memory.
+        let queues = &store.state.queues;
+        let may_move =
+            queues.dedup_owner(self.from) == index || store.pressure.allows_move(queues, index);
+        let reason = if !is_permitted {
+            Skip::Forbidden
+        } else if index == self.from || queue.is_dead_letter() {
+            Skip::Refused
+        } else if !queue.has_room_for(added) || !may_move {
+            Skip::Full
+        } else {
+            return Ok(());
+        };
+        Err(Stay::Skipped(reason, Some(name.to_owned())))
     }
 }

@@ -1,29 +1,36 @@
 //! Long operations that run in slices: peek, redrive, purge, search, statistics and listings.
 
+pub(crate) mod explain;
 mod filter;
 mod filtered_redrive;
-mod find;
 mod peek;
 mod purge;
 pub(crate) mod redrive;
 mod relayed;
-mod requests;
 mod scan;
 pub(crate) mod start;
 mod transfer;
 
+use self::explain::{Explainer, Search};
 use self::filtered_redrive::Redriving;
-use self::find::Search;
 use self::peek::Peeking;
-use self::purge::Purge;
-use self::redrive::{Candidates, Redrive};
+use self::purge::{Purge, Purger};
+use self::redrive::{Candidates, Redrive, Redriver};
+use self::transfer::Transfers;
+use crate::leader::cleanup::DeletedQueues;
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::enqueue::Inbound;
+use crate::leader::inspect::Inspector;
 use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::{FairnessKeyWalk, QueueWalk};
 use crate::leader::inspect::throttles::BucketWalk;
+use crate::leader::routing::RouteScratch;
+use crate::leader::store::QueueStore;
 use crate::manage::browse;
 use crate::manage::browse::BrowseError;
-use crate::{AdminReply, Engine, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
+use crate::throttle::registry::Throttles;
+use crate::{AdminReply, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
 /// A long operation and the destination of its reply.
 #[derive(Debug)]
@@ -69,17 +76,19 @@ impl SliceResult {
     }
 }
 
-impl Engine {
-    /// Runs one slice of the next job.
-    pub(crate) fn run_jobs(&mut self, cx: &mut Cx<'_>) {
-        let Some(mut job) = self.agenda.jobs.pop_front() else {
-            return;
-        };
-        let sliced = self.job_slice(cx, &mut job);
-        self.continue_job(cx, job, sliced);
-    }
+/// Runs one slice of a job.
+#[derive(derive_more::Constructor)]
+pub(crate) struct JobRunner<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    inbound: &'a mut Inbound,
+    routes: &'a RouteScratch,
+    deleted_queues: &'a DeletedQueues,
+}
 
-    fn job_slice(&mut self, cx: &mut Cx<'_>, job: &mut Job) -> SliceResult {
+impl JobRunner<'_> {
+    pub(crate) fn job_slice(&mut self, cx: &mut Cx<'_>, job: &mut Job) -> SliceResult {
         if let Work::List(walk) = &mut job.work {
             return SliceResult::of(self.inspector().list_slice(walk));
         }
@@ -89,15 +98,24 @@ impl Engine {
         if let Work::Buckets(walk) = &mut job.work {
             return SliceResult::of(self.inspector().bucket_slice(cx.now, walk));
         }
-        let Some(index) = job.queue.and_then(|id| self.state.queues.index_of(id)) else {
+        let Some(index) = job.queue.and_then(|id| self.store.index_of(id)) else {
             return SliceResult::done(job.abandoned());
         };
         let reply = match &mut job.work {
-            Work::Redrive(work) => return self.redrive_slice(cx, index, work),
-            Work::RedriveStep(step) => return step.slice(self, cx),
-            Work::Peek(peek) => peek.slice(cx, &mut self.state.queues, &mut self.storage, index),
-            Work::Purge(work) => self.purge_slice(cx, index, work),
-            Work::Find(search) => self.find_slice(cx, index, search),
+            Work::Redrive(work) => {
+                return Redriver::new(self.store, self.throttles).redrive_slice(cx, index, work);
+            }
+            Work::RedriveStep(step) => return step.slice(&mut self.transfers(), cx),
+            Work::Peek(peek) => peek.slice(
+                cx,
+                &mut self.store.state.queues,
+                &mut self.store.storage,
+                index,
+            ),
+            Work::Purge(work) => {
+                Purger::new(self.store, self.throttles).purge_slice(cx, index, work)
+            }
+            Work::Find(search) => self.explainer().find_slice(cx, index, search),
             Work::Stats(walk) => self.inspector().stats_slice(index, walk),
             Work::List(walk) => self.inspector().list_slice(walk),
             Work::ListOf(walk) => self.inspector().list_of_slice(walk),
@@ -106,19 +124,30 @@ impl Engine {
         SliceResult::of(reply)
     }
 
-    /// Runs the first slice immediately and queues the job if it is not done.
-    pub(crate) fn start_job(&mut self, cx: &mut Cx<'_>, mut job: Job) {
-        let sliced = self.job_slice(cx, &mut job);
-        self.continue_job(cx, job, sliced);
+    fn inspector(&self) -> Inspector<'_> {
+        Inspector::new(
+            self.store,
+            self.consumers,
+            self.throttles,
+            self.inbound,
+            self.routes,
+            self.deleted_queues,
+        )
     }
 
-    fn continue_job(&mut self, cx: &mut Cx<'_>, job: Job, sliced: SliceResult) {
-        match sliced {
-            SliceResult::Done(reply) => self.answer(cx, job.reply, *reply),
-            SliceResult::Ask(candidates) => self.classify_dead_letters(job, candidates),
-            SliceResult::Relay(letters) => self.relay_redrive(cx, job, letters),
-            SliceResult::More => self.agenda.jobs.push_back(job),
-        }
+    fn transfers(&mut self) -> Transfers<'_> {
+        Transfers::new(self.store, self.consumers, self.throttles, self.inbound)
+    }
+
+    fn explainer(&mut self) -> Explainer<'_> {
+        Explainer::new(
+            self.store,
+            self.consumers,
+            self.throttles,
+            self.inbound,
+            self.routes,
+            self.deleted_queues,
+        )
     }
 }
 
@@ -135,6 +164,15 @@ impl Job {
             Work::List(_) => AdminReply::Queues(Vec::new()),
             Work::ListOf(_) => AdminReply::QueuesOf(Ok(Vec::new())),
             Work::Buckets(_) => AdminReply::Throttle(Err(ThrottleNotFound)),
+        }
+    }
+
+    /// A job that belongs to no queue.
+    pub(crate) const fn global(reply: ReplyTo, work: Work) -> Self {
+        Self {
+            reply,
+            queue: None,
+            work,
         }
     }
 }

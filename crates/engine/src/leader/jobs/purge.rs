@@ -2,15 +2,17 @@
 
 use tanda_model::ids::QueueIndex;
 
-use super::{Job, Work};
-use crate::leader::context::{Cx, reply_after};
-use crate::leader::paging::{Next, READS_MAX, TakeResult};
+use crate::AdminReply;
+use crate::leader::context::Cx;
+use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
+use crate::leader::paging::READS_MAX;
 use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::extract::{Extracted, Extractor};
 use crate::leader::queue::ordering::PurgeCursor;
 use crate::leader::queue::picks::LaneWalk;
+use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
-use crate::{AdminReply, Engine, PurgeQueueError, ReplyTo, VhostId};
+use crate::throttle::registry::Throttles;
 
 /// Maximum lanes, groups and delayed messages (each) visited per slice.
 const VISITS_MAX: u32 = 16 * 1024;
@@ -19,16 +21,16 @@ const VISITS_MAX: u32 = 16 * 1024;
 /// requested.
 #[derive(Debug)]
 pub(crate) struct Purge {
-    limit: u64,
-    done: u64,
-    purged_for: PurgedFor,
-    round: Round,
+    pub(super) limit: u64,
+    pub(super) done: u64,
+    pub(super) purged_for: PurgedFor,
+    pub(super) round: Round,
 }
 
 /// One scan of all the queue's lists. Messages may move between lists between slices, so rounds
 /// repeat until one finds nothing.
 #[derive(Debug, Default)]
-struct Round {
+pub(super) struct Round {
     slices: u32,
     found: u64,
     groups: PurgeCursor,
@@ -40,7 +42,7 @@ struct Round {
 
 /// Selects the reply variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum PurgedFor {
+pub(super) enum PurgedFor {
     /// Fila, or an operator.
     Operator,
     /// AMQP or FireMQ.
@@ -57,54 +59,16 @@ impl Purge {
     }
 }
 
-impl Engine {
-    /// Purges a queue for Fila or an operator.
-    pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
-        match self.state.queues.find_in(vhost, name) {
-            None => self.answer(cx, to, AdminReply::Purged(Err(PurgeQueueError::NotFound))),
-            Some(index) if self.check_owner(index, to.conn).is_err() => {
-                self.answer(cx, to, AdminReply::Purged(Err(PurgeQueueError::Exclusive)));
-            }
-            Some(index) => {
-                let job = self.purge_job(to, index, PurgedFor::Operator);
-                self.agenda.jobs.push_back(job);
-            }
-        }
-    }
+/// Removes the messages of a [`Purge`].
+#[derive(derive_more::Constructor)]
+pub(crate) struct Purger<'a> {
+    store: &'a mut QueueStore,
+    throttles: &'a mut Throttles,
+}
 
-    /// Purges a queue for AMQP or FireMQ.
-    pub(crate) fn purge_named(&mut self, cx: &mut Cx<'_>, to: ReplyTo, name: (VhostId, &str)) {
-        match self.named_queue(to.conn, name) {
-            Err(error) => {
-                let after = self.catalog_lsn;
-                reply_after(cx, to, after, AdminReply::QueuePurged(Err(error)));
-            }
-            Ok(index) => {
-                self.catch_up(cx, index);
-                let job = self.purge_job(to, index, PurgedFor::Amqp);
-                self.start_job(cx, job);
-            }
-        }
-    }
-
-    /// Messages published later are not purged.
-    fn purge_job(&self, reply: ReplyTo, index: QueueIndex, purged_for: PurgedFor) -> Job {
-        let queue = self.state.queues.at(index);
-        let work = Work::Purge(Purge {
-            limit: queue.next_position(),
-            done: 0,
-            purged_for,
-            round: Round::default(),
-        });
-        Job {
-            reply,
-            queue: Some(queue.identity().id),
-            work,
-        }
-    }
-
+impl Purger<'_> {
     /// Deletes one slice of messages; returns the reply when done.
-    pub(crate) fn purge_slice(
+    pub(super) fn purge_slice(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -115,8 +79,8 @@ impl Engine {
         let is_over = self.find_purged(cx, index, &mut work.round, work.limit, &mut slots);
         work.round.found += slots.len() as u64;
         work.done += slots.len() as u64;
-        self.remove_all(cx, index, &slots);
-        self.touch(index);
+        self.store.messages().remove_all(cx, index, &slots);
+        self.store.touch(index);
         if !is_over {
             return None;
         }
@@ -135,11 +99,11 @@ impl Engine {
         slots: &mut Vec<Slot>,
     ) -> bool {
         (round.groups.visits, round.lanes.visits) = (VISITS_MAX, VISITS_MAX);
-        let most = self.config.slice();
+        let most = self.store.config.slice();
         if !self.purge_mixed_pages(cx, index, round, limit, slots) {
             return false;
         }
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         while slots.len() < most
             && let Some(slot) =
                 queue
@@ -150,14 +114,16 @@ impl Engine {
         }
         let (mut next, mut reads) = (Next::Any(&mut round.lanes), READS_MAX);
         while slots.len() < most {
-            match self.take_ready(cx, index, limit, &mut next, &mut reads) {
+            match Evictor::new(self.store, self.throttles)
+                .take_ready(cx, index, limit, &mut next, &mut reads)
+            {
                 TakeResult::Message(slot) => slots.push(slot),
                 TakeResult::Nothing => break,
                 TakeResult::OutOfReads => return false,
             }
         }
         let mut visits = VISITS_MAX;
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         while slots.len() < most
             && let Some(slot) =
                 queue.take_delayed_after(&mut round.delayed_after, limit, &mut visits)
@@ -185,21 +151,20 @@ impl Engine {
     ) -> bool {
         for _ in 0..READS_MAX {
             let next = self
-                .state
-                .queues
-                .at(index)
+                .store
+                .queue(index)
                 .mixed
                 .after(round.pages_after)
                 .next();
             let Some((id, first)) = next.map(|page| (page.id, page.first)) else {
                 return true;
             };
-            if slots.len() >= self.config.slice() {
+            if slots.len() >= self.store.config.slice() {
                 break;
             }
             round.pages_after = id;
-            let loaded = (first < limit).then(|| self.pager().load_mixed(cx, index, id));
-            let queue = self.state.queues.at_mut(index);
+            let loaded = (first < limit).then(|| self.store.pager().load_mixed(cx, index, id));
+            let queue = self.store.queue_mut(index);
             slots.extend(loaded.flatten().into_iter().flatten().filter(|slot| {
                 queue.entries.at(*slot).position < limit
                     && Extractor::default().take(queue, *slot) == Extracted::Taken

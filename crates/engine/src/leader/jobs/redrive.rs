@@ -7,34 +7,37 @@ use tanda_model::ids::QueueIndex;
 use super::{Job, SliceResult, Work};
 use crate::leader::classify;
 use crate::leader::classify::{
-    ClassifiedRecord, Faulted, JOB_BYTES, JOB_CALLS, MessageRef, NewValues, no_result, with_content,
+    ClassifiedRecord, Classifier, Faulted, JOB_BYTES, JOB_CALLS, MessageRef, NewValues, no_result,
+    with_content,
 };
 use crate::leader::context::Cx;
-use crate::leader::paging::{Next, READS_MAX, TakeResult};
+use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
+use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
-use crate::leader::script::Purpose;
+use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::{Flags, Slot};
+use crate::throttle::registry::Throttles;
 use crate::{
-    AdminReply, Classification, Content, Engine, EnqueueCall, MessageId, Millis, Reclassify,
-    Redriven, ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
+    AdminReply, Classification, Content, EnqueueCall, MessageId, Millis, Reclassify, Redriven,
+    ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
 };
 
 /// A dead letter held by a redrive.
 #[derive(Debug)]
 pub(crate) struct Candidate {
-    slot: Slot,
+    pub(crate) slot: Slot,
     id: MessageId,
     /// A script must classify it first.
-    needs_script: bool,
+    pub(crate) needs_script: bool,
 }
 
 /// Dead letters held until a script has run.
 #[derive(Debug, Default)]
 pub(crate) struct Candidates {
-    list: Vec<Candidate>,
+    pub(crate) list: Vec<Candidate>,
     /// The script calls that they need, and the content bytes of those.
     calls: usize,
     bytes: usize,
@@ -118,14 +121,21 @@ struct Rerun<'a> {
     version: u64,
 }
 
-impl Engine {
-    pub(crate) fn redrive_slice(
+/// Moves the messages of a [`Redrive`].
+#[derive(derive_more::Constructor)]
+pub(crate) struct Redriver<'a> {
+    store: &'a mut QueueStore,
+    throttles: &'a mut Throttles,
+}
+
+impl Redriver<'_> {
+    pub(super) fn redrive_slice(
         &mut self,
         cx: &mut Cx<'_>,
         from: QueueIndex,
         work: &mut Redrive,
     ) -> SliceResult {
-        let Some(to) = self.state.queues.source_of(from) else {
+        let Some(to) = self.store.state.queues.source_of(from) else {
             return SliceResult::done(AdminReply::Redriven(Ok(work.done)));
         };
         if work.is_over {
@@ -138,7 +148,7 @@ impl Engine {
                 break;
             }
             // Overfilling a drop-head queue would drop confirmed messages.
-            let source = self.state.queues.at(to);
+            let source = self.store.queue(to);
             let max = source.config().max_length;
             if max.is_some_and(|max| source.depth() + candidates.len() >= max.messages) {
                 finished = true;
@@ -152,7 +162,7 @@ impl Engine {
                     break;
                 }
             };
-            let queue = self.state.queues.at_mut(from);
+            let queue = self.store.queue_mut(from);
             queue.hold_for_redrive(slot, due);
             let unclassified = queue.entries.at(slot).flags.has(Flags::UNCLASSIFIED);
             if unclassified && work.reclassify == Reclassify::None {
@@ -160,7 +170,7 @@ impl Engine {
                 work.held_for_redrive.push_back(slot);
                 continue;
             }
-            let queues = &self.state.queues;
+            let queues = &self.store.state.queues;
             candidates.push(queues.at(from), queues.at(to), slot, work.reclassify);
         }
         if let ask @ SliceResult::Ask(_) = self.move_or_classify(cx, from, candidates, work) {
@@ -174,7 +184,7 @@ impl Engine {
     }
 
     /// Moves candidates to their source queue, unless its script must run first.
-    pub(crate) fn move_or_classify(
+    pub(super) fn move_or_classify(
         &mut self,
         cx: &mut Cx<'_>,
         from: QueueIndex,
@@ -184,7 +194,7 @@ impl Engine {
         if candidates.calls > 0 {
             return SliceResult::Ask(candidates);
         }
-        if let Some(to) = self.state.queues.source_of(from) {
+        if let Some(to) = self.store.state.queues.source_of(from) {
             let reason = MoveReason::Redrive;
             self.redrive(cx, Move { from, to, reason }, candidates.list, None, work);
         }
@@ -199,42 +209,32 @@ impl Engine {
         limit: u64,
         reads: &mut u32,
     ) -> TakeResult<(Slot, Option<Millis>)> {
-        match self.take_ready(cx, from, limit, &mut Next::Oldest, reads) {
+        match Evictor::new(self.store, self.throttles).take_ready(
+            cx,
+            from,
+            limit,
+            &mut Next::Oldest,
+            reads,
+        ) {
             TakeResult::Message(slot) => TakeResult::Message((slot, None)),
             TakeResult::OutOfReads => TakeResult::OutOfReads,
-            TakeResult::Nothing => match self.state.queues.at_mut(from).take_first_delayed(limit) {
+            TakeResult::Nothing => match self.store.queue_mut(from).take_first_delayed(limit) {
                 Some((due, slot)) => TakeResult::Message((slot, Some(due))),
                 None => TakeResult::Nothing,
             },
         }
     }
 
-    /// Sends candidates to the source queue's script; the redrive resumes with the result.
-    pub(crate) fn classify_dead_letters(&mut self, job: Job, candidates: Candidates) {
-        let candidates = candidates.list;
-        let from = job.queue.and_then(|id| self.state.queues.index_of(id));
-        let Some((from, to)) =
-            from.and_then(|from| Some((from, self.state.queues.source_of(from)?)))
-        else {
-            return;
-        };
-        let queue = self.state.queues.at(from);
-        let asked = candidates.iter().filter(|it| it.needs_script);
-        let calls = asked.map(|it| queue.call_of(it.slot)).collect();
-        let purpose = Purpose::Redrive(Box::new(job), candidates);
-        self.send_job_of(to, ScriptTask::Enqueue(calls), purpose);
-    }
-
+    /// Returns the job, unless its queue is gone.
+    #[must_use]
     pub(crate) fn on_redrive_done(
         &mut self,
         cx: &mut Cx<'_>,
         mut job: Job,
         candidates: Vec<Candidate>,
         ran: FinishedJob<'_>,
-    ) {
-        let Some(from) = job.queue.and_then(|id| self.state.queues.index_of(id)) else {
-            return;
-        };
+    ) -> Option<Job> {
+        let from = job.queue.and_then(|id| self.store.index_of(id))?;
         let work = if let Work::RedriveStep(step) = &mut job.work {
             Some(&mut step.to_parent)
         } else if let Work::Redrive(work) = &mut job.work {
@@ -242,7 +242,7 @@ impl Engine {
         } else {
             None
         };
-        if let (Some(work), Some(to)) = (work, self.state.queues.source_of(from)) {
+        if let (Some(work), Some(to)) = (work, self.store.state.queues.source_of(from)) {
             self.redrive(
                 cx,
                 Move {
@@ -256,8 +256,9 @@ impl Engine {
             );
         }
         // The next slice checks whether more remains.
-        self.agenda.jobs.push_back(job);
-        self.touch(from);
+
+        self.store.touch(from);
+        Some(job)
     }
 
     /// Moves candidates according to their script results.
@@ -272,7 +273,7 @@ impl Engine {
         let Move { from, to, .. } = how;
         let (results, version, calls) = match ran {
             Some(FinishedJob { job, results }) => {
-                let version = classify::version_of(self.state.queues.at(to), &job.scripts);
+                let version = classify::version_of(self.store.queue(to), &job.scripts);
                 let calls: &[EnqueueCall] = match &job.task {
                     ScriptTask::Enqueue(calls) => calls,
                     ScriptTask::Check | ScriptTask::Failure(_) => &[],
@@ -299,16 +300,16 @@ impl Engine {
                 self.classify_unchanged(cx, from, it.slot, &mut record);
                 true
             };
-            debug_assert_eq!(self.state.queues.at(from).entries.at(it.slot).id, it.id);
+            debug_assert_eq!(self.store.queue(from).entries.at(it.slot).id, it.id);
             if should_move {
                 moved.push(it.slot);
             } else {
                 work.held_for_redrive.push_back(it.slot);
             }
         }
-        self.finish_classified(cx, from, &mut record);
+        Classifier::new(self.store).finish_classified(cx, from, &mut record);
 
-        self.move_all(cx, how, &moved);
+        self.store.messages().move_all(cx, how, &moved);
         let moved = moved.len() as u64;
         work.left = work.left.saturating_sub(moved);
         work.done.redriven += moved;
@@ -322,7 +323,7 @@ impl Engine {
         slot: Slot,
         record: &mut ClassifiedRecord,
     ) {
-        let queue = self.state.queues.at(from);
+        let queue = self.store.queue(from);
         if !queue.entries.at(slot).flags.has(Flags::UNCLASSIFIED) {
             return;
         }
@@ -334,7 +335,13 @@ impl Engine {
             dedup: None,
             attributes: &[],
         };
-        self.record_classified(cx, MessageRef { index: from, slot }, new, None, record);
+        Classifier::new(self.store).record_classified(
+            cx,
+            MessageRef { index: from, slot },
+            new,
+            None,
+            record,
+        );
     }
 
     /// Applies a script result to a dead letter. Returns false if it must not be moved.
@@ -351,11 +358,12 @@ impl Engine {
         record: &mut ClassifiedRecord,
         work: &mut Redrive,
     ) -> bool {
-        let queue = self.state.queues.at(from);
+        let queue = self.store.queue(from);
         let (key, weight) = queue.producers_values(slot);
         let outcome = result.and_then(|it| {
             let (key, weight, attributes) = reclassified(it, content, (&key, weight));
-            let keys = self.late_keys(to, &key, &attributes, content, &[])?;
+            let keys =
+                Classifier::new(self.store).late_keys(to, &key, &attributes, content, &[])?;
             Ok((key, weight, keys.group, attributes))
         });
         let fault = match outcome {
@@ -367,7 +375,7 @@ impl Engine {
                     dedup: None,
                     attributes: &attributes,
                 };
-                self.record_classified(
+                Classifier::new(self.store).record_classified(
                     cx,
                     MessageRef { index: from, slot },
                     new,
@@ -382,8 +390,8 @@ impl Engine {
         if fault.unreadable {
             return false;
         }
-        self.note_script_error(to, &fault.error);
-        match self.state.queues.at(to).config().script_failure {
+        Classifier::new(self.store).note_script_error(to, &fault.error);
+        match self.store.queue(to).config().script_failure {
             ScriptFailure::Reject => {
                 work.done.rejected_by_script += 1;
                 false
@@ -393,7 +401,7 @@ impl Engine {
                     version,
                     timed_out: fault.timed_out,
                 };
-                self.record_try(cx, from, slot, failed, record);
+                Classifier::new(self.store).record_try(cx, from, slot, failed, record);
                 true
             }
         }
@@ -401,13 +409,13 @@ impl Engine {
 
     /// Restores one slice of the skipped dead letters.
     fn end_redrive(&mut self, from: QueueIndex, work: &mut Redrive) -> SliceResult {
-        for _ in 0..self.config.slice() {
+        for _ in 0..self.store.config.slice() {
             let Some(slot) = work.held_for_redrive.pop_front() else {
                 break;
             };
-            self.state.queues.at_mut(from).put_back(slot);
+            self.store.queue_mut(from).put_back(slot);
         }
-        self.touch(from);
+        self.store.touch(from);
         if !work.held_for_redrive.is_empty() {
             return SliceResult::More;
         }

@@ -7,8 +7,8 @@ use tanda_model::ids::QueueIndex;
 use super::transfer::Transfer;
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS};
-use crate::leader::engine::Engine;
 use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
 use crate::manage::browse::{Load, Skip};
 use crate::state::queue::entries::Slot;
 use crate::{DeadLetterProblem, MessageId};
@@ -66,12 +66,12 @@ impl Relayed {
     /// Removes the messages that have arrived, and returns the others to their places.
     pub(super) fn finish(
         &mut self,
-        engine: &mut Engine,
+        store: &mut QueueStore,
         cx: &mut Cx<'_>,
         from: QueueIndex,
         fates: impl Iterator<Item = Fate>,
     ) -> Vec<(String, Outcome)> {
-        let (queue, mut gone) = (engine.state.queues.at_mut(from), Vec::new());
+        let (queue, mut gone) = (store.state.queues.at_mut(from), Vec::new());
         let outcomes = self
             .held
             .drain(..)
@@ -96,8 +96,8 @@ impl Relayed {
                 (name, outcome)
             });
         let outcomes = outcomes.collect();
-        engine.remove_all(cx, from, &gone);
-        engine.touch(from);
+        store.messages().remove_all(cx, from, &gone);
+        store.touch(from);
         outcomes
     }
 }

@@ -1,60 +1,204 @@
-//! Starts the jobs for peeking and redrive.
+//! Turns requests into jobs.
+
+use std::collections::VecDeque;
 
 use tanda_model::ids::QueueIndex;
 
 use super::filtered_redrive::Redriving;
 use super::peek::Peeking;
+use super::purge::{Purge, PurgedFor, Round};
+use super::redrive::Redrive;
 use super::{Job, Work};
-use crate::leader::context::Cx;
+use crate::leader::consumers::Consumers;
+use crate::leader::context::{Cx, reply_after};
+use crate::leader::delivery::Scheduler;
+use crate::leader::inspect::listing::VhostWalk;
+use crate::leader::inspect::stats::FairnessKeyWalk;
+use crate::leader::store::QueueStore;
 use crate::manage::browse::{BrowseError, RedriveSource, Reply, Request};
-use crate::{Engine, ReplyTo, VhostId};
+use crate::throttle::registry::Throttles;
+use crate::{
+    AdminReply, PurgeQueueError, QueueNotFound, Reclassify, RedriveError, ReplyTo, TopologyCode,
+    TopologyError, VhostId,
+};
 
-pub(crate) fn handle(engine: &mut Engine, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
-    let (index, work) = match request {
-        Request::Peek(peek) => match find(engine, to, peek.vhost, &peek.name) {
-            Ok(index) => {
-                let peeking = Peeking::start(engine.state.queues.at_mut(index), to, peek);
-                (index, Work::Peek(Box::new(peeking)))
-            }
-            Err(error) => return engine.answer(cx, to, Reply::Peek(Err(error)).into()),
-        },
-        Request::OpenRedrive(open) => {
-            let source = find(engine, to, open.vhost, &open.name).map(|index| {
-                let queue = engine.state.queues.at(index);
-                RedriveSource {
-                    queue: queue.identity().id,
-                    end: queue.next_position(),
-                    messages: queue.messages(),
-                }
-            });
-            return engine.answer(cx, to, Reply::OpenRedrive(source).into());
-        }
-        Request::RedriveStep(step) => {
-            let Some(index) = engine.state.queues.index_of(step.queue) else {
-                let reply = Reply::RedriveStep(Err(BrowseError::NotFound));
-                return engine.answer(cx, to, reply.into());
-            };
-            let redriving = Redriving::start(&mut engine.state.queues, index, to, step);
-            (index, Work::RedriveStep(Box::new(redriving)))
-        }
-    };
-    // Queued, so that a pass runs one slice however many requests arrive together.
-    engine.agenda.jobs.push_back(Job {
-        reply: to,
-        queue: Some(engine.state.queues.at(index).identity().id),
-        work,
-    });
+/// Checks a request, and creates its job.
+#[derive(derive_more::Constructor)]
+pub(crate) struct JobStarter<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    jobs: &'a mut VecDeque<Job>,
 }
 
-fn find(
-    engine: &Engine,
-    to: ReplyTo,
-    vhost: VhostId,
-    name: &str,
-) -> Result<QueueIndex, BrowseError> {
-    let found = engine.state.queues.find_in(vhost, name);
-    let index = found.ok_or(BrowseError::NotFound)?;
-    let owned = engine.check_owner(index, to.conn);
-    owned.map_err(|_locked| BrowseError::Exclusive)?;
-    Ok(index)
+impl JobStarter<'_> {
+    pub(crate) fn on_browse_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
+        let (index, work) = match request {
+            Request::Peek(peek) => match self.find_browsed(to, peek.vhost, &peek.name) {
+                Ok(index) => {
+                    let peeking = Peeking::start(self.store.queue_mut(index), to, peek);
+                    (index, Work::Peek(Box::new(peeking)))
+                }
+                Err(error) => return cx.answer(to, Reply::Peek(Err(error)).into()),
+            },
+            Request::OpenRedrive(open) => {
+                let source = self.find_browsed(to, open.vhost, &open.name).map(|index| {
+                    let queue = self.store.queue(index);
+                    RedriveSource {
+                        queue: queue.identity().id,
+                        end: queue.next_position(),
+                        messages: queue.messages(),
+                    }
+                });
+                return cx.answer(to, Reply::OpenRedrive(source).into());
+            }
+            Request::RedriveStep(step) => {
+                let Some(index) = self.store.index_of(step.queue) else {
+                    let reply = Reply::RedriveStep(Err(BrowseError::NotFound));
+                    return cx.answer(to, reply.into());
+                };
+                let redriving = Redriving::start(&mut self.store.state.queues, index, to, step);
+                (index, Work::RedriveStep(Box::new(redriving)))
+            }
+        };
+        // Queued, so that a pass runs one slice however many requests arrive together.
+        self.jobs.push_back(Job {
+            reply: to,
+            queue: Some(self.store.queue(index).identity().id),
+            work,
+        });
+    }
+
+    fn find_browsed(
+        &self,
+        to: ReplyTo,
+        vhost: VhostId,
+        name: &str,
+    ) -> Result<QueueIndex, BrowseError> {
+        let found = self.store.find_in(vhost, name);
+        let index = found.ok_or(BrowseError::NotFound)?;
+        let owned = self.store.lookup().check_owner(index, to.conn);
+        owned.map_err(|_locked| BrowseError::Exclusive)?;
+        Ok(index)
+    }
+
+    /// Returns the job, whose first slice runs at once.
+    #[must_use]
+    pub(crate) fn stats(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        (vhost, name): (VhostId, &str),
+    ) -> Option<Job> {
+        let Some(index) = self.store.find_in(vhost, name) else {
+            cx.answer(to, AdminReply::Stats(Err(QueueNotFound)));
+            return None;
+        };
+        let queue = Some(self.store.queue(index).identity().id);
+        let work = Work::Stats(FairnessKeyWalk::default());
+        Some(Job {
+            reply: to,
+            queue,
+            work,
+        })
+    }
+
+    /// Returns the job, whose first slice runs at once.
+    #[must_use]
+    pub(crate) fn list_queues_of(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        vhost: VhostId,
+    ) -> Option<Job> {
+        if self.store.state.topology.vhost_name(vhost).is_none() {
+            let text = "the virtual host no longer exists".to_owned();
+            let error = TopologyError::new(TopologyCode::NotFound, text);
+            cx.answer(reply, AdminReply::QueuesOf(Err(error)));
+            return None;
+        }
+        let work = Work::ListOf(VhostWalk::new(vhost));
+
+        Some(Job::global(reply, work))
+    }
+
+    /// Purges a queue for Fila or an operator.
+    pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
+        match self.store.find_in(vhost, name) {
+            None => cx.answer(to, AdminReply::Purged(Err(PurgeQueueError::NotFound))),
+            Some(index) if self.store.lookup().check_owner(index, to.conn).is_err() => {
+                cx.answer(to, AdminReply::Purged(Err(PurgeQueueError::Exclusive)));
+            }
+            Some(index) => {
+                let job = self.purge_job(to, index, PurgedFor::Operator);
+                self.jobs.push_back(job);
+            }
+        }
+    }
+
+    /// Purges a queue for AMQP or FireMQ. Returns the job, whose first slice runs at once.
+    #[must_use]
+    pub(crate) fn purge_named(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        name: (VhostId, &str),
+    ) -> Option<Job> {
+        match self.store.lookup().named_queue(to.conn, name) {
+            Err(error) => {
+                let after = self.store.catalog_lsn;
+                reply_after(cx, to, after, AdminReply::QueuePurged(Err(error)));
+                None
+            }
+            Ok(index) => {
+                Scheduler::new(self.store, self.consumers, self.throttles).catch_up(cx, index);
+                let job = self.purge_job(to, index, PurgedFor::Amqp);
+                Some(job)
+            }
+        }
+    }
+
+    /// Messages published later are not purged.
+    fn purge_job(&self, reply: ReplyTo, index: QueueIndex, purged_for: PurgedFor) -> Job {
+        let queue = self.store.queue(index);
+        let work = Work::Purge(Purge {
+            limit: queue.next_position(),
+            done: 0,
+            purged_for,
+            round: Round::default(),
+        });
+        Job {
+            reply,
+            queue: Some(queue.identity().id),
+            work,
+        }
+    }
+
+    pub(crate) fn redrive_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        (vhost, name): (VhostId, &str),
+        (count, reclassify): (u64, Reclassify),
+    ) {
+        let error = match self.store.find_in(vhost, name) {
+            None => RedriveError::NotFound,
+            Some(index) if !self.store.queue(index).is_dead_letter() => {
+                RedriveError::NotDeadLetterQueue
+            }
+            Some(index) => {
+                let queue = self.store.queue(index);
+                let left = if count == 0 { u64::MAX } else { count };
+                let limit = queue.next_position();
+                let work = Work::Redrive(Redrive::new(limit, left, reclassify));
+                self.jobs.push_back(Job {
+                    reply,
+                    queue: Some(queue.identity().id),
+                    work,
+                });
+                return;
+            }
+        };
+        cx.answer(reply, AdminReply::Redriven(Err(error)));
+    }
 }

@@ -3,15 +3,20 @@
 use tanda_model::call::Message;
 use tanda_model::ids::QueueIndex;
 
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
-use crate::leader::enqueue::writer::SharedBody;
+use crate::leader::enqueue::Inbound;
+use crate::leader::enqueue::open_record::SharedBody;
+use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::Found;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::store::QueueStore;
 use crate::leader::x_death::origin::Origins;
 use crate::manage::browse::Skip;
 use crate::state::queue::entries::Slot;
-use crate::{Content, Engine, Form, MessageId, Millis, QueueId};
+use crate::throttle::registry::Throttles;
+use crate::{Content, Form, MessageId, Millis, QueueId};
 
 /// A message as its destination will store it.
 #[derive(Debug)]
@@ -84,34 +89,37 @@ impl Transfer {
         self.content.len()
     }
 
-    /// Checks that the destination accepts the message, apart from its length limits.
-    pub(super) fn check(&self, engine: &Engine, to: QueueIndex) -> Result<(), Skip> {
-        self.prepare(engine, to).map(drop)
-    }
-
     /// Call after [`Self::check`], with the message out of its lane or list.
     pub(super) fn commit(
         &self,
-        engine: &mut Engine,
+        parts: &mut Transfers<'_>,
         cx: &mut Cx<'_>,
         (from, to): (QueueIndex, QueueIndex),
         slot: Slot,
     ) {
-        let Ok((new, keys)) = self.prepare(engine, to) else {
+        let Ok((new, keys)) = self.prepare(parts.store, to) else {
             unreachable!("the destination accepted the message earlier in this step");
         };
-        engine.atomically(cx, |engine, cx| {
-            engine.store_shared(cx, to, &keys, &new, &mut SharedBody::default());
-            engine.remove_all(cx, from, &[slot]);
-            engine.atomic.note_touched(from);
-        });
+        let mut step = parts.writer().begin_atomic(cx);
+        let cx = &mut step.cx();
+        parts
+            .writer()
+            .store_shared(cx, to, &keys, &new, &mut SharedBody::default());
+        parts.store.messages().remove_all(cx, from, &[slot]);
+        parts.store.atomic.note_touched(from);
+        parts.writer().commit_atomic(step);
+    }
+
+    /// Checks that the destination accepts the message, apart from its length limits.
+    pub(super) fn check(&self, store: &QueueStore, to: QueueIndex) -> Result<(), Skip> {
+        self.prepare(store, to).map(drop)
     }
 
     /// The message gets no deduplication key: the destination may remember it from the original
     /// publish, and would drop it.
     fn prepare(
         &self,
-        engine: &Engine,
+        store: &QueueStore,
         to: QueueIndex,
     ) -> Result<(Incoming<'_>, MessageKeys), Skip> {
         let mut new = Incoming {
@@ -128,7 +136,7 @@ impl Transfer {
             transient: self.transient,
             parked: None,
         };
-        let intake = engine.intake(to);
+        let intake = store.intake(to);
         let keys = if !intake.queue.holds_publishes() {
             intake.message_keys(&new)
         } else if intake.queue.config().dedup_needs_script() {
@@ -141,14 +149,29 @@ impl Transfer {
             })
         };
         let keys = keys.map_err(|_refused| Skip::Refused)?;
-        let mut room = engine.atomic_budget();
+        let mut room = store.atomic_budget();
         let fits = room.take_settlements(1);
-        let fits = fits.and_then(|()| room.take_message(&new, &engine.state.queues, [to]));
+        let fits = fits.and_then(|()| room.take_message(&new, &store.state.queues, [to]));
         fits.map_err(|_too_large| Skip::Refused)?;
         if intake.queue.is_full_of_dead_letters(&new, 0) {
             return Err(Skip::Full);
         }
         let dedup = None;
         Ok((new, MessageKeys { dedup, ..keys }))
+    }
+}
+
+/// The parts that a redrive needs to take a message and store it elsewhere.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Transfers<'a> {
+    pub(super) store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    pub(super) throttles: &'a mut Throttles,
+    inbound: &'a mut Inbound,
+}
+
+impl Transfers<'_> {
+    fn writer(&mut self) -> Writer<'_> {
+        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
     }
 }

@@ -60,7 +60,7 @@ impl PagingAgenda {
     /// The further pages that a step may write for the messages that it stored, so that paging
     /// keeps up with a wide fanout.
     #[inline]
-    pub(super) fn take_earned(&mut self, stored: u64) -> u32 {
+    pub(crate) fn take_earned(&mut self, stored: u64) -> u32 {
         let added = stored - core::mem::replace(&mut self.stored, stored);
         if self.total <= self.total_max {
             return 0;

@@ -25,10 +25,10 @@ const RETRY_MS: u64 = 1_000;
 
 /// The caller touches the queue afterwards.
 pub(crate) struct Pager<'a> {
-    pub(super) config: &'a EngineConfig,
-    pub(super) state: &'a mut State<Queue>,
-    pub(super) storage: &'a mut Storage,
-    pub(super) record: &'a mut Vec<u8>,
+    pub(crate) config: &'a EngineConfig,
+    pub(crate) state: &'a mut State<Queue>,
+    pub(crate) storage: &'a mut Storage,
+    pub(crate) record: &'a mut Vec<u8>,
 }
 
 /// The messages of a lane page that was loaded out of turn, with their positions.

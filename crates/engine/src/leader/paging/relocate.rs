@@ -16,7 +16,7 @@ use crate::state::queue::{QueueState, mixed};
 use crate::state::queues::{QueueRole, Queues};
 use crate::storage::Storage;
 use crate::storage::page_ref::{NewPage, PageRef};
-use crate::{Engine, Journal, Lsn, QueueId, Replica};
+use crate::{Journal, Lsn, QueueId, Replica};
 
 /// A message whose content is in a segment being emptied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,20 +66,9 @@ const SLOTS_PER_COST: u32 = 8;
 
 /// Finds the contents in segments that are to be freed, and points their messages to the copies.
 pub struct Relocator<'a> {
-    queues: &'a mut dyn QueueStates,
-    storage: &'a mut Storage,
-    journal: &'a mut dyn Journal,
-}
-
-impl Engine {
-    /// Borrows what relocating contents needs.
-    pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
-        Relocator {
-            queues: &mut self.state.queues,
-            storage: &mut self.storage,
-            journal,
-        }
-    }
+    pub(crate) queues: &'a mut dyn QueueStates,
+    pub(crate) storage: &'a mut Storage,
+    pub(crate) journal: &'a mut dyn Journal,
 }
 
 impl Replica {
@@ -94,7 +83,7 @@ impl Replica {
 }
 
 /// The queues of either role.
-trait QueueStates {
+pub(crate) trait QueueStates {
     fn end(&self) -> QueueIndex;
     fn index_of(&self, id: QueueId) -> Option<QueueIndex>;
     fn get(&self, index: QueueIndex) -> Option<&QueueState>;

@@ -1,20 +1,25 @@
-//! Applies policies to queues and exchanges ([ADR 11](../../../../../docs/adr/0011-policies.md)).
+//! Compiles policies and matches them to objects ([ADR
+//! 11](../../../../../docs/adr/0011-policies.md)).
 //!
 //! Only the policies are replicated. The leader derives from them the effective configuration of
 //! each object: at startup, when the object is created, and in slices when a policy changes.
 
+pub(crate) mod agenda;
 pub(crate) mod overlay;
 pub(crate) mod preview;
 pub(crate) mod set;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::ids::ExchangeId;
+use tanda_model::parameter::definition::Effect;
+use tanda_routing::exchange::Exchange;
+use tanda_routing::{ALTERNATE, Topology};
+use tanda_wire::amqp::Table;
 
-use self::set::{Compiled, PolicySet};
-use crate::manage::policy::Reply;
+use self::set::{Compiled, Object, PolicySet};
+use crate::VhostId;
 use crate::state::parameters::Parameters;
-use crate::{QueueId, ReplyTo, VhostId};
 
 /// The cost of an object of the virtual host, besides its patterns.
 pub(crate) const OBJECT_WORK: usize = 16;
@@ -27,23 +32,8 @@ const POLICY_BYTES: usize = 16 << 10;
 pub(crate) struct Policies {
     pub(crate) by_vhost: BTreeMap<VhostId, PolicySet>,
     count: usize,
-    pub(crate) walks: VecDeque<Walk>,
-    /// Queues with a [`backlog::BacklogScan`].
-    pub(crate) backlogs: VecDeque<QueueId>,
-    /// Queues that became empty while a change of their ordering was pending.
-    pub(super) emptied: BTreeSet<QueueId>,
     /// Virtual hosts with a throttle whose name is declared elsewhere with another key.
     pub(crate) conflicts: BTreeSet<VhostId>,
-}
-
-/// A visit of all exchanges and queues of a virtual host.
-#[derive(Debug)]
-pub(crate) struct Walk {
-    pub(crate) vhost: VhostId,
-    /// `None` once all exchanges are done.
-    pub(crate) exchange: Option<ExchangeId>,
-    pub(crate) queue: QueueIndex,
-    pub(crate) reply: Option<(ReplyTo, Reply)>,
 }
 
 impl Policies {
@@ -56,10 +46,6 @@ impl Policies {
             }
         }
         all
-    }
-
-    pub(super) fn has_work(&self) -> bool {
-        !self.walks.is_empty() || !self.backlogs.is_empty() || !self.emptied.is_empty()
     }
 
     pub(super) const fn memory_bytes(&self) -> usize {
@@ -79,23 +65,6 @@ impl Policies {
                 self.change(vhost, |set| set.insert(compiled));
             }
         }
-        self.start_walk(vhost, None);
-    }
-
-    pub(super) fn is_walking(&self) -> bool {
-        !self.walks.is_empty()
-    }
-
-    /// Whether some objects of a virtual host may still have their former policies.
-    pub(super) fn is_walking_in(&self, vhost: VhostId) -> bool {
-        self.walks.iter().any(|it| it.vhost == vhost)
-    }
-
-    /// The same for its exchanges.
-    pub(super) fn is_walking_exchanges(&self, vhost: VhostId) -> bool {
-        self.walks
-            .iter()
-            .any(|it| it.vhost == vhost && it.exchange.is_some())
     }
 
     pub(crate) fn change(&mut self, vhost: VhostId, change: impl FnOnce(&mut PolicySet)) {
@@ -105,12 +74,36 @@ impl Policies {
         self.count += set.len();
     }
 
-    pub(crate) fn start_walk(&mut self, vhost: VhostId, reply: Option<(ReplyTo, Reply)>) {
-        self.walks.push_back(Walk {
-            vhost,
-            exchange: Some(ExchangeId(0)),
-            queue: 0,
-            reply,
-        });
+    /// Gives an exchange the policy that matches it, and returns the work.
+    pub(crate) fn match_exchange(&mut self, topology: &mut Topology, id: ExchangeId) -> usize {
+        let mut work = OBJECT_WORK;
+
+        let matched = topology.at(id).and_then(
+            |Exchange {
+                 declaration: it, ..
+             }| {
+                let set = self.by_vhost.get_mut(&it.vhost)?;
+                set.find(
+                    topology.vhost_name(it.vhost)?,
+                    Object::Exchange,
+                    &it.name,
+                    &mut work,
+                )
+            },
+        );
+        let Some(exchange) = topology.at_mut(id) else {
+            return work;
+        };
+        let it = &exchange.declaration;
+        let args = Table::new(&it.args).unwrap_or_default();
+        let mut effects: &[Effect] = &[];
+        if !matches!(args.find(ALTERNATE.as_bytes()), Ok(Some(_))) {
+            let name = matched.as_ref().map(|it| &it.definition.alternate_exchange);
+            exchange.alternate = name.and_then(Option::as_deref).map(Into::into);
+            effects = &[Effect::Exchanges];
+        }
+        let applied = matched.map(|it| it.describe(&it.definition.keys_except(effects)));
+        exchange.policy = applied.map(Box::new);
+        work
     }
 }

@@ -11,11 +11,10 @@ use tanda_routing::Topology;
 
 use self::share::{Share, User};
 use self::usage::Usage;
-use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::state::State;
 use crate::state::queues::Queues;
-use crate::{Engine, Journal, Limit, MemoryUser, Millis, Output, Restriction, Size, VhostId};
+use crate::{Limit, MemoryUser, Restriction, Size, VhostId};
 
 /// The restrictions are updated whenever queues have changed by this fraction of the limit.
 const STEP_FRACTION: usize = 256;
@@ -27,71 +26,24 @@ pub(crate) struct Pressure {
     /// 0 = no limit.
     limit_bytes: usize,
     /// Memory that belongs to no virtual host, as the node reported it.
-    shared_bytes: usize,
+    pub(crate) shared_bytes: usize,
     /// The memory of queues at the last update.
-    queue_bytes: usize,
+    pub(crate) queue_bytes: usize,
     /// The change of that memory which makes an update due.
-    step_bytes: usize,
+    pub(crate) step_bytes: usize,
     share: Share,
-    restricted: BTreeMap<Limit, Restricted>,
+    pub(crate) restricted: BTreeMap<Limit, Restricted>,
     /// Counts the restrictions that began or ended.
-    changes: u64,
+    pub(crate) changes: u64,
 }
 
 #[derive(Debug)]
-struct Restricted {
-    restriction: Restriction,
+pub(crate) struct Restricted {
+    pub(crate) restriction: Restriction,
     /// The user's memory when the restriction began, or its lowest since.
     start_bytes: usize,
     /// The user has grown so much since then that messages in flight are refused too.
     is_refusing: bool,
-}
-
-impl Engine {
-    /// Reports the memory to set aside for everything but [`Self::tenant_memory_bytes`], and
-    /// updates the restrictions. Call it periodically.
-    pub fn on_memory_measured(
-        &mut self,
-        now: Millis,
-        journal: &mut dyn Journal,
-        shared_bytes: u64,
-        out: &mut Vec<Output>,
-    ) {
-        self.pressure.shared_bytes = usize::try_from(shared_bytes).unwrap_or(usize::MAX);
-        self.update_pressure(&mut Cx { now, journal, out });
-    }
-
-    /// The part of [`Self::memory_bytes`] that belongs to virtual hosts.
-    #[must_use]
-    pub fn tenant_memory_bytes(&self) -> u64 {
-        tenant_bytes(&self.state, self.queue_bytes) as u64
-    }
-
-    /// The users of memory that are restricted now.
-    pub fn restrictions(&self) -> impl Iterator<Item = &Restriction> {
-        self.pressure.restricted.values().map(|it| &it.restriction)
-    }
-
-    /// A number that changes whenever a restriction begins or ends.
-    #[must_use]
-    pub const fn restriction_changes(&self) -> u64 {
-        self.pressure.changes
-    }
-
-    /// Updates the restrictions if queues have grown or shrunk much since the last update.
-    #[inline]
-    pub(crate) fn follow_pressure(&mut self, cx: &mut Cx<'_>) {
-        if self.queue_bytes.abs_diff(self.pressure.queue_bytes) > self.pressure.step_bytes {
-            self.update_pressure(cx);
-        }
-    }
-
-    fn update_pressure(&mut self, cx: &mut Cx<'_>) {
-        let ended = self.pressure.update(&self.state, self.queue_bytes);
-        if !ended.is_empty() {
-            self.blocked.release(cx, |limit| ended.contains(&limit));
-        }
-    }
 }
 
 impl Pressure {
@@ -193,7 +145,7 @@ impl Pressure {
     }
 
     /// Returns the restrictions that have ended.
-    fn update(&mut self, state: &State<Queue>, queue_bytes: usize) -> Vec<Limit> {
+    pub(crate) fn update(&mut self, state: &State<Queue>, queue_bytes: usize) -> Vec<Limit> {
         let tenants = tenant_bytes(state, queue_bytes);
         self.queue_bytes = queue_bytes;
         self.share = Share::new(self.limit_bytes, tenants.saturating_add(self.shared_bytes));
@@ -275,6 +227,6 @@ impl Pressure {
     }
 }
 
-fn tenant_bytes(state: &State<Queue>, queue_bytes: usize) -> usize {
+pub(crate) fn tenant_bytes(state: &State<Queue>, queue_bytes: usize) -> usize {
     queue_bytes + state.keyspaces.memory_bytes() + state.topology.memory_bytes()
 }

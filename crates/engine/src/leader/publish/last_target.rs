@@ -2,7 +2,8 @@
 
 use tanda_model::ids::QueueIndex;
 
-use crate::{Engine, PublishBatch, PublishError, Span};
+use crate::leader::store::QueueStore;
+use crate::{PublishBatch, PublishError, Span};
 
 /// Caches the previous item's queue, since most batches target only one.
 #[derive(Debug)]
@@ -24,31 +25,26 @@ impl LastTarget {
     fn is(&self, name: Span, data: &[u8]) -> bool {
         self.name.is_some_and(|last| last.of(data) == name.of(data))
     }
-}
 
-impl Engine {
-    pub(crate) fn publish_target(
-        &self,
-        last: &mut LastTarget,
+    pub(crate) fn find(
+        &mut self,
+        store: &QueueStore,
         name: Span,
         batch: &PublishBatch,
     ) -> Result<QueueIndex, PublishError> {
-        if last.is(name, &batch.data) {
-            return last.index;
+        if self.is(name, &batch.data) {
+            return self.index;
         }
-        let found = self
-            .state
-            .queues
-            .find_in(batch.vhost, name.text(&batch.data));
-        last.name = Some(name);
-        last.index = match found {
-            _ if self.space.is_full => Err(PublishError::Storage),
+        let found = store.find_in(batch.vhost, name.text(&batch.data));
+        self.name = Some(name);
+        self.index = match found {
+            _ if store.space.is_full => Err(PublishError::Storage),
             None => Err(PublishError::QueueNotFound),
-            Some(index) if self.state.queues.at(index).is_dead_letter() => {
+            Some(index) if store.state.queues.at(index).is_dead_letter() => {
                 Err(PublishError::ReservedQueueName)
             }
             Some(index) => Ok(index),
         };
-        last.index
+        self.index
     }
 }

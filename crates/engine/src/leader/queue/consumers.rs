@@ -59,4 +59,9 @@ impl Queue {
         let holds_dead_letters = self.keeps_dead_letters() && self.pending_dead_letters.len() > 0;
         (!self.has_consumers() && !holds_dead_letters).then(|| self.used_at.after_ms(expires_ms))
     }
+
+    /// Whether this is an auto-delete queue without consumers.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        !self.has_consumers() && self.config().amqp.as_ref().is_some_and(|it| it.auto_delete)
+    }
 }

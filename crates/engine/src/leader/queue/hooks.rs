@@ -19,7 +19,7 @@ use crate::{
 pub(crate) struct Hooks {
     pub(crate) scripts: Arc<QueueScripts>,
     /// New messages not yet in a job, in arrival order.
-    pub(crate) waiting: VecDeque<Waiting>,
+    pub(crate) waiting: VecDeque<UnscriptedPublish>,
     /// Failed deliveries not yet in a job.
     pub(crate) failures: VecDeque<Failing>,
     /// All waiting new messages, including those in a job.
@@ -50,7 +50,7 @@ pub(crate) struct JobsInFlight {
 
 /// A new message waiting for `on_enqueue`.
 #[derive(Clone, Debug)]
-pub(crate) struct Waiting {
+pub(crate) struct UnscriptedPublish {
     pub(crate) pending_item: PendingItem,
     pub(crate) item: PublishItem,
     /// The buffer that the item's spans refer to.
@@ -112,7 +112,7 @@ impl Hooks {
         size_of::<Self>()
             + texts.sum::<usize>()
             + self.held.bytes
-            + self.held.messages * size_of::<Waiting>()
+            + self.held.messages * size_of::<UnscriptedPublish>()
             + self.failures.capacity() * size_of::<Failing>()
             + self.error_bytes
     }

@@ -11,7 +11,7 @@ use super::expiry::Expiry;
 use super::lanes::{LaneRules, Lanes};
 use super::leases::{Lease, Leases};
 use super::limits::BodyLens;
-use super::ordering::Groups;
+use super::ordering::OrderingGroups;
 use super::page_index::PageIndex;
 use super::parking::Parking;
 use super::throttled::Throttled;
@@ -32,7 +32,7 @@ const _: () = assert!(
 
 part!(Lanes, LaneRules, |rules| Lanes::new(rules));
 
-part!(Groups, Groups::new);
+part!(OrderingGroups, OrderingGroups::new);
 
 part!(Leases, Leases::new);
 
@@ -70,7 +70,7 @@ impl Queue {
             + self.paged.bytes_with(PageIndex::memory_bytes)
             + self.delayed.bytes_with(Delayed::memory_bytes)
             + self.leases.bytes_with(|it| it.len() * lease_bytes)
-            + self.groups.bytes_with(Groups::memory_bytes)
+            + self.groups.bytes_with(OrderingGroups::memory_bytes)
             + self.behind_due.bytes_with(IncrementalMap::memory_bytes)
             + self.parking.bytes_with(Parking::memory_bytes)
             + self.hooks.as_ref().map_or(0, |hooks| hooks.memory_bytes())

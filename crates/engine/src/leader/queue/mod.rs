@@ -61,7 +61,7 @@ use self::leases::{Lease, Leases};
 use self::limits::BodyLens;
 use self::memory::Charge;
 use self::oldest::Subset;
-use self::ordering::Groups;
+use self::ordering::OrderingGroups;
 use self::page_index::PageIndex;
 use self::parking::Parking;
 use self::policy::QueuePolicy;
@@ -85,7 +85,7 @@ pub(crate) struct Queue {
     /// The end of the newest record that stores a message in this queue.
     pub(crate) stored_lsn: Lsn,
     pub(crate) lanes: Lazy<Lanes>,
-    pub(crate) groups: Lazy<Groups>,
+    pub(crate) groups: Lazy<OrderingGroups>,
     pub(crate) leases: Lazy<Leases>,
     pub(crate) expiry: Lazy<Expiry>,
     /// The dead-letter exchange settings, if any.

@@ -31,7 +31,7 @@ pub(crate) struct PurgeCursor {
 
 /// All groups of a queue that have messages.
 #[derive(Debug)]
-pub(crate) struct Groups {
+pub(crate) struct OrderingGroups {
     groups: Chunks<Group>,
     free: Vec<u32>,
     by_key: IncrementalMap<u128, u32>,
@@ -43,7 +43,7 @@ pub(crate) struct Groups {
     headless: Vec<u32>,
 }
 
-impl Groups {
+impl OrderingGroups {
     pub(crate) fn new(hasher: RandomState) -> Self {
         Self {
             groups: Chunks::new(),

@@ -146,12 +146,12 @@ impl Queue {
 #[derive(Debug, Default)]
 pub(crate) struct BacklogScan {
     /// Set while messages that were stored without a byte limit are measured.
-    pub(crate) measuring: Option<Cursor>,
+    pub(crate) measuring: Option<MeasureCursor>,
 }
 
 impl BacklogScan {
     pub(super) const fn measure_bodies(&mut self) {
-        self.measuring = Some(Cursor::Pages {
+        self.measuring = Some(MeasureCursor::Pages {
             lane: 0,
             position: 0,
         });
@@ -160,7 +160,7 @@ impl BacklogScan {
 
 /// Pages go first, because a page that is loaded meanwhile moves its messages into slots.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Cursor {
+pub(crate) enum MeasureCursor {
     /// The messages of a lane from this position on.
     Pages {
         lane: u32,

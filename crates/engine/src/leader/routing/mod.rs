@@ -14,9 +14,7 @@ use crate::leader::queue::Queue;
 use crate::leader::watch::Watches;
 use crate::state::State;
 use crate::state::queues::Queues;
-use crate::{
-    Content, Engine, ExchangeKind, PublishBatch, PublishError, PublishItem, QueueId, VhostId,
-};
+use crate::{Content, ExchangeKind, PublishBatch, PublishError, PublishItem, QueueId, VhostId};
 
 /// Routing buffers reused across messages, and counters.
 #[derive(Debug, Default)]
@@ -27,8 +25,8 @@ pub(crate) struct RouteScratch {
     pub(crate) traffic: Traffic,
     /// The items of the present batch that other groups must store, with their queues.
     pub(crate) diverted: Vec<(u32, QueueId)>,
-    /// See [`Engine::routing_steps`].
-    steps: u64,
+    /// See `Status::routing_steps`.
+    pub(crate) steps: u64,
 }
 
 /// Finds the queues and watches of messages.
@@ -37,34 +35,6 @@ pub(crate) struct Router<'a> {
     queues: &'a Queues<Queue>,
     watches: &'a Watches,
     scratch: &'a mut RouteScratch,
-}
-
-impl Engine {
-    /// Total routing work since startup, in steps of about one hash lookup, covering binding
-    /// searches and copies to queues and watches. Subtract two readings to measure an operation.
-    #[must_use]
-    pub const fn routing_steps(&self) -> u64 {
-        self.routes.steps
-    }
-
-    /// How many of `items`, from the first, can be routed and copied to their queues within
-    /// `steps_max` steps. Takes no more steps than that itself, so the answer can be 0.
-    ///
-    /// If the next call is [`Engine::handle`] with these items of `batch`, it reuses the routes.
-    #[must_use]
-    pub fn items_within(
-        &mut self,
-        batch: &PublishBatch,
-        items: &[PublishItem],
-        steps_max: usize,
-    ) -> usize {
-        self.router().items_within(batch, items, steps_max)
-    }
-
-    #[inline]
-    pub(crate) const fn router(&mut self) -> Router<'_> {
-        Router::new(&self.state, &self.watches, &mut self.routes)
-    }
 }
 
 impl<'a> Router<'a> {
@@ -122,7 +92,7 @@ impl<'a> Router<'a> {
         self.search().find_route(batch, item, last);
     }
 
-    fn items_within(
+    pub(crate) fn items_within(
         &mut self,
         batch: &PublishBatch,
         items: &[PublishItem],

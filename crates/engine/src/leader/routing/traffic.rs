@@ -8,7 +8,7 @@ use tanda_routing::Topology;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
 
 use crate::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
-use crate::{Engine, Meter, Millis, QueueId, Reading, VhostId};
+use crate::{Meter, Millis, QueueId, Reading, VhostId};
 
 /// Distinct unroutable routing keys kept per exchange.
 const RECENT_KEYS_MAX: usize = 5;
@@ -43,20 +43,6 @@ impl Run {
         meters.publish_out.add(self.at, self.counts.publish_out);
         meters.dropped.add(self.at, self.counts.dropped);
         meters.returned.add(self.at, self.counts.returned);
-    }
-}
-
-impl Engine {
-    /// The sum of the counters of all exchanges since startup, deleted ones included.
-    #[must_use]
-    pub fn exchange_totals(&self) -> ExchangeCounts {
-        self.routes.traffic.meters(None).map(Meter::total)
-    }
-
-    /// [`Self::exchange_totals`] with their rates.
-    #[must_use]
-    pub fn exchange_rates(&self, now: Millis) -> ExchangeCounts<Reading> {
-        self.routes.traffic.meters(None).map(|it| it.read(now))
     }
 }
 
@@ -134,7 +120,7 @@ impl Traffic {
     }
 
     /// The meters of one exchange or of all, including the current run.
-    fn meters(&self, exchange: Option<ExchangeId>) -> Meters {
+    pub(crate) fn meters(&self, exchange: Option<ExchangeId>) -> Meters {
         let of = |id| self.counts.get(&id).copied().unwrap_or_default();
         let mut meters = exchange.map_or(self.totals, of);
         let is_included = |run: &Run| exchange.is_none_or(|it| it == run.exchange);

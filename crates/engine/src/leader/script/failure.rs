@@ -2,22 +2,34 @@
 
 use tanda_model::ids::QueueIndex;
 
-use super::Purpose;
-use crate::leader::classify::{Faulted, JOB_BYTES, JOB_CALLS, no_result};
+use super::{ScriptJobs, ScriptPurpose, Scripts};
+use crate::leader::classify::{Classifier, Faulted, JOB_BYTES, JOB_CALLS, no_result};
+use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::deferred::DeferredReplies;
 use crate::leader::queue::hooks::Failing;
-use crate::leader::settle::SettleScratch;
+use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
+use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Retry;
 use crate::state::queue::entries::{Flags, Location};
 use crate::{
-    DeadLetterReason, Decision, Engine, FailureReason, Millis, QueueId, ScriptFault, ScriptOutcome,
+    DeadLetterReason, Decision, FailureReason, Millis, QueueId, ScriptFault, ScriptOutcome,
     ScriptTask, SettleError,
 };
 
-impl Engine {
+/// Handles `on_failure`.
+#[derive(derive_more::Constructor)]
+pub(crate) struct FailureHook<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    scripts: &'a mut Scripts,
+    replies: &'a mut DeferredReplies,
+}
+
+impl FailureHook<'_> {
     /// Sends the next failures to the host, or applies the retry policy if there is no script.
     pub(super) fn begin_failure(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let Some(hooks) = &mut queue.hooks else {
             return;
         };
@@ -41,8 +53,12 @@ impl Engine {
         }
         hooks.out.failure = true;
         let calls = items.iter().map(|it| queue.failure_call(it)).collect();
-        let purpose = Purpose::Failure(queue.identity().id, items);
-        self.send_job_of(index, ScriptTask::Failure(calls), purpose);
+        let purpose = ScriptPurpose::Failure(queue.identity().id, items);
+        ScriptJobs::new(self.store, self.scripts).send_job_of(
+            index,
+            ScriptTask::Failure(calls),
+            purpose,
+        );
     }
 
     pub(super) fn on_failure_done(
@@ -52,10 +68,10 @@ impl Engine {
         items: Vec<Failing>,
         outcome: ScriptOutcome,
     ) {
-        let Some(index) = self.state.queues.index_of(queue) else {
+        let Some(index) = self.store.index_of(queue) else {
             return;
         };
-        if let Some(hooks) = &mut self.state.queues.at_mut(index).hooks {
+        if let Some(hooks) = &mut self.store.queue_mut(index).hooks {
             hooks.out.failure = false;
         }
         let results = match outcome {
@@ -72,14 +88,14 @@ impl Engine {
         items: Vec<Failing>,
         results: Vec<Result<Option<Decision>, ScriptFault>>,
     ) {
-        let mut scratch = core::mem::take(&mut self.pass.settle);
-        scratch.causes.begin_step();
+        let mut scratch = SettleScratch::default();
+
         let mut results = results.into_iter();
         let mut deferred_replies = Vec::new();
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let decision = result.unwrap_or_else(|fault| {
-                self.note_script_error(index, &Faulted::of(fault).error);
+                Classifier::new(self.store).note_script_error(index, &Faulted::of(fault).error);
                 None
             });
             let is_here = self.decide(cx.now, index, &item, decision, &mut scratch);
@@ -88,16 +104,14 @@ impl Engine {
                     .map(|pending_item| (pending_item, is_here)),
             );
         }
-        self.finish_settle(cx, index, &mut scratch);
-        self.pass.settle = scratch;
-        self.touch(index);
-        let after = self.state.queues.at(index).last_lsn;
+        self.outcomes().finish_settle(cx, index, &mut scratch);
+
+        self.store.touch(index);
+        let after = self.store.queue(index).last_lsn;
         for (pending_item, is_here) in deferred_replies {
             let gone = SettleError::MessageNotFound;
             let result = if is_here { Ok(Millis(0)) } else { Err(gone) };
-            self.scripts
-                .deferred_replies
-                .decide_settle(cx, pending_item, result, after);
+            self.replies.decide_settle(cx, pending_item, result, after);
         }
     }
 
@@ -110,7 +124,7 @@ impl Engine {
         decision: Option<Decision>,
         scratch: &mut SettleScratch,
     ) -> bool {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let slot = failing.slot;
         let entry = queue.entries.live(slot);
         let Some(entry) =
@@ -121,10 +135,17 @@ impl Engine {
         let position = (!entry.flags.has(Flags::TRANSIENT)).then_some(entry.position);
         let delay_ms = failing.retry_after_ms;
         let due = match decision {
-            None => self.fail(index, slot, Retry { now, delay_ms }),
+            None => self
+                .store
+                .messages()
+                .fail(index, slot, Retry { now, delay_ms }),
             Some(Decision::Retry { delay_ms: wanted }) => {
                 let delay_ms = delay_ms.or(wanted);
-                Some(self.retry(index, slot, Retry { now, delay_ms }))
+                Some(
+                    self.store
+                        .messages()
+                        .retry(index, slot, Retry { now, delay_ms }),
+                )
             }
             Some(Decision::DeadLetter) => None,
         };
@@ -135,8 +156,14 @@ impl Engine {
         };
         match due {
             Some(due) => scratch.push_failed(position, due),
-            None => self.set_dead(index, slot, reason, &failing.error, scratch),
+            None => self
+                .outcomes()
+                .set_dead(index, slot, reason, &failing.error, scratch),
         }
         true
+    }
+
+    fn outcomes(&mut self) -> LeaseOutcomes<'_> {
+        LeaseOutcomes::new(self.store, self.consumers)
     }
 }

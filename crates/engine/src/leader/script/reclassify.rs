@@ -3,19 +3,23 @@
 use tanda_model::claims::reclassified;
 use tanda_model::ids::QueueIndex;
 
-use super::{Purpose, STEP_MESSAGES};
+use super::{STEP_MESSAGES, ScriptJobs, ScriptPurpose, Scripts};
 use crate::leader::classify;
+use crate::leader::classify::causes::Causes;
 use crate::leader::classify::{
-    ClassifiedRecord, Faulted, JOB_BYTES, JOB_CALLS, MessageRef, NewValues, no_result, with_content,
+    ClassifiedRecord, Classifier, Faulted, JOB_BYTES, JOB_CALLS, MessageRef, NewValues, no_result,
+    with_content,
 };
 use crate::leader::context::Cx;
 use crate::leader::queue::hooks::next_try;
-use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::parking::NextTry;
+use crate::leader::store::QueueStore;
+use crate::leader::store::messages::Move;
+use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::Slot;
 use crate::{
-    Classification, Content, Engine, EnqueueCall, MessageId, PublishError, QueueId, ScriptFault,
+    Classification, Content, DeadLetterReason, EnqueueCall, MessageId, QueueId, ScriptFault,
     ScriptJob, ScriptTask,
 };
 
@@ -27,12 +31,19 @@ struct Tried {
     duplicates: Vec<Slot>,
 }
 
-impl Engine {
+/// Handles `on_enqueue` for parked messages.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Reclassifier<'a> {
+    store: &'a mut QueueStore,
+    scripts: &'a mut Scripts,
+}
+
+impl Reclassifier<'_> {
     /// Sends the next due unclassified messages to the host, or applies the producer's values if
     /// there is no script.
     pub(super) fn begin_reclassify(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let slice = self.config.slice();
-        let queue = self.state.queues.at_mut(index);
+        let slice = self.store.config.slice();
+        let queue = self.store.queue_mut(index);
         let Some(hooks) = &queue.hooks else { return };
         if hooks.out.reclassify || !queue.parking.has_soon() {
             return;
@@ -57,14 +68,18 @@ impl Engine {
         if let Some(hooks) = &mut queue.hooks {
             hooks.out.reclassify = true;
         }
-        let purpose = Purpose::Reclassify(queue.identity().id, tried);
-        self.send_job_of(index, ScriptTask::Enqueue(calls), purpose);
+        let purpose = ScriptPurpose::Reclassify(queue.identity().id, tried);
+        ScriptJobs::new(self.store, self.scripts).send_job_of(
+            index,
+            ScriptTask::Enqueue(calls),
+            purpose,
+        );
     }
 
     fn classify_without_script(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let mut tried = Tried::default();
         for _ in 0..STEP_MESSAGES {
-            let queue = self.state.queues.at_mut(index);
+            let queue = self.store.queue_mut(index);
             let Some((_, slot)) = queue.parking.begin_try() else {
                 break;
             };
@@ -91,10 +106,10 @@ impl Engine {
         job: &ScriptJob,
         results: Vec<Result<Classification, ScriptFault>>,
     ) {
-        let Some(index) = self.state.queues.index_of(queue) else {
+        let Some(index) = self.store.index_of(queue) else {
             return;
         };
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let version = classify::version_of(queue, &job.scripts);
         if let Some(hooks) = &mut queue.hooks {
             hooks.out.reclassify = false;
@@ -108,7 +123,7 @@ impl Engine {
         for (n, (position, id)) in asked.into_iter().enumerate() {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let (result, content) = with_content(result, calls.get(n));
-            let queue = self.state.queues.at_mut(index);
+            let queue = self.store.queue_mut(index);
             // The message may have been purged meanwhile.
             let it = queue.parking.get(position).map(|it| it.slot);
             let Some(slot) = it.filter(|slot| queue.entries.at(*slot).id == id) else {
@@ -144,12 +159,18 @@ impl Engine {
         tried: &mut Tried,
     ) -> Result<(), ScriptFault> {
         let classification = result?;
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let known = queue.unclassified(slot);
         let checks_dedup = queue.checks_dedup_late(slot);
         let (key, weight) = queue.producers_values(slot);
         let (key, weight, attributes) = reclassified(classification, content, (&key, weight));
-        let keys = self.late_keys(index, &key, &attributes, content, &known.idempotency_key)?;
+        let keys = Classifier::new(self.store).late_keys(
+            index,
+            &key,
+            &attributes,
+            content,
+            &known.idempotency_key,
+        )?;
         let new = NewValues {
             key: &key,
             weight,
@@ -161,39 +182,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Computes a stored message's keys from its new values.
-    pub(crate) fn late_keys(
-        &self,
-        index: QueueIndex,
-        key: &str,
-        attributes: &[u8],
-        content: Content<'_>,
-        idempotency_key: &[u8],
-    ) -> Result<MessageKeys, ScriptFault> {
-        let new = Incoming {
-            content: content.without_attributes(),
-            buffer: None,
-            form: content.form(),
-            attributes,
-            key,
-            weight: 0,
-            idempotency_key,
-            delay_ms: 0,
-            ttl_ms: None,
-            priority: 0,
-            transient: false,
-            parked: None,
-        };
-        self.intake(index).message_keys(&new).map_err(|error| {
-            let reason = if error == PublishError::OrderingKeyMissing {
-                "on_enqueue left no value for the ordering key"
-            } else {
-                "the message exceeds the broker's current size limit"
-            };
-            ScriptFault::Failed(reason.to_owned())
-        })
-    }
-
     fn classify_parked(
         &mut self,
         cx: &mut Cx<'_>,
@@ -202,18 +190,18 @@ impl Engine {
         content: Option<Content<'_>>,
         tried: &mut Tried,
     ) {
-        if self.remembered(cx, index, new.dedup).is_some() {
+        if self.store.remembered(cx, index, new.dedup).is_some() {
             tried.duplicates.push(slot);
             return;
         }
-        self.record_classified(
+        Classifier::new(self.store).record_classified(
             cx,
             MessageRef { index, slot },
             new,
             content,
             &mut tried.record,
         );
-        self.state.queues.at_mut(index).unpark(slot);
+        self.store.queue_mut(index).unpark(slot);
     }
 
     fn note_failed_try(
@@ -225,20 +213,20 @@ impl Engine {
         record: &mut ClassifiedRecord,
     ) {
         let faulted = Faulted::of(fault);
-        let position = self.state.queues.at(index).entries.at(slot).position;
-        let parking = &mut self.state.queues.at_mut(index).parking;
+        let position = self.store.queue(index).entries.at(slot).position;
+        let parking = &mut self.store.queue_mut(index).parking;
         parking.set_error(position, &faulted.error);
         if faulted.unreadable {
             parking.set_next(position, classify::unreadable_try(cx.now));
             return;
         }
-        self.note_script_error(index, &faulted.error);
+        Classifier::new(self.store).note_script_error(index, &faulted.error);
         let failed = FailedTry {
             version,
             timed_out: faulted.timed_out,
         };
-        self.record_try(cx, index, slot, failed, record);
-        let queue = self.state.queues.at_mut(index);
+        Classifier::new(self.store).record_try(cx, index, slot, failed, record);
+        let queue = self.store.queue_mut(index);
         let known = queue.unclassified(slot);
         let next = next_try(queue, version, known.timeouts, cx.now);
         queue.parking.set_next(position, next);
@@ -249,11 +237,42 @@ impl Engine {
     }
 
     fn finish_tries(&mut self, cx: &mut Cx<'_>, index: QueueIndex, mut tried: Tried) {
-        self.finish_classified(cx, index, &mut tried.record);
+        Classifier::new(self.store).finish_classified(cx, index, &mut tried.record);
         self.dead_letter_unclassified(cx, index);
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         queue.parking.late_duplicates += tried.duplicates.len() as u64;
-        self.remove_all(cx, index, &tried.duplicates);
-        self.touch(index);
+        self.store
+            .messages()
+            .remove_all(cx, index, &tried.duplicates);
+        self.store.touch(index);
+    }
+
+    /// Dead-letters unclassified messages with too many failed attempts.
+    pub(super) fn dead_letter_unclassified(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let mut slots = core::mem::take(&mut self.scripts.too_many_tries);
+        if let Some(to) = self.store.dead_letters_of(index)
+            && !slots.is_empty()
+        {
+            let (queue, mut causes) = (self.store.queue(index), Causes::default());
+            for slot in &slots {
+                let parked = queue.parking.get(queue.entries.at(*slot).position);
+                let error = parked.map_or("", |it| &it.error);
+                causes.push(*slot, DeadLetterReason::Unclassified, error.as_bytes());
+            }
+            Classifier::new(self.store).store_causes(cx, index, &mut causes);
+            let (queue, why) = (
+                self.store.state.queues.at_mut(index),
+                DeadLetterReason::Unclassified,
+            );
+            self.store.metrics.on_dead_letters(queue, why, slots.len());
+            let how = Move {
+                from: index,
+                to,
+                reason: MoveReason::Unclassified,
+            };
+            self.store.messages().move_all(cx, how, &slots);
+        }
+        slots.clear();
+        self.scripts.too_many_tries = slots;
     }
 }

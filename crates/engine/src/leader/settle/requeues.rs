@@ -1,15 +1,16 @@
-//! Decides how long a failed or requeued message waits, and logs requeues.
+//! Requeues messages, with a delay if their queue sets one, and logs them together.
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
 
+use crate::Millis;
 use crate::leader::context::Cx;
 use crate::leader::queue::retry::RetryRules;
+use crate::leader::store::QueueStore;
 use crate::leader::store::lease_log::Timed;
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
-use crate::{Engine, Millis};
 
 /// The requeues of one queue that are applied and not yet logged.
 #[derive(Debug, Default)]
@@ -23,13 +24,13 @@ impl Requeues {
     /// Ends a lease. The message is ready at once, unless the queue's delayed retry applies.
     pub(super) fn requeue(
         &mut self,
-        engine: &mut Engine,
+        store: &mut QueueStore,
         now: Millis,
         index: QueueIndex,
         slot: Slot,
         cause: RequeueCause,
     ) {
-        let queue = engine.state.queues.at(index);
+        let queue = store.state.queues.at(index);
         let (position, retry) = (
             queue.logged_position(slot),
             RetryRules(queue).delayed_retry(),
@@ -43,7 +44,7 @@ impl Requeues {
                 self.ready.extend(position);
                 LeaseChange::Requeued
             }
-            Some(due) if !is_failure && engine.config.cluster_version >= 2 => {
+            Some(due) if !is_failure && store.config.cluster_version >= 2 => {
                 self.postponed.push(position, due);
                 LeaseChange::Postponed(due)
             }
@@ -52,13 +53,17 @@ impl Requeues {
                 LeaseChange::Failed(due.unwrap_or(now))
             }
         };
-        engine.change_lease(index, slot, change);
-        engine.state.queues.at_mut(index).requeue(slot, due);
+        store.change_lease(index, slot, change);
+        store.state.queues.at_mut(index).requeue(slot, due);
     }
 
-    pub(super) fn write(&mut self, engine: &mut Engine, cx: &mut Cx<'_>, index: QueueIndex) {
-        engine.write_timed(cx, index, Kind::Failed, &mut self.failed);
-        engine.write_timed(cx, index, Kind::Postponed, &mut self.postponed);
-        engine.write_requeued(cx, index, &mut self.ready);
+    pub(super) fn write(&mut self, store: &mut QueueStore, cx: &mut Cx<'_>, index: QueueIndex) {
+        store
+            .lease_log()
+            .write_timed(cx, index, Kind::Failed, &mut self.failed);
+        store
+            .lease_log()
+            .write_timed(cx, index, Kind::Postponed, &mut self.postponed);
+        store.lease_log().write_requeued(cx, index, &mut self.ready);
     }
 }

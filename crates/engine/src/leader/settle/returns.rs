@@ -1,43 +1,137 @@
-//! Requeues the unacknowledged messages of ended consumers.
+//! Ends consumers, and requeues the messages that they have not acknowledged or received.
+//!
+//! If the session requests it, a cancelled consumer is *kept* until its unacknowledged messages are
+//! settled. A queue with a single active consumer waits for that before activating the next.
 //!
 //! Large sets are requeued in slices. The queue pauses delivery meanwhile, so the order is the same
-//! as for a single step; other queues are unaffected. The exception is a queue over its length
-//! limit, which drops its oldest messages after each slice and may end up with a different next
-//! fairness key.
+//! as for a single step. The exception is a queue over its length limit, which drops its oldest
+//! messages after each slice and may end up with a different next fairness key.
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
 
-use crate::Engine;
-use crate::leader::agenda::Return;
+use super::requeues::Requeues;
+use crate::leader::agenda::PendingRequeue;
+use crate::leader::consumers::Consumers;
+use crate::leader::consumers::flow::FlowControl;
+use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
+use crate::leader::delivery::pop::Pops;
+use crate::leader::delivery::trim::Trimmer;
+use crate::leader::store::QueueStore;
+use crate::leader::x_death::death::Reason;
+use crate::state::messages::LeaseChange;
+use crate::state::queue::entries::Slot;
+use crate::throttle::permits::Outcome;
+use crate::throttle::registry::Throttles;
+use crate::{
+    ConnId, ConsumerState, DeliveryBatch, Event, Held, LeaseMode, QueueEvent, SubscriptionEnd,
+};
 
 /// Up to this many slices are requeued immediately.
 const SLICES_AT_ONCE: usize = 4;
 
-impl Engine {
+/// Takes back what a consumer holds.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Requeuer<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+}
+
+impl Requeuer<'_> {
+    /// Ends a consumer. Timed leases continue; connection leases are requeued or kept according to
+    /// `held`. Returns the queue if it must now be deleted.
+    #[must_use]
+    pub(crate) fn end_consumer(
+        &mut self,
+        cx: &mut Cx<'_>,
+        consumer: u32,
+        held: Held,
+    ) -> Option<QueueIndex> {
+        let it = self.consumers.at(consumer)?;
+        let (index, was_live) = (it.queue, it.state == ConsumerState::Live);
+        let once = it.options.once.is_some();
+        let stays = held == Held::Keep && it.holds.len() > 0;
+        let leaves_leases = it.options.lease == LeaseMode::Timed && !once;
+        let queue = self.store.queue_mut(index);
+        let hands_over = queue.active == Some(consumer) && queue.awaited_sole().is_none();
+        queue.awaits_handover |= leaves_leases && hands_over;
+        if !once {
+            self.store.note_clients(index);
+        }
+        if was_live {
+            self.subscriptions().leave_queue(cx, index, consumer);
+        }
+        if stays {
+            self.consumers.keep(consumer);
+            self.store.queue_mut(index).cancelled.push(consumer);
+        } else {
+            self.requeue_held(cx, consumer, RequeueCause::Failed);
+            self.flow().drop_consumer(index, consumer);
+        }
+        if was_live && !once && self.store.queue(index).is_abandoned() {
+            return Some(index);
+        }
+        self.flow().choose_active(index);
+        self.store.touch(index);
+        None
+    }
+
+    /// Returns the queue if it must now be deleted.
+    #[must_use]
+    pub(crate) fn on_ack_timer(&mut self, cx: &mut Cx<'_>, consumer: u32) -> Option<QueueIndex> {
+        let it = self.consumers.at_mut(consumer)?;
+        it.ack_timer = None;
+        if it.options.once.is_some() {
+            Pops::new(self.store, self.consumers, self.throttles).end_wait(cx, consumer);
+            return None;
+        }
+        let timeout_ms = it.options.ack_timeout_ms?;
+        let (number, queue) = (it.number, self.store.queue(it.queue));
+        let oldest = it.holds.oldest(|at, slot| queue.is_held(number, at, slot));
+        let end = oldest.map(|at| at.after_ms(timeout_ms))?;
+        if end > cx.now {
+            self.flow().arm_ack_timer(consumer, end);
+            return None;
+        }
+        let event = Event::Queue(
+            it.sub.token,
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut { timeout_ms }),
+        );
+        cx.emit(it.sub.conn, queue.last_lsn, event);
+        self.requeue_held(cx, consumer, RequeueCause::Returned);
+        self.end_consumer(cx, consumer, Held::Requeue)
+    }
+
     /// Requeues a consumer's connection-scoped leases.
-    pub(crate) fn requeue_held(&mut self, cx: &mut Cx<'_>, consumer: u32, cause: RequeueCause) {
+    fn requeue_held(&mut self, cx: &mut Cx<'_>, consumer: u32, cause: RequeueCause) {
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
         };
-        let (index, queue) = (it.queue, self.state.queues.at_mut(it.queue));
-        let mut all = Return {
+        let (index, queue) = (it.queue, self.store.state.queues.at_mut(it.queue));
+        let mut all = PendingRequeue {
             queue: queue.identity().id,
             consumer: it.number,
             held: it.holds.take(),
             cause,
         };
-        if all.held.len() <= SLICES_AT_ONCE * self.config.slice() {
+        if all.held.len() <= SLICES_AT_ONCE * self.store.config.slice() {
             return self.return_some(cx, index, &mut all, usize::MAX);
         }
         queue.returning += 1;
-        self.agenda.returns.push_back(all);
+        self.store.agenda.returns.push_back(all);
     }
 
     /// Requeues those of the next `most` entries that the consumer still holds.
-    fn return_some(&mut self, cx: &mut Cx<'_>, index: QueueIndex, it: &mut Return, most: usize) {
-        let queue = self.state.queues.at(index);
+    fn return_some(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        it: &mut PendingRequeue,
+        most: usize,
+    ) {
+        let queue = self.store.queue(index);
         let some = core::iter::from_fn(|| it.held.pop_front()).take(most);
         let some = some.filter(|(at, slot)| queue.is_held(it.consumer, *at, *slot));
         let mut slots: Vec<_> = some.map(|(_, slot)| slot).collect();
@@ -49,20 +143,131 @@ impl Engine {
 
     /// Runs one slice of the pending requeues.
     pub(crate) fn run_returns(&mut self, cx: &mut Cx<'_>) {
-        let Some(mut it) = self.agenda.returns.pop_front() else {
+        let Some(mut it) = self.store.agenda.returns.pop_front() else {
             return;
         };
         // The queue may have been deleted.
-        let Some(index) = self.state.queues.index_of(it.queue) else {
+        let Some(index) = self.store.index_of(it.queue) else {
             return;
         };
-        let most = self.config.slice();
+        let most = self.store.config.slice();
         self.return_some(cx, index, &mut it, most);
         if !it.held.is_empty() {
-            self.agenda.returns.push_front(it);
+            self.store.agenda.returns.push_front(it);
         } else {
-            self.state.queues.at_mut(index).returning -= 1;
+            self.store.queue_mut(index).returning -= 1;
         }
-        self.touch(index);
+        self.store.touch(index);
+    }
+
+    /// Requeues leased messages at their original positions.
+    fn requeue_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slots: &[Slot],
+        cause: RequeueCause,
+    ) {
+        if slots.is_empty() {
+            return;
+        }
+        let mut requeues = Requeues::default();
+        let mut spent = Vec::new();
+        for slot in slots {
+            let queue = self.store.queue(index);
+            if queue.is_over_delivery_limit(*slot) {
+                spent.push(*slot);
+                continue;
+            }
+            requeues.requeue(self.store, cx.now, index, *slot, cause);
+        }
+        self.store
+            .messages()
+            .dead_letter_messages(cx, index, &spent, Reason::DeliveryLimit);
+        requeues.write(self.store, cx, index);
+        self.trimmer().trim_after_requeue(cx, index);
+    }
+
+    pub(crate) fn on_undelivered(&mut self, cx: &mut Cx<'_>, conn: ConnId, batch: &DeliveryBatch) {
+        self.consumers.release(conn, batch.budget_bytes());
+        let permits = batch.items.iter().map(|item| item.permit);
+        let mut buckets = self
+            .throttles
+            .end_permits(cx.now, permits, Outcome::Refunded);
+        self.throttles
+            .write_refunded(&mut cx.writer(&mut self.store.record), &mut buckets);
+        self.throttles.follow_buckets(cx.now, buckets);
+        if let Some(consumer) = self.consumers.index_of(batch.consumer)
+            && let Some((it, own)) = self.consumers.with_conn(consumer)
+            // A consumer that was attached again has the credit that its node counted.
+            && it.sub.conn == conn
+        {
+            it.refund_credit(own, u32::try_from(batch.items.len()).unwrap_or(u32::MAX));
+        }
+        if let Some(index) = self.store.index_of(batch.queue_id) {
+            self.requeue_unsent(cx, index, batch);
+        }
+        // The subscription may continue (if the content was unreadable), and the connection's other
+        // consumers have capacity again.
+        self.flow().refresh_consumers_of(conn);
+    }
+
+    /// Requeues popped messages whose connection closed before they were sent.
+    pub(crate) fn on_got_undelivered(
+        &mut self,
+        cx: &mut Cx<'_>,
+        conn: ConnId,
+        mut batch: DeliveryBatch,
+    ) {
+        // Do not deliver them to another request on the same connection.
+        for consumer in self.consumers.one_shot_consumers_of(conn) {
+            self.subscriptions().end_one_shot(cx, consumer);
+        }
+        for item in &mut batch.items {
+            // Throttles have already counted the delivery as sent.
+            item.permit = 0;
+        }
+        self.on_undelivered(cx, conn, &batch);
+    }
+
+    /// Requeues the messages of an unsent delivery without counting the attempt.
+    fn requeue_unsent(&mut self, cx: &mut Cx<'_>, index: QueueIndex, batch: &DeliveryBatch) {
+        let mut positions = Vec::new();
+        let mut any_requeued = false;
+        for item in &batch.items {
+            let queue = self.store.queue_mut(index);
+            let Some(lease) = queue.leases.find(item.id) else {
+                continue;
+            };
+            // The lease may have ended, and another begun, while the delivery waited.
+            if !queue.is_delivery(lease, (batch.consumer, item.deliveries, item.redrives)) {
+                continue;
+            }
+            positions.extend(queue.logged_position(lease.slot));
+            self.store
+                .messages()
+                .requeue(index, lease.slot, LeaseChange::Returned);
+            any_requeued = true;
+            self.flow().on_settled(lease.consumer, lease.slot);
+        }
+        self.store
+            .lease_log()
+            .write_returned(cx, index, &mut positions);
+        if any_requeued {
+            self.trimmer().trim_after_requeue(cx, index);
+        }
+        self.store.touch(index);
+    }
+
+    fn subscriptions(&mut self) -> Subscriptions<'_> {
+        Subscriptions::new(self.store, self.consumers, self.throttles)
+    }
+
+    fn flow(&mut self) -> FlowControl<'_> {
+        FlowControl::new(self.store, self.consumers)
+    }
+
+    fn trimmer(&mut self) -> Trimmer<'_> {
+        Trimmer::new(self.store, self.consumers, self.throttles)
     }
 }

@@ -11,11 +11,13 @@ use tanda_model::ids::QueueIndex;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::Incoming;
-use crate::record::atomic::{HEADER, LENGTH, RELATIVE, absolute, is_relative};
+use crate::record::atomic::{HEADER, LENGTH, RELATIVE, is_relative};
 use crate::record::{Kind, begin, put_long};
 use crate::state::queue::entries::Slot;
 use crate::state::queues::Queues;
-use crate::{ContentRead, Engine, Journal, Lsn, PageSlot, PublishError, QueueId};
+use crate::{
+    ContentRead, EngineConfig, Journal, Lsn, Millis, Output, PageSlot, PublishError, QueueId,
+};
 
 /// Maximum record bytes per message and queue, excluding content and keys (a record of its own with
 /// every field). Also bounds a settlement.
@@ -49,6 +51,10 @@ impl AtomicBudget {
         self.0 = self.0.checked_sub(bytes).ok_or(PublishError::TooLarge)?;
         Ok(())
     }
+
+    pub(crate) const fn new(config: &EngineConfig) -> Self {
+        Self(config.limits.atomic_bytes_max)
+    }
 }
 
 /// State of the atomic step in progress.
@@ -56,11 +62,11 @@ impl AtomicBudget {
 pub(crate) struct Atomic {
     is_open: bool,
     /// Messages whose contents have relative positions.
-    placed: Vec<(QueueIndex, Slot)>,
+    pub(crate) placed: Vec<(QueueIndex, Slot)>,
     /// Queues that received messages; their length limits are enforced after the step.
-    stored_in: Vec<QueueIndex>,
+    pub(crate) stored_in: Vec<QueueIndex>,
     /// Other queues whose replies depend on the step.
-    touched: Vec<QueueIndex>,
+    pub(crate) touched: Vec<QueueIndex>,
     /// Buffer reused between steps.
     record: Vec<u8>,
 }
@@ -95,6 +101,38 @@ impl Atomic {
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.record.capacity()
     }
+
+    /// Opens a step. One that stores messages uses `Writer::begin_atomic` instead.
+    pub(crate) fn begin<'a>(&mut self, cx: &'a mut Cx<'_>) -> AtomicStep<'a> {
+        debug_assert!(!self.is_open, "an atomic step within another");
+        self.is_open = true;
+        let mut record = core::mem::take(&mut self.record);
+        begin(&mut record, Kind::Atomic, QueueId(0), cx.now);
+        let journal = BufferedJournal {
+            journal: cx.journal,
+            parts: Vec::new(),
+            parts_bytes: 0,
+            record,
+            count: 0,
+        };
+        AtomicStep {
+            now: cx.now,
+            journal,
+            out: cx.out,
+        }
+    }
+
+    /// Logs the step. Returns the outer context, and the base of the step's relative addresses
+    /// unless it has no record.
+    pub(crate) fn end<'a>(&mut self, mut step: AtomicStep<'a>) -> (Cx<'a>, Option<Lsn>) {
+        let base = (step.journal.count > 0).then(|| step.journal.finish());
+        self.is_open = false;
+        if step.journal.record.capacity() <= 4 << 20 {
+            self.record = step.journal.record;
+        }
+        let (now, journal, out) = (step.now, step.journal.journal, step.out);
+        (Cx { now, journal, out }, base)
+    }
 }
 
 /// A journal that buffers appended records and delegates everything else.
@@ -111,12 +149,8 @@ struct BufferedJournal<'a> {
 impl BufferedJournal<'_> {
     /// Appends the record, and returns the position to which the relative ones are added.
     fn finish(&mut self) -> Lsn {
-        let skipped = match self.count {
-            0 => return Lsn::ZERO,
-            // A single record is already atomic.
-            1 => HEADER + LENGTH,
-            _ => 0,
-        };
+        // A single record needs no wrapper.
+        let skipped = if self.count == 1 { HEADER + LENGTH } else { 0 };
         let at = if let Some(first) = self.parts.first_mut() {
             first.advance(skipped);
             self.parts.push(core::mem::take(&mut self.record).into());
@@ -198,76 +232,21 @@ impl Journal for BufferedJournal<'_> {
     }
 }
 
-impl Engine {
-    pub(crate) const fn atomic_budget(&self) -> AtomicBudget {
-        AtomicBudget(self.config.limits.atomic_bytes_max)
-    }
+/// An open atomic step. Its records are logged as one by [`Atomic::end`].
+#[must_use]
+pub(crate) struct AtomicStep<'a> {
+    now: Millis,
+    journal: BufferedJournal<'a>,
+    out: &'a mut Vec<Output>,
+}
 
-    /// Runs a step whose records survive a crash together or not at all. What it stores must fit
-    /// its [`AtomicBudget`].
-    ///
-    /// No message stored by the step is removed during it: length limits are enforced afterwards.
-    /// Register queues that change without receiving messages with [`Atomic::note_touched`].
-    pub(crate) fn atomically<T>(
-        &mut self,
-        cx: &mut Cx<'_>,
-        step: impl FnOnce(&mut Self, &mut Cx<'_>) -> T,
-    ) -> T {
-        self.finish_store(cx);
-        debug_assert!(!self.atomic.is_open, "an atomic step within another");
-        self.atomic.is_open = true;
-        let mut record = core::mem::take(&mut self.atomic.record);
-        begin(&mut record, Kind::Atomic, QueueId(0), cx.now);
-        let mut buffered = BufferedJournal {
-            journal: cx.journal,
-            parts: Vec::new(),
-            parts_bytes: 0,
-            record,
-            count: 0,
-        };
-        let inner = &mut Cx {
-            now: cx.now,
-            journal: &mut buffered,
-            out: cx.out,
-        };
-        let result = step(self, inner);
-        self.finish_store(inner);
-        let base = buffered.finish();
-        let (record, count) = (buffered.record, buffered.count);
-        self.atomic.is_open = false;
-        self.finish_atomic(cx, base, count);
-        if record.capacity() <= 4 << 20 {
-            self.atomic.record = record;
+impl AtomicStep<'_> {
+    /// The context for the changes within the step.
+    pub(crate) const fn cx(&mut self) -> Cx<'_> {
+        Cx {
+            now: self.now,
+            journal: &mut self.journal,
+            out: self.out,
         }
-        result
-    }
-
-    fn finish_atomic(&mut self, cx: &mut Cx<'_>, base: Lsn, count: u32) {
-        let end = cx.journal.end();
-        let mut placed = core::mem::take(&mut self.atomic.placed);
-        for (index, slot) in placed.drain(..) {
-            let queue = &mut self.state.queues.at_mut(index).state;
-            let at = absolute(queue.entries.at(slot).at, base);
-            queue.locate(slot, at, &mut self.storage.segments);
-        }
-        self.atomic.placed = placed;
-        let mut touched = core::mem::take(&mut self.atomic.touched);
-        for index in touched.drain(..) {
-            let queue = self.state.queues.at_mut(index);
-            (queue.last_lsn, queue.stored_lsn) = (end, end);
-            self.touch(index);
-        }
-        self.atomic.touched = touched;
-        let mut stored_in = core::mem::take(&mut self.atomic.stored_in);
-        // A step that wrote no record has nothing to wait for.
-        for index in stored_in.iter().filter(|_| count > 0) {
-            let queue = self.state.queues.at_mut(*index);
-            (queue.last_lsn, queue.stored_lsn) = (end, end);
-        }
-        for index in stored_in.drain(..) {
-            self.drop_overflow(cx, index);
-            self.touch(index);
-        }
-        self.atomic.stored_in = stored_in;
     }
 }

@@ -1,5 +1,6 @@
 //! The budget of unacknowledged messages: a quarter of the memory limit.
 
+use crate::EngineConfig;
 use crate::leader::queue::Queue;
 
 /// A consumer or queue with fewer unacknowledged messages may use the reserves.
@@ -54,5 +55,13 @@ impl LeaseBudget {
     pub(crate) fn assert_invariants<'a>(&self, queues: impl Iterator<Item = &'a Queue>) {
         let counted: u64 = queues.map(|it| u64::from(it.leases_counted)).sum();
         assert_eq!(counted, self.total, "leases of all queues");
+    }
+}
+
+/// The memory limit of which the budgets are shares.
+pub(crate) const fn limit_bytes(config: &EngineConfig) -> u64 {
+    match config.memory_limit_bytes {
+        0 => u64::MAX,
+        bytes => bytes,
     }
 }

@@ -1,6 +1,164 @@
 //! Finds the queue that a request names, and says whether this engine serves it.
 
-use crate::{TopologyCode, TopologyError};
+use std::sync::Arc;
+
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
+use tanda_model::policy::arguments::queue_text;
+
+use super::QueueStore;
+use crate::leader::context::Cx;
+use crate::{
+    AttachedConsumer, ConnId, Event, Outcome, PublishError, QueueId, QueueKey, ReplyTo, Request,
+    SettleBatch, SettleError, SettleItem, SettleQueue, TopologyCode, TopologyError, VhostId,
+};
+
+/// Read-only searches among the queues.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Lookup<'a> {
+    store: &'a QueueStore,
+}
+
+impl Lookup<'_> {
+    /// Finds a queue and checks that the connection may use it.
+    pub(crate) fn named_queue(
+        &self,
+        conn: ConnId,
+        (vhost, name): (VhostId, &str),
+    ) -> Result<QueueIndex, TopologyError> {
+        let Some(index) = self.store.find_in(vhost, name) else {
+            let text = format!("no {}", queue_text(name, &self.vhost_text(vhost)));
+            return Err(TopologyError::new(TopologyCode::NotFound, text));
+        };
+        self.check_owner(index, conn)?;
+        Ok(index)
+    }
+
+    /// Fails if the queue is exclusive to another connection.
+    pub(crate) fn check_owner(&self, index: QueueIndex, conn: ConnId) -> Result<(), TopologyError> {
+        let owner = self.store.queue(index).owner;
+        if owner.is_none_or(|owner| owner == conn) {
+            return Ok(());
+        }
+        Err(self.locked(index))
+    }
+
+    pub(crate) fn locked(&self, index: QueueIndex) -> TopologyError {
+        locked_error(&self.text_of(index))
+    }
+
+    /// Formats "queue 'q' in vhost '/'" for error messages.
+    pub(crate) fn text_of(&self, index: QueueIndex) -> String {
+        let identity = &self.store.queue(index).identity();
+        let vhost = self.vhost_text(identity.vhost);
+        queue_text(&identity.name, &vhost).to_string()
+    }
+
+    /// The virtual host's name, for error messages.
+    pub(crate) fn vhost_text(&self, vhost: VhostId) -> Arc<str> {
+        let name = self.store.state.topology.vhost_name(vhost);
+        name.map_or_else(|| format!("#{}", vhost.0).into(), Arc::clone)
+    }
+
+    pub(crate) fn find_by_key(&self, key: &QueueKey) -> Option<QueueIndex> {
+        match key {
+            QueueKey::Name(vhost, name) => self.store.find_in(*vhost, name),
+            QueueKey::Id(id) => self.store.index_of(*id),
+        }
+    }
+
+    /// The id of a queue, or of the queue whose dead letters it holds.
+    pub(crate) fn source_id(&self, index: QueueIndex) -> QueueId {
+        let queues = &self.store.state.queues;
+        queues.at(queues.dedup_owner(index)).identity().id
+    }
+
+    pub(crate) fn with_dead_letters(
+        &self,
+        index: QueueIndex,
+    ) -> impl Iterator<Item = QueueIndex> + use<> {
+        let both = [Some(index), self.store.dead_letters_of(index)];
+        both.into_iter().flatten()
+    }
+
+    pub(crate) fn index_in(&self, it: &AttachedConsumer) -> Option<QueueIndex> {
+        let queues = &self.store.state.queues;
+        it.queue.map_or_else(
+            || queues.find_in(it.spec.vhost, &it.spec.queue),
+            |id| queues.index_of(id),
+        )
+    }
+
+    pub(crate) fn settle_queue(
+        &self,
+        item: &SettleItem,
+        batch: &SettleBatch,
+    ) -> Option<QueueIndex> {
+        match item.queue {
+            SettleQueue::Name(name) | SettleQueue::Received { name, .. } => {
+                self.store.find_in(batch.vhost, name.text(&batch.data))
+            }
+            SettleQueue::Id(id)
+            | SettleQueue::Held { queue: id, .. }
+            | SettleQueue::Delivered { queue: id, .. } => self.store.index_of(id),
+        }
+    }
+
+    pub(crate) fn missing_lease(&self, index: Option<QueueIndex>) -> SettleError {
+        match self.is_elsewhere(index) {
+            true => SettleError::Elsewhere,
+            false => SettleError::MessageNotFound,
+        }
+    }
+
+    /// Whether another engine must answer for a queue; `None` is one that this engine lacks.
+    pub(crate) fn is_elsewhere(&self, index: Option<QueueIndex>) -> bool {
+        index.map_or_else(
+            || self.store.is_data_group(),
+            |it| !self.store.placement(it).is_here(),
+        )
+    }
+
+    /// Whether an engine would send this consumer to another group.
+    pub(crate) fn would_redirect(&self, it: &AttachedConsumer) -> bool {
+        self.is_elsewhere(self.index_in(it))
+    }
+
+    /// Refuses a request about a queue of another group. Returns whether it did.
+    pub(crate) fn refuse_misdirected(&self, cx: &mut Cx<'_>, request: &Request) -> bool {
+        let Some((key, ReplyTo { conn, token })) = request.queue().zip(request.reply_to()) else {
+            return false;
+        };
+        let is_elsewhere = self.is_elsewhere(self.find_by_key(&key));
+        if is_elsewhere {
+            let outcome = Outcome::Elsewhere;
+            cx.emit(
+                conn,
+                cx.journal.end(),
+                Event::Unavailable { token, outcome },
+            );
+        }
+        is_elsewhere
+    }
+
+    /// A target of a batch with [`crate::PublishBatch::as_of`].
+    pub(crate) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
+        let serves = |it| matches!(it, QueuePlacement::Here { since } if since <= as_of);
+        let index = self.store.index_of(id);
+        let index = index.filter(|it| serves(self.store.placement(*it)));
+        let index = index.ok_or(PublishError::QueueNotFound)?;
+        match self.store.queue(index).is_dead_letter() {
+            true => Err(PublishError::ReservedQueueName),
+            false => Ok(index),
+        }
+    }
+
+    /// The queue's `x-consumer-timeout` replaces the broker's timeout.
+    pub(crate) fn ack_timeout_ms(&self, index: QueueIndex, default_ms: Option<u64>) -> Option<u64> {
+        let policy = self.store.queue(index).config().amqp.as_ref();
+        policy.and_then(|it| it.consumer_timeout_ms).or(default_ms)
+    }
+}
 
 /// The error for a queue that is exclusive to another connection. `queue` is already formatted.
 pub(crate) fn locked_error(queue: &str) -> TopologyError {

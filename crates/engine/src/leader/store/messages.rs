@@ -1,14 +1,19 @@
-//! Removes messages or moves them to another queue.
+//! Removes, requeues and moves messages, or sets them aside as dead letters.
+
+use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
 
+use super::QueueStore;
 use crate::leader::context::Cx;
 use crate::leader::queue::retry::RetryRules;
+use crate::leader::x_death::death::Reason;
 use crate::manage::monitor::Counter;
+use crate::record::image::Image;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{Engine, Millis};
+use crate::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, Lsn, Millis};
 
 /// A move from one queue to another.
 #[derive(Clone, Copy, Debug)]
@@ -18,51 +23,58 @@ pub(crate) struct Move {
     pub(crate) reason: MoveReason,
 }
 
-impl Engine {
+/// Takes messages out of their state, and logs that.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Messages<'a> {
+    store: &'a mut QueueStore,
+}
+
+impl Messages<'_> {
     /// Removes messages that are leased, or already out of their lane or wait list.
     pub(crate) fn remove_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slots: &[Slot]) {
         for slots in slots.chunks(POSITIONS_MAX) {
-            let mut positions = core::mem::take(&mut self.pass.positions);
+            let mut positions = core::mem::take(&mut self.store.positions);
             positions.clear();
             let mut has_dedup_key = false;
             for slot in slots {
-                let queue = self.state.queues.at_mut(index);
+                let queue = self.store.queue_mut(index);
                 positions.extend(queue.logged_position(*slot));
                 has_dedup_key |= queue.entries.at(*slot).flags.has(Flags::DEDUP);
                 queue.unschedule(*slot);
-                self.apply(index, MessageChange::Removed(*slot, cx.now));
+                self.store
+                    .apply(index, MessageChange::Removed(*slot, cx.now));
             }
-            if has_dedup_key && let Some(owner) = self.state.queues.source_of(index) {
-                self.touch(owner);
+            if has_dedup_key && let Some(owner) = self.store.state.queues.source_of(index) {
+                self.store.touch(owner);
             }
             if !positions.is_empty() {
                 positions.sort_unstable();
-                let queue = self.state.queues.at(index).identity().id;
-                begin(&mut self.record, Kind::Removed, queue, cx.now);
-                put_positions(&mut self.record, &positions);
-                self.state.queues.at_mut(index).last_lsn = self.append(cx);
+                let queue = self.store.queue(index).identity().id;
+                begin(&mut self.store.record, Kind::Removed, queue, cx.now);
+                put_positions(&mut self.store.record, &positions);
+                self.store.queue_mut(index).last_lsn = self.store.append(cx);
             }
             // The next turn records whatever it finds here as leased.
             positions.clear();
-            self.pass.positions = positions;
+            self.store.positions = positions;
         }
     }
 
     /// Moves messages that are leased, or already out of their lane, to the back of another queue.
     pub(crate) fn move_all(&mut self, cx: &mut Cx<'_>, how: Move, slots: &[Slot]) {
         let Move { from, to, reason } = how;
-        self.count(to, Counter::Enqueue, slots.len());
+        self.store.count(to, Counter::Enqueue, slots.len());
         for slots in slots.chunks(POSITIONS_MAX) {
             let (mut old, mut new) = (Vec::new(), Vec::new());
             for &slot in slots {
-                let position = self.state.queues.at(to).next_position();
-                let queue = self.state.queues.at_mut(from);
+                let position = self.store.queue(to).next_position();
+                let queue = self.store.queue_mut(from);
                 if let Some(before) = queue.logged_position(slot) {
                     old.push(before);
                     new.push(position);
                 }
                 queue.unschedule(slot);
-                let slot = self.apply(
+                let slot = self.store.apply(
                     from,
                     MessageChange::Moved {
                         slot,
@@ -71,39 +83,39 @@ impl Engine {
                         reason,
                     },
                 );
-                self.state.queues.at_mut(to).schedule(slot, cx.now);
+                self.store.queue_mut(to).schedule(slot, cx.now);
             }
             if old.is_empty() {
                 continue;
             }
-            let [from_id, to_id] = [from, to].map(|it| self.state.queues.at(it).identity().id);
-            begin(&mut self.record, Kind::Moved, from_id, cx.now);
-            self.record.extend_from_slice(&to_id.0.to_be_bytes());
-            self.record.push(reason as u8);
-            put_positions(&mut self.record, &old);
-            put_positions(&mut self.record, &new);
-            let end = self.append(cx);
-            self.state.queues.at_mut(from).last_lsn = end;
-            let to = self.state.queues.at_mut(to);
+            let [from_id, to_id] = [from, to].map(|it| self.store.queue(it).identity().id);
+            begin(&mut self.store.record, Kind::Moved, from_id, cx.now);
+            self.store.record.extend_from_slice(&to_id.0.to_be_bytes());
+            self.store.record.push(reason as u8);
+            put_positions(&mut self.store.record, &old);
+            put_positions(&mut self.store.record, &new);
+            let end = self.store.append(cx);
+            self.store.queue_mut(from).last_lsn = end;
+            let to = self.store.queue_mut(to);
             (to.last_lsn, to.stored_lsn) = (end, end);
         }
-        self.touch(from);
-        self.touch(to);
+        self.store.touch(from);
+        self.store.touch(to);
     }
 
     /// Ends a lease without a failure; the message is ready again at its old position.
     pub(crate) fn requeue(&mut self, index: QueueIndex, slot: Slot, change: LeaseChange) {
-        self.change_lease(index, slot, change);
-        self.state.queues.at_mut(index).requeue(slot, None);
+        self.store.change_lease(index, slot, change);
+        self.store.queue_mut(index).requeue(slot, None);
     }
 
     /// Like [`Self::retry`], but returns `None` and changes nothing if the message has used up
     /// its attempts and is to be dead-lettered.
     pub(crate) fn fail(&mut self, index: QueueIndex, slot: Slot, retry: Retry) -> Option<Millis> {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let failures = queue.entries.at(slot).failures.saturating_add(1);
         let is_last = failures >= queue.config().retry.max_attempts;
-        if is_last && self.state.queues.dead_letters_of(index).is_some() {
+        if is_last && self.store.dead_letters_of(index).is_some() {
             return None;
         }
         Some(self.retry(index, slot, retry))
@@ -111,7 +123,7 @@ impl Engine {
 
     /// Ends a lease with a failure, and returns when the message is due again.
     pub(crate) fn retry(&mut self, index: QueueIndex, slot: Slot, retry: Retry) -> Millis {
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let entry = queue.entries.at(slot);
         debug_assert!(
             matches!(entry.location, Location::Leased | Location::Deciding),
@@ -121,12 +133,140 @@ impl Engine {
         let backoff_ms = || RetryRules(queue).failure_delay_ms(entry.failures);
         let delay_ms = retry.delay_ms.unwrap_or_else(backoff_ms);
         let due = retry.now.after_ms(delay_ms);
-        self.change_lease(index, slot, LeaseChange::Failed(due));
-        self.state
-            .queues
-            .at_mut(index)
+        self.store
+            .change_lease(index, slot, LeaseChange::Failed(due));
+        self.store
+            .queue_mut(index)
             .requeue(slot, (delay_ms > 0).then_some(due));
         due
+    }
+
+    /// Dead-letters messages, or removes them if the queue has no dead-letter exchange. They must
+    /// be leased or already taken from their lane or wait list.
+    pub(crate) fn dead_letter_messages(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slots: &[Slot],
+        reason: Reason,
+    ) {
+        if slots.is_empty() {
+            return;
+        }
+        let queue = self.store.state.queues.at_mut(index);
+        if reason == Reason::Expired {
+            self.store
+                .metrics
+                .count(queue, Counter::Expire, slots.len());
+        }
+        if queue.dead_letters.is_none() {
+            return self.remove_all(cx, index, slots);
+        }
+        self.store
+            .metrics
+            .on_dead_letters(queue, reason.public(), slots.len());
+        queue.pending_dead_letters.last_reason = Some(reason);
+        for slot in slots {
+            queue.set_dead_lettering(*slot);
+            queue.pending_dead_letters.line.push_back((*slot, reason));
+        }
+        self.schedule_dead_letters(index);
+        self.store.touch(index);
+    }
+
+    fn schedule_dead_letters(&mut self, index: QueueIndex) {
+        let pending_dead_letters = &mut self.store.queue_mut(index).pending_dead_letters;
+        let has_work =
+            !pending_dead_letters.line.is_empty() || pending_dead_letters.waiting.is_retrying();
+        if has_work && !core::mem::replace(&mut pending_dead_letters.listed, true) {
+            self.store.agenda.dead_letters.push_back(index);
+        }
+    }
+
+    /// Starts a round of retries if one is due.
+    pub(crate) fn retry_dead_letters(&mut self, index: QueueIndex, now: Millis) {
+        let waiting = &mut self
+            .store
+            .state
+            .queues
+            .at_mut(index)
+            .pending_dead_letters
+            .waiting;
+        waiting.wake(now, self.store.topology_version);
+        self.schedule_dead_letters(index);
+    }
+
+    pub(crate) fn report(
+        &mut self,
+        index: QueueIndex,
+        problem: DeadLetterProblem,
+        fate: DeadLetterFate,
+        count: u64,
+    ) {
+        if fate == DeadLetterFate::Dropped {
+            let pending = &mut self.store.queue_mut(index).pending_dead_letters;
+            pending.dropped += count;
+            pending.last_drop = Some(problem);
+        }
+        let identity = self.store.queue(index).identity();
+        let report = DeadLetterReport {
+            vhost: self.store.lookup().vhost_text(identity.vhost),
+            queue: Arc::clone(&identity.name),
+            problem,
+            fate,
+            count,
+        };
+        self.store.dead_letter_reports.add(identity.id, report);
+    }
+
+    /// Logs messages and adds them to a queue, without scheduling them. `record` has only its
+    /// header.
+    pub(crate) fn store_images(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        images: &[Image<'_>],
+        mut record: Vec<u8>,
+    ) -> Vec<Slot> {
+        let mut offsets = Vec::with_capacity(images.len());
+        for image in images {
+            image.encode(&mut record);
+            offsets.push(record.len() as u64 - u64::from(image.content.len()));
+        }
+        let at = cx.journal.append(&record);
+        self.store.stored += images.len() as u64;
+        let add = |(image, offset)| {
+            let slot = self.store.apply(index, MessageChange::Image(image));
+            let queue = &mut self.store.state.queues.at_mut(index).state;
+            queue.locate(slot, Lsn(at.0 + offset), &mut self.store.storage.segments);
+            slot
+        };
+        images.iter().zip(offsets).map(add).collect()
+    }
+
+    /// Removes the messages of a queue that has left the meta group.
+    pub(crate) fn discard_messages(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        for index in self.store.lookup().with_dead_letters(index) {
+            let queue = self.store.queue(index);
+            let id = queue.identity().id;
+            for slots in queue.slots_in_order().chunks(POSITIONS_MAX) {
+                let entries = &self.store.queue(index).entries;
+                let positions: Vec<_> = slots.iter().map(|it| entries.at(*it).position).collect();
+                begin(&mut self.store.record, Kind::Removed, id, cx.now);
+                put_positions(&mut self.store.record, &positions);
+                self.store.append(cx);
+                for slot in slots {
+                    self.store
+                        .apply(index, MessageChange::Removed(*slot, cx.now));
+                }
+            }
+            self.store.queue_mut(index).awaited = None;
+            // The deduplication keys have left with the messages.
+            self.store
+                .queue_mut(index)
+                .expire_dedup_keys(Millis::NEVER, usize::MAX);
+            self.store.touch(index);
+        }
     }
 }
 

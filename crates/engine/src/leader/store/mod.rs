@@ -7,5 +7,383 @@ pub(crate) mod lease_log;
 pub(crate) mod lookup;
 pub(crate) mod messages;
 
+use std::collections::BTreeSet;
+
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
+use tanda_routing::TopologyRecord;
+
+use self::atomic::{Atomic, AtomicBudget};
+use self::lease_budget::{LeaseBudget, limit_bytes};
+use self::lease_log::LeaseLog;
+use self::lookup::Lookup;
+use self::messages::Messages;
+use crate::leader::agenda::Agenda;
+use crate::leader::context::{Cx, Space};
+use crate::leader::metrics::Metrics;
+use crate::leader::paging::PagingPass;
+use crate::leader::paging::pager::Pager;
+use crate::leader::pressure::Pressure;
+use crate::leader::queue::Queue;
+use crate::leader::queue::activity::Activity;
+use crate::leader::queue::incoming::Intake;
+use crate::leader::queue::oldest::Subset;
+use crate::leader::quota::Quotas;
+use crate::manage::monitor::Counter;
+use crate::record::catalog::CatalogRecord;
+use crate::record::queue::QueueRecord;
+use crate::state::messages::{LeaseChange, MessageChange};
+use crate::state::queue::entries::Slot;
+use crate::state::{Change, State};
+use crate::storage::Storage;
+use crate::{DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, QueueId, VhostId};
+
 /// Target size of a record, so that a large batch is split.
 pub(crate) const RECORD_BYTES: usize = 1 << 20;
+
+/// The replicated state, and the counters and schedules that are derived from it. Every handler
+/// changes queues through this type.
+pub(crate) struct QueueStore {
+    pub(crate) config: EngineConfig,
+    pub(crate) state: State<Queue>,
+    pub(crate) storage: Storage,
+    pub(crate) agenda: Agenda,
+
+    // Accounting.
+    pub(crate) metrics: Metrics,
+    pub(crate) quotas: Quotas,
+    pub(crate) pressure: Pressure,
+    pub(crate) leases: LeaseBudget,
+    pub(crate) space: Space,
+    pub(crate) dead_letter_reports: DeadLetterReports,
+    /// Approximate memory of all queues, deleted ones included.
+    pub(crate) queue_bytes: usize,
+    /// The number of messages logged so far.
+    pub(crate) stored: u64,
+
+    /// The log position after the newest record that changed a queue, an exchange or a binding.
+    pub(crate) catalog_lsn: Lsn,
+    /// Incremented whenever an exchange, a binding or a queue is created or deleted.
+    pub(crate) topology_version: u64,
+    pub(crate) shared: SharedChanges,
+
+    // Buffers for records.
+    pub(crate) record: Vec<u8>,
+    pub(crate) atomic: Atomic,
+    positions: Vec<u64>,
+}
+
+/// Changes of the settings that the meta group copies to the data groups.
+#[derive(Debug, Default)]
+pub(crate) struct SharedChanges {
+    /// Incremented by every change.
+    pub(crate) version: u64,
+    /// The runtime configuration that has changed since the last copy.
+    pub(crate) config_keys: BTreeSet<String>,
+}
+
+impl QueueStore {
+    pub(crate) fn new(
+        cx: &Cx<'_>,
+        config: EngineConfig,
+        state: State<Queue>,
+        storage: Storage,
+    ) -> Self {
+        Self {
+            agenda: Agenda::new(&config),
+            metrics: Metrics::new(cx.now, config.hasher()),
+            quotas: Quotas::new(state.quotas()),
+            pressure: Pressure::new(config.memory_limit_bytes),
+            leases: LeaseBudget::new(limit_bytes(&config), config.unacked_message_bytes),
+            space: Space {
+                is_full: false,
+                lacks_only_memory: false,
+                shortage: "storage or memory is full",
+            },
+            dead_letter_reports: DeadLetterReports::default(),
+            queue_bytes: 0,
+            stored: 0,
+            catalog_lsn: cx.journal.end(),
+            topology_version: 0,
+            shared: SharedChanges::default(),
+            record: Vec::new(),
+            atomic: Atomic::default(),
+            positions: Vec::new(),
+            config,
+            state,
+            storage,
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn queue(&self, index: QueueIndex) -> &Queue {
+        self.state.queues.at(index)
+    }
+
+    #[inline(always)]
+    pub(crate) fn queue_mut(&mut self, index: QueueIndex) -> &mut Queue {
+        self.state.queues.at_mut(index)
+    }
+
+    #[inline]
+    pub(crate) fn index_of(&self, id: QueueId) -> Option<QueueIndex> {
+        self.state.queues.index_of(id)
+    }
+
+    #[inline]
+    pub(crate) fn find_in(&self, vhost: VhostId, name: &str) -> Option<QueueIndex> {
+        self.state.queues.find_in(vhost, name)
+    }
+
+    #[inline]
+    pub(crate) fn dead_letters_of(&self, index: QueueIndex) -> Option<QueueIndex> {
+        self.state.queues.dead_letters_of(index)
+    }
+
+    pub(crate) fn placement(&self, index: QueueIndex) -> QueuePlacement {
+        self.state.queues.at(index).placement()
+    }
+
+    pub(crate) const fn is_data_group(&self) -> bool {
+        !self.config.group.is_meta()
+    }
+
+    /// Applies a decision about a message. The caller logs it, together with others of its kind.
+    #[inline(always)]
+    pub(crate) fn apply(&mut self, index: QueueIndex, change: MessageChange<'_>) -> Slot {
+        self.state
+            .apply(Change::Message(index, change), &mut self.storage.segments)
+    }
+
+    #[inline]
+    pub(crate) fn change_lease(&mut self, index: QueueIndex, slot: Slot, change: LeaseChange) {
+        self.apply(index, MessageChange::Lease(slot, change));
+    }
+
+    /// Logs and applies a change of the catalog. Returns the log position after its record.
+    pub(crate) fn commit(&mut self, cx: &mut Cx<'_>, record: CatalogRecord) -> Lsn {
+        let end = self.log(cx, &record);
+        self.apply_catalog(record);
+        end
+    }
+
+    pub(crate) fn log(&mut self, cx: &mut Cx<'_>, record: &CatalogRecord) -> Lsn {
+        record.encode(&mut self.record, cx.now);
+        self.append(cx)
+    }
+
+    pub(crate) fn apply_catalog(&mut self, record: CatalogRecord) {
+        self.on_catalog_change(&record);
+        self.state
+            .apply(Change::Catalog(record), &mut self.storage.segments);
+    }
+
+    /// Updates the counters that follow the catalog, before `record` is applied.
+    fn on_catalog_change(&mut self, record: &CatalogRecord) {
+        use TopologyRecord::{VhostCreated, VhostDeleted};
+        self.quotas.on_catalog_change(record, &self.state.topology);
+        match record {
+            CatalogRecord::Config { key, .. }
+                if self.config.has_groups && !self.is_data_group() =>
+            {
+                self.shared.config_keys.insert(key.clone());
+                self.shared.version += 1;
+            }
+            CatalogRecord::Parameter(_)
+            | CatalogRecord::Topology(VhostCreated(..) | VhostDeleted(_)) => {
+                self.shared.version += 1;
+                self.topology_version += 1;
+            }
+            CatalogRecord::Queue(queue) => {
+                self.topology_version += u64::from(self.state.queues.index_of(queue.id).is_none());
+            }
+            CatalogRecord::QueueDeleted { .. } | CatalogRecord::Topology(_) => {
+                self.topology_version += 1
+            }
+            CatalogRecord::Config { .. }
+            | CatalogRecord::Shard { .. }
+            | CatalogRecord::ApiKey(_)
+            | CatalogRecord::Orphan(_)
+            | CatalogRecord::User(_) => {}
+        }
+    }
+
+    /// Appends the record under construction; returns the position after it.
+    pub(crate) fn append(&self, cx: &mut Cx<'_>) -> Lsn {
+        cx.journal.append(&self.record);
+        cx.journal.end()
+    }
+
+    /// Like `Reconfigurer::put_queue`, without applying policies.
+    pub(crate) fn write_queue(&mut self, cx: &mut Cx<'_>, record: QueueRecord) -> QueueIndex {
+        let id = record.id;
+        let is_new = self.state.queues.index_of(id).is_none();
+        let end = self.commit(cx, CatalogRecord::Queue(Box::new(record)));
+        let index = self.state.queues.index_or_placeholder(id);
+        let both = [Some(index), self.state.queues.dead_letters_of(index)];
+        for index in both.into_iter().flatten().filter(|_| is_new) {
+            let queue = self.state.queues.at_mut(index);
+            self.metrics.on_created(queue);
+            self.quotas.add_queue(queue, &self.state.topology);
+        }
+        // No reply waits for the record of a queue that does not survive a restart.
+        if !self.state.queues.at(index).is_transient() {
+            self.catalog_lsn = end;
+            for index in both.into_iter().flatten() {
+                self.state.queues.at_mut(index).last_lsn = end;
+            }
+        }
+        index
+    }
+
+    /// Call after changing a queue: sweeps it, arms its timer and schedules it for delivery.
+    pub(crate) fn touch(&mut self, index: QueueIndex) {
+        let queue = self.state.queues.at_mut(index);
+        if queue.awaits_handover && queue.leases.len() == 0 {
+            self.agenda.handovers.insert(queue.identity().id);
+        }
+        if !queue.placement().is_here() {
+            return self.count_queue(index);
+        }
+        queue.sweep();
+        if queue.awaits_empty && queue.messages() == 0 {
+            self.agenda.policies.emptied.insert(queue.identity().id);
+        }
+        self.agenda.paging.note(index, queue);
+        if queue.hooks.is_some() {
+            self.list_for_scripts(index);
+        }
+        let queue = self.state.queues.at_mut(index);
+        Activity::on_change(queue, self.metrics.now);
+        if queue.messages() == 0 {
+            self.agenda.emptied.on_empty(index, queue, self.metrics.now);
+        }
+        self.count_queue(index);
+        self.agenda.schedule(index, self.state.queues.at_mut(index));
+    }
+
+    /// Resets the queue's `x-expires` timer.
+    pub(crate) fn note_use(&mut self, index: QueueIndex, now: Millis) {
+        self.state.queues.at_mut(index).used_at = now;
+        self.touch(index);
+    }
+
+    /// Registers a message published at `at` that must be delivered immediately or expire.
+    pub(crate) fn note_instant(&mut self, index: QueueIndex, at: Millis) {
+        let instant = (index, Millis(at.0.saturating_sub(1)));
+        if self.agenda.instant.last() != Some(&instant) {
+            self.agenda.instant.push(instant);
+        }
+    }
+
+    /// Call when a queue's subscriptions, or its exclusive or active consumer, have changed.
+    pub(crate) fn note_clients(&mut self, index: QueueIndex) {
+        if self.config.is_replicated {
+            let id = self.state.queues.at(index).identity().id;
+            self.agenda.changed_clients.insert(id);
+        }
+    }
+
+    /// Adds a queue to the script work list if it has work.
+    fn list_for_scripts(&mut self, index: QueueIndex) {
+        let queue = self.state.queues.at_mut(index);
+        let wants = queue.wants_script();
+        if let Some(hooks) = &mut queue.hooks
+            && wants
+            && !hooks.listed
+        {
+            hooks.listed = true;
+            self.agenda.scripts.push_back(index);
+        }
+    }
+
+    /// Updates the totals that include a queue.
+    #[inline]
+    fn count_queue(&mut self, index: QueueIndex) {
+        let queue = self.state.queues.at_mut(index);
+        self.quotas.count_bytes(queue);
+        self.leases.recount(queue);
+        let memory = queue.memory_bytes();
+        let before = core::mem::replace(&mut queue.memory_counted, memory);
+        self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
+        self.pressure.usage.recount(index, queue, before);
+        queue.saves_memory = self.config.is_hot(memory, self.queue_bytes);
+    }
+
+    #[inline]
+    pub(crate) fn count(&mut self, index: QueueIndex, counter: Counter, count: usize) {
+        let queue = self.state.queues.at_mut(index);
+        self.metrics.count(queue, counter, count);
+    }
+
+    /// The id of the earlier message with this deduplication key.
+    pub(crate) fn remembered(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        dedup: Option<u128>,
+    ) -> Option<MessageId> {
+        let key = dedup?;
+        self.state
+            .queues
+            .at_mut(index)
+            .expire_dedup_keys(cx.now, usize::MAX);
+        self.state.queues.at(index).dedup.find(key)
+    }
+
+    pub(crate) const fn atomic_budget(&self) -> AtomicBudget {
+        AtomicBudget::new(&self.config)
+    }
+
+    /// Loads the pages that ordering groups wait for, and writes about `most` pages. The caller
+    /// must have finished the open `Stored` record, because a page holds log addresses.
+    #[inline]
+    pub(crate) fn run_paging(&mut self, cx: &mut Cx<'_>, most: u32) {
+        let mut pass = PagingPass::new(most, self.agenda.paging.take_earned(self.stored));
+        while self.agenda.paging.has_work() {
+            let pager = Pager {
+                config: &self.config,
+                state: &mut self.state,
+                storage: &mut self.storage,
+                record: &mut self.record,
+            };
+            let Some(index) = pass.next(cx, pager, &mut self.agenda.paging) else {
+                break;
+            };
+            self.touch(index);
+        }
+    }
+
+    /// Loads the page with the next message of a lane.
+    pub(crate) fn load_page(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) {
+        self.pager().load_next(cx, index, lane, Subset::All);
+    }
+
+    pub(crate) fn intake(&self, index: QueueIndex) -> Intake<'_> {
+        Intake {
+            queue: self.state.queues.at(index),
+            limits: &self.config.limits,
+        }
+    }
+
+    pub(crate) const fn pager(&mut self) -> Pager<'_> {
+        Pager {
+            config: &self.config,
+            state: &mut self.state,
+            storage: &mut self.storage,
+            record: &mut self.record,
+        }
+    }
+
+    pub(crate) fn lookup(&self) -> Lookup<'_> {
+        Lookup::new(self)
+    }
+
+    pub(crate) fn messages(&mut self) -> Messages<'_> {
+        Messages::new(self)
+    }
+
+    pub(crate) fn lease_log(&mut self) -> LeaseLog<'_> {
+        LeaseLog::new(self)
+    }
+}

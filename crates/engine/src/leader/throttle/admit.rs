@@ -11,11 +11,12 @@ use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
+use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
 use crate::state::queues::Queues;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::registry::{Scope, Throttles};
-use crate::{ContentRead, Engine, EngineConfig, FrameLimit, Millis, ThrottleSpec};
+use crate::{ContentRead, EngineConfig, FrameLimit, Millis, ThrottleSpec};
 
 /// The result of checking the next message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,18 +48,16 @@ pub(crate) struct ThrottleGate<'a> {
     vhosts: usize,
 }
 
-impl Engine {
-    pub(crate) fn gate(&mut self) -> ThrottleGate<'_> {
-        ThrottleGate {
-            config: &self.config,
-            queues: &mut self.state.queues,
-            throttles: &mut self.throttles,
-            vhosts: self.state.topology.vhosts().len(),
+impl<'a> ThrottleGate<'a> {
+    pub(crate) fn new(store: &'a mut QueueStore, throttles: &'a mut Throttles) -> Self {
+        Self {
+            config: &store.config,
+            queues: &mut store.state.queues,
+            throttles,
+            vhosts: store.state.topology.vhosts().len(),
         }
     }
-}
 
-impl ThrottleGate<'_> {
     fn finder(&self, index: QueueIndex) -> BucketFinder<'_> {
         BucketFinder {
             queue: self.queues.at(index),

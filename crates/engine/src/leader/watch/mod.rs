@@ -12,8 +12,9 @@ use tanda_routing::exchange::NAME_BYTES_MAX;
 use tanda_routing::topic::check_pattern;
 use tanda_routing::{Topology, WatchId, WatchIndex, WatchMatch};
 
+use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
-use crate::leader::consumers::{Conn, Consumers};
+use crate::leader::consumers::conn::Conn;
 use crate::leader::context::Cx;
 use crate::{
     ConnId, Content, Event, Limits, Lsn, SubId, TopologyCode, TopologyError, WatchEvent, WatchSpec,

@@ -64,7 +64,7 @@ pub(super) fn rewrite_properties(
 }
 
 /// The history in the headers of these properties.
-pub(super) fn history_of(raw: &[u8]) -> History {
+pub(crate) fn history_of(raw: &[u8]) -> History {
     let properties = Properties::decode(raw).unwrap_or(Properties::EMPTY);
     read(properties.headers().unwrap_or_default())
 }

@@ -80,10 +80,10 @@ pub(super) const DEATHS: &str = "x-death";
 
 /// One table of `x-death`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Death {
-    pub(super) queue: String,
-    pub(super) reason: String,
-    pub(super) count: u64,
+pub(crate) struct Death {
+    pub(crate) queue: String,
+    pub(crate) reason: String,
+    pub(crate) count: u64,
     /// The exchange the message had been published to at the first occurrence.
     pub(super) exchange: String,
     /// The routing key and the `CC` keys.
@@ -98,7 +98,7 @@ pub(super) struct Death {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
     /// Newest first.
-    pub(super) deaths: Vec<Death>,
+    pub(crate) deaths: Vec<Death>,
 }
 
 /// A dead-lettering to add to the history.

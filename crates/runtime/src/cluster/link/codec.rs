@@ -49,7 +49,7 @@ pub enum Refusal {
     },
     /// The peer named a traffic class that does not exist.
     #[error("the peer named the unknown traffic class {0}; run the same release on all nodes")]
-    TrafficClass(u8),
+    Lane(u8),
     /// The peer announced a packet that is too large.
     #[error("the peer announced a packet of {bytes} bytes, and the limit is {max}")]
     TooLarge {
@@ -88,7 +88,7 @@ impl Handshake {
         let class = TrafficClass::ALL
             .into_iter()
             .find(|it| number_of(*it) == number);
-        let class = checked.and_then(|()| class.ok_or(Refusal::TrafficClass(number)));
+        let class = checked.and_then(|()| class.ok_or(Refusal::Lane(number)));
         (self.greeting(LISTENER, number), class)
     }
 

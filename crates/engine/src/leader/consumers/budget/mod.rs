@@ -9,11 +9,12 @@ pub(crate) mod waiters;
 
 use self::outbound::{Body, OutboundBudget};
 use self::waiters::Waiters;
-use super::{Conn, Consumer};
+use super::Consumer;
+use super::conn::Conn;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
-use crate::leader::store::lease_budget::LeaseBudget;
-use crate::{Engine, EngineConfig, FrameLimit, LeaseMode};
+use crate::leader::store::lease_budget::{LeaseBudget, limit_bytes};
+use crate::{EngineConfig, FrameLimit, LeaseMode};
 
 /// The budget that stops a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,28 +30,14 @@ pub(crate) enum Shortage {
 /// All budgets, and the consumers that wait for them.
 #[derive(Debug)]
 pub(crate) struct Budgets {
-    pub(crate) leases: LeaseBudget,
     pub(crate) outbound: OutboundBudget,
     pub(crate) waiters: Waiters,
 }
 
-impl Engine {
-    /// The large contents that connections are sending, each counted once. They are not part of
-    /// [`Self::memory_bytes`].
-    #[must_use]
-    pub const fn outbound_bytes(&self) -> u64 {
-        self.consumers.budgets.outbound.shared_bytes()
-    }
-}
-
 impl Budgets {
     pub(crate) fn new(config: &EngineConfig) -> Self {
-        let limit_bytes = match config.memory_limit_bytes {
-            0 => u64::MAX,
-            bytes => bytes,
-        };
+        let limit_bytes = limit_bytes(config);
         Self {
-            leases: LeaseBudget::new(limit_bytes, config.unacked_message_bytes),
             outbound: OutboundBudget::new(limit_bytes, config.connections_bytes_max),
             waiters: Waiters::default(),
         }
@@ -58,10 +45,16 @@ impl Budgets {
 
     /// The budget that does not allow the queue's next message for this consumer, if any.
     #[inline(always)]
-    pub(crate) fn shortage(&self, queue: &Queue, it: &Consumer, conn: &Conn) -> Option<Shortage> {
+    pub(crate) fn shortage(
+        &self,
+        leases: &LeaseBudget,
+        queue: &Queue,
+        it: &Consumer,
+        conn: &Conn,
+    ) -> Option<Shortage> {
         // A client can open any number of one-shot consumers, so they have no share of their own.
         let own = it.options.once.is_none().then(|| it.unacked());
-        if it.options.lease != LeaseMode::NoAck && !self.leases.allows(queue, own) {
+        if it.options.lease != LeaseMode::NoAck && !leases.allows(queue, own) {
             Some(Shortage::Leases)
         } else if !self.outbound.has_room(&conn.outbound) {
             Some(Shortage::Connection)

@@ -26,8 +26,8 @@ const PIECE_BYTES: u64 = DeliveryItem::PIECE_BYTES as u64;
 /// The unwritten deliveries of all connections.
 #[derive(Debug)]
 pub(crate) struct OutboundBudget {
-    copied: Part,
-    shared: Part,
+    copied: Allowance,
+    shared: Allowance,
     bodies: BTreeMap<Address, Shared>,
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct Body<'a> {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Part {
+struct Allowance {
     bytes: u64,
     max: u64,
 }
@@ -84,8 +84,8 @@ struct Sending {
 impl OutboundBudget {
     pub(super) fn new(limit_bytes: u64, connections_bytes_max: u64) -> Self {
         Self {
-            copied: Part::new((limit_bytes / 8).min(connections_bytes_max / 4)),
-            shared: Part::new(limit_bytes / 4),
+            copied: Allowance::new((limit_bytes / 8).min(connections_bytes_max / 4)),
+            shared: Allowance::new(limit_bytes / 4),
             bodies: BTreeMap::new(),
         }
     }
@@ -219,7 +219,7 @@ impl<'a> Body<'a> {
     }
 }
 
-impl Part {
+impl Allowance {
     const fn new(max: u64) -> Self {
         Self { bytes: 0, max }
     }

@@ -22,8 +22,6 @@ pub(crate) struct Grace {
     /// The exclusive queues of detached connections, with the end of their grace.
     owned: BTreeMap<Origin, (Millis, Vec<QueueId>)>,
     timers: BTreeSet<(Millis, Timer)>,
-    /// The queues whose clients may differ from their record.
-    pub(super) changed: BTreeSet<QueueId>,
 }
 
 impl Grace {
@@ -99,7 +97,7 @@ impl Grace {
         }
     }
 
-    pub(super) fn remaining_of_owners(&self, now: Millis) -> Vec<(Origin, u64)> {
+    pub(crate) fn remaining_of_owners(&self, now: Millis) -> Vec<(Origin, u64)> {
         self.owned
             .iter()
             .map(|(owner, it)| (*owner, now.until(it.0)))

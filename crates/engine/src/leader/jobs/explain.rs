@@ -2,13 +2,24 @@
 
 use tanda_model::ids::QueueIndex;
 
+use super::{Job, Work};
+use crate::leader::cleanup::DeletedQueues;
+use crate::leader::consumers::Consumers;
 use crate::leader::context::{Cx, SLICE_SLOTS};
+use crate::leader::enqueue::Inbound;
+use crate::leader::inspect::Inspector;
 use crate::leader::inspect::details::{cause_in_memory, cause_in_page};
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::found::PageReader;
+use crate::leader::routing::RouteScratch;
+use crate::leader::store::QueueStore;
 use crate::state::queue::entries::{Location, Slot};
 use crate::state::queue::keys::PageCursor;
-use crate::{AdminReply, DeadLetterCause, Engine, HeldGroup, MessageId, MessageStatus};
+use crate::throttle::registry::Throttles;
+use crate::{
+    AdminReply, DeadLetterCause, HeldGroup, MessageId, MessageStatus, QueueNotFound, ReplyTo,
+    VhostId,
+};
 
 /// Progress of a search.
 #[derive(Debug)]
@@ -45,7 +56,7 @@ enum Stage {
 }
 
 /// The result of one slice.
-enum Found {
+enum SearchResult {
     Location(MessageStatus),
     /// The message is not in this queue.
     Not,
@@ -72,19 +83,63 @@ impl Stage {
     };
 }
 
-impl Engine {
-    pub(crate) fn find_slice(
+/// Explains why a queue or one of its messages waits.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Explainer<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a Consumers,
+    throttles: &'a Throttles,
+    inbound: &'a Inbound,
+    routes: &'a RouteScratch,
+    deleted_queues: &'a DeletedQueues,
+}
+
+impl Explainer<'_> {
+    /// Returns a job if the message must be searched for.
+    #[must_use]
+    pub(crate) fn explain(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        (vhost, name): (VhostId, &str),
+        message: Option<MessageId>,
+    ) -> Option<Job> {
+        let Some(index) = self.store.find_in(vhost, name) else {
+            cx.answer(reply, AdminReply::Explained(Err(QueueNotFound)));
+            return None;
+        };
+        let queue = self.store.queue(index);
+        let leased = message.and_then(|id| queue.leases.find(id));
+        if let (Some(id), None) = (message, leased) {
+            // Only leased messages are indexed by id; others need a scan.
+            let work = Work::Find(Search::new(id));
+            return Some(Job {
+                reply,
+                queue: Some(queue.identity().id),
+                work,
+            });
+        }
+        let location = leased.map(|lease| self.inspector().status_of(cx, index, lease.slot));
+        let mut explanation = self.inspector().explanation(cx, index, location);
+        if let Some(lease) = leased {
+            explanation.details.dead_letter = message.zip(cause_in_memory(cx, queue, lease.slot));
+        }
+        cx.answer(reply, AdminReply::Explained(Ok(explanation)));
+        None
+    }
+
+    pub(super) fn find_slice(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
         search: &mut Search,
     ) -> Option<AdminReply> {
-        let dead_letters = self.state.queues.dead_letters_of(index);
+        let dead_letters = self.store.dead_letters_of(index);
         let searched = match (search.scope, dead_letters) {
             (SearchScope::DeadLetters, Some(dead_letters)) => dead_letters,
             (SearchScope::Messages | SearchScope::DeadLetters, _) => index,
         };
-        if self.state.queues.at(searched).paged() == 0
+        if self.store.queue(searched).paged() == 0
             && matches!(
                 search.stage,
                 Stage::Pages {
@@ -100,16 +155,16 @@ impl Engine {
             Stage::Memory { .. } => self.find_in_memory(cx, searched, search),
         };
         let location = match (found, search.scope) {
-            (Found::More, _) => return None,
-            (Found::Location(location), SearchScope::Messages) => location,
-            (Found::Location(_), SearchScope::DeadLetters) => MessageStatus::DeadLettered {
-                queue: self.state.queues.at(searched).identity().name.to_string(),
+            (SearchResult::More, _) => return None,
+            (SearchResult::Location(location), SearchScope::Messages) => location,
+            (SearchResult::Location(_), SearchScope::DeadLetters) => MessageStatus::DeadLettered {
+                queue: self.store.queue(searched).identity().name.to_string(),
             },
-            (Found::Not, SearchScope::Messages) if dead_letters.is_some() => {
+            (SearchResult::Not, SearchScope::Messages) if dead_letters.is_some() => {
                 (search.scope, search.stage) = (SearchScope::DeadLetters, Stage::START);
                 return None;
             }
-            (Found::Not, SearchScope::Messages | SearchScope::DeadLetters) => {
+            (SearchResult::Not, SearchScope::Messages | SearchScope::DeadLetters) => {
                 MessageStatus::Unknown
             }
         };
@@ -124,15 +179,20 @@ impl Engine {
     const fn in_memory(&self) -> Stage {
         Stage::Memory {
             next: 0,
-            pages_before: self.storage.last_page_id,
+            pages_before: self.store.storage.last_page_id,
         }
     }
 
-    fn find_in_memory(&self, cx: &mut Cx<'_>, index: QueueIndex, search: &mut Search) -> Found {
+    fn find_in_memory(
+        &self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        search: &mut Search,
+    ) -> SearchResult {
         let Stage::Memory { next, pages_before } = &mut search.stage else {
-            return Found::Not;
+            return SearchResult::Not;
         };
-        let queue = self.state.queues.at(index);
+        let queue = self.store.queue(index);
         let mut slots = queue.entries.live_slots(*next, SLICE_SLOTS);
         if let Some(slot) = slots.find(|slot| queue.entries.at(*slot).id == search.id) {
             let entry = queue.entries.at(slot);
@@ -144,30 +204,35 @@ impl Engine {
                         .map(Box::new)
                 })
                 .flatten();
-            return Found::Location(self.inspector().status_of(cx, index, slot));
+            return SearchResult::Location(self.inspector().status_of(cx, index, slot));
         }
         *next = next.saturating_add(SLICE_SLOTS);
         if *next >= queue.entries.slots() {
-            if *pages_before == self.storage.last_page_id {
-                return Found::Not;
+            if *pages_before == self.store.storage.last_page_id {
+                return SearchResult::Not;
             }
             search.stage = Stage::Pages {
                 next: PageCursor { lane: 0, from: 0 },
                 written_after: *pages_before,
             };
         }
-        Found::More
+        SearchResult::More
     }
 
-    fn find_in_pages(&mut self, cx: &mut Cx<'_>, index: QueueIndex, search: &mut Search) -> Found {
+    fn find_in_pages(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        search: &mut Search,
+    ) -> SearchResult {
         let Stage::Pages {
             mut next,
             written_after,
         } = search.stage
         else {
-            return Found::Not;
+            return SearchResult::Not;
         };
-        let queue = self.state.queues.at(index);
+        let queue = self.store.state.queues.at(index);
         let mut budget = SLICE_SLOTS;
         for _ in 0..READS_MAX {
             let Some(page) = queue.next_page(&mut next, &mut budget, |it| it.id > written_after)
@@ -176,12 +241,12 @@ impl Engine {
                     break;
                 }
                 if written_after > 0 {
-                    return Found::Not;
+                    return SearchResult::Not;
                 }
                 search.stage = self.in_memory();
-                return Found::More;
+                return SearchResult::More;
             };
-            let (storage, journal) = (&mut self.storage, &mut *cx.journal);
+            let (storage, journal) = (&mut self.store.storage, &mut *cx.journal);
             let messages = PageReader { storage, journal }.read(queue, next.lane, page);
             let messages = messages.unwrap_or_default();
             if let Some(it) = messages.iter().find(|it| it.message.id == search.id) {
@@ -190,13 +255,26 @@ impl Engine {
                 search.group = group
                     .and_then(|it| self.inspector().held_group(cx, index, it))
                     .map(Box::new);
-                return Found::Location(self.inspector().paged_status(cx, index, it, &messages));
+                return SearchResult::Location(
+                    self.inspector().paged_status(cx, index, it, &messages),
+                );
             }
         }
         search.stage = Stage::Pages {
             next,
             written_after,
         };
-        Found::More
+        SearchResult::More
+    }
+
+    fn inspector(&self) -> Inspector<'_> {
+        Inspector::new(
+            self.store,
+            self.consumers,
+            self.throttles,
+            self.inbound,
+            self.routes,
+            self.deleted_queues,
+        )
     }
 }

@@ -1,0 +1,199 @@
+//! Derives a queue's schedule from its replicated state, after recovery or a move.
+
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::attach::graces::Graces;
+use crate::leader::attach::timers::Grace;
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::paging::recovery::PageRecovery;
+use crate::leader::policy::Policies;
+use crate::leader::queue::Queue;
+use crate::leader::queue::leases::{Holder, Lease};
+use crate::leader::reconfigure::Reconfigurer;
+use crate::leader::script::{ScriptJobs, Scripts};
+use crate::leader::store::QueueStore;
+use crate::state::lazy::Lazy;
+use crate::state::queue::entries::{Entry, Slot};
+use crate::throttle::registry::Throttles;
+use crate::{EngineConfig, Millis, RemainingGraces, ReplayError};
+
+/// Starts to serve a queue.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Activator<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    policies: &'a mut Policies,
+    scripts: &'a mut Scripts,
+    grace: &'a mut Grace,
+}
+
+impl Activator<'_> {
+    pub(crate) fn start_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+    ) -> Result<(), ReplayError> {
+        (self.store.quotas).add_queue(
+            self.store.state.queues.at_mut(index),
+            &self.store.state.topology,
+        );
+
+        if self.store.placement(index).is_here() {
+            return self.schedule_queue(cx, index, self.store.config.start_ms);
+        }
+        self.reconfigurer().match_queue(cx, index);
+        if !self.store.placement(index).is_frozen() {
+            self.store.messages().discard_messages(cx, index);
+        }
+        self.store.touch(index);
+        Ok(())
+    }
+
+    /// Derives a queue's leader state. Its clients cannot act for the next `start_ms`.
+    fn schedule_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        start_ms: u64,
+    ) -> Result<(), ReplayError> {
+        self.reconfigurer().match_queue(cx, index);
+        self.store.queue_mut(index).body_lens = Lazy::default();
+        let pager = self.store.pager();
+        PageRecovery { pager, index }.run(cx)?;
+        let (config, others) = (&self.store.config, self.store.queue_bytes);
+        let is_hot = |bytes| config.is_hot(bytes, others + bytes);
+        let serves_at = cx.now.after_ms(start_ms);
+        schedule_all(
+            self.store.state.queues.at_mut(index),
+            (cx.now, serves_at),
+            config,
+            is_hot,
+        );
+        if self.store.config.is_replicated {
+            self.graces().await_clients(serves_at, index);
+        }
+        self.script_jobs().set_scripts(index);
+        self.store.touch(index);
+        Ok(())
+    }
+
+    /// Starts to serve a queue that was frozen, and its dead-letter queue.
+    pub(crate) fn thaw(&mut self, cx: &mut Cx<'_>, index: QueueIndex, graces: RemainingGraces) {
+        for index in self.store.lookup().with_dead_letters(index) {
+            self.store.queue_mut(index).awaited = None;
+            self.store.queue_mut(index).state.reset_for_schedule();
+            // Should a mixed page be unreadable, the engine has noted the damage, and the next
+            // leader serves its messages.
+            drop(self.schedule_queue(cx, index, 0));
+        }
+        self.graces().resume_graces(graces, cx.now);
+    }
+
+    /// Starts to serve an empty queue that the meta group has placed here.
+    pub(crate) fn start_created(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        self.reconfigurer().match_queue(cx, index);
+        self.script_jobs().set_scripts(index);
+        self.store.note_use(index, cx.now);
+    }
+
+    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
+        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
+    }
+
+    fn graces(&mut self) -> Graces<'_> {
+        Graces::new(self.store, self.consumers, self.grace)
+    }
+
+    fn script_jobs(&mut self) -> ScriptJobs<'_> {
+        ScriptJobs::new(self.store, self.scripts)
+    }
+}
+
+/// Builds the schedule of a queue. Messages and pages enter in position order, so that lanes get
+/// their turns in the order of their first messages.
+fn schedule_all(
+    queue: &mut Queue,
+    (now, serves_at): (Millis, Millis),
+    engine: &EngineConfig,
+    is_hot: impl Fn(usize) -> bool,
+) {
+    queue.used_at = now;
+    let mut pages = Vec::new();
+    for (lane, page) in queue.state.keys.pages() {
+        queue.lanes.open(lane, queue.state.keys.at(lane));
+        queue.lanes.attach(lane, page);
+        pages.push((page.first, lane, page.count));
+    }
+    let lanes = queue.lanes.some(0, u32::MAX).0.map(|(lane, _)| lane);
+    pages.extend(lanes.filter_map(|lane| Some((queue.lanes.first_in_mixed_page(lane)?, lane, 0))));
+    pages.sort_unstable();
+    let mut pages = pages.into_iter().peekable();
+    let schedule_page = |queue: &mut Queue, (_, lane, count)| {
+        queue.lanes.count_paged(lane, count);
+        queue.lanes.schedule_paged(&queue.state.entries, lane);
+    };
+    for (scheduled, slot) in queue.slots_in_order().into_iter().enumerate() {
+        let position = queue.entries.at(slot).position;
+        while let Some(page) = pages.next_if(|(first, ..)| *first < position) {
+            schedule_page(queue, page);
+        }
+        // As before the restart, later messages stay eligible for pages.
+        queue.saves_memory = is_hot(scheduled * size_of::<Entry>());
+        if queue
+            .due(slot)
+            .is_some_and(|due| queue.resume_waiting(slot, due, now))
+        {
+            continue;
+        }
+        match inherited_lease(queue, slot, (now, serves_at), engine) {
+            Some(lease) => queue.admit_leased(slot, lease),
+            None => queue.schedule(slot, now),
+        }
+    }
+    pages.for_each(|page| schedule_page(queue, page));
+}
+
+/// The lease that a consumer of the previous leader may still hold.
+fn inherited_lease(
+    queue: &Queue,
+    slot: Slot,
+    (now, serves_at): (Millis, Millis),
+    engine: &EngineConfig,
+) -> Option<Lease> {
+    let config = queue.config();
+    // On a single node, AMQP and FireMQ deliveries have ended with their connection. A message at
+    // or behind an unclassified one was never delivered.
+    if config.amqp.is_some() && !engine.is_replicated
+        || queue.needs_script(slot)
+        || queue.is_stopped(queue.entries.at(slot).position)
+    {
+        return None;
+    }
+    let is_due = queue.due(slot).is_none_or(|due| due <= now);
+
+    let (expires_at, holder) = match queue.lease_end(slot) {
+        Some(end) if end != Millis::NEVER => (
+            end.max(serves_at.after_ms(config.lease_ms)),
+            Holder::UNKNOWN,
+        ),
+        Some(_) if engine.is_replicated => {
+            return Some(Lease {
+                since: now,
+                ..Lease::unclaimed(slot, serves_at)
+            });
+        }
+        _ if queue.is_fast() && is_due => {
+            (serves_at.after_ms(config.reclaim_grace_ms), Holder::RECLAIM)
+        }
+        _ => return None,
+    };
+    Some(Lease {
+        slot,
+        consumer: 0,
+        since: now,
+        expires_at,
+        holder,
+    })
+}

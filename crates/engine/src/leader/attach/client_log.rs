@@ -1,0 +1,68 @@
+//! Tells the next leader which clients to wait for.
+
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::store::QueueStore;
+use crate::record::catalog::CatalogRecord;
+use crate::record::clients::{QueueClients, SoleConsumer};
+use crate::record::queue::QueueRecord;
+
+/// Logs each queue's clients when they change.
+#[derive(derive_more::Constructor)]
+pub(crate) struct ClientLog<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a Consumers,
+}
+
+impl ClientLog<'_> {
+    /// Logs the clients of the queues that `QueueStore::note_clients` has named.
+    #[inline]
+    pub(crate) fn write_clients(&mut self, cx: &mut Cx<'_>) {
+        while let Some(id) = self.store.agenda.changed_clients.pop_first() {
+            let index = self.store.index_of(id);
+            // A dead-letter queue has no record of its own.
+            if let Some(index) = index.filter(|it| !self.store.queue(*it).is_dead_letter())
+                && self.store.placement(index).is_here()
+                && let clients = self.current_clients(index)
+                && clients != self.store.queue(index).clients()
+            {
+                let record = QueueRecord {
+                    clients: clients.boxed(),
+                    ..self.store.state.queues.record(index)
+                };
+                self.store
+                    .commit(cx, CatalogRecord::Queue(Box::new(record)));
+            }
+        }
+    }
+
+    fn current_clients(&self, index: QueueIndex) -> QueueClients {
+        let queue = self.store.queue(index);
+        let mut subscriptions = 0;
+        // The record of a Fila queue may hold large scripts, and its consumers are not attached.
+        if queue.config().amqp.is_some() {
+            let attached = (queue.consumers.iter()).filter_map(|it| self.consumers.at(*it));
+            let attached = attached.filter(|it| it.options.once.is_none()).count();
+            subscriptions = (queue.awaited_subscriptions())
+                .saturating_add(u32::try_from(attached).unwrap_or(u32::MAX));
+        }
+        QueueClients {
+            owner: queue.clients().owner,
+            home: queue.placement(),
+            subscriptions,
+            sole: queue.awaited_sole().or_else(|| self.sole_consumer(index)),
+        }
+    }
+
+    pub(super) fn sole_consumer(&self, index: QueueIndex) -> Option<SoleConsumer> {
+        let queue = self.store.queue(index);
+        let it = self.consumers.at(queue.exclusive.or(queue.active)?)?;
+        it.options.once.is_none().then_some(SoleConsumer {
+            origin: self.consumers.origin_of(it.sub.conn)?,
+            number: it.number,
+            is_exclusive: queue.exclusive.is_some(),
+        })
+    }
+}

@@ -1,0 +1,113 @@
+//! Starts and ends graces. When a queue or a leadership moves, the grace of a detached consumer
+//! continues in the next engine, and that of a connected one lasts until it has found its queue.
+
+use tanda_model::ids::QueueIndex;
+
+use super::timers::{Grace, Timer};
+use crate::leader::consumers::Consumers;
+use crate::leader::consumers::flow::FlowControl;
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
+use crate::{AttachedConsumer, Millis, QueueId, RemainingGraces};
+
+/// Keeps the places of detached clients for a time.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Graces<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    grace: &'a mut Grace,
+}
+
+impl Graces<'_> {
+    /// Keeps what the clients of the previous leader had in a queue.
+    pub(crate) fn await_clients(&mut self, now: Millis, index: QueueIndex) {
+        let queue = self.store.queue_mut(index);
+        let clients = queue.clients();
+        if queue.config().amqp.as_ref().is_some_and(|it| it.exclusive) {
+            (self.grace).await_owner(now, clients.owner.unwrap_or_default(), queue);
+        }
+        if clients.subscriptions > 0 {
+            (self.grace).await_subscriptions(now, clients.subscriptions, queue);
+        }
+        if let Some(sole) = clients.sole {
+            self.grace.await_sole(now, sole, queue);
+        }
+    }
+
+    /// Ends the next grace that is due, if any. Returns the queues that must now be deleted.
+    #[must_use]
+    pub(crate) fn end_next_grace(&mut self, cx: &mut Cx<'_>) -> Option<Vec<QueueIndex>> {
+        let queues = &self.store.state.queues;
+        Some(match self.grace.pop_due(cx.now)? {
+            Timer::Owner(owner) => {
+                let owned = self.grace.take_owned(owner, cx.now).into_iter();
+                owned.filter_map(|id| queues.index_of(id)).collect()
+            }
+            Timer::Consumers(id) => {
+                let index = queues
+                    .index_of(id)
+                    .filter(|it| self.store.placement(*it).is_here());
+                Vec::from_iter(index.and_then(|it| self.end_grace(cx, it)))
+            }
+        })
+    }
+
+    /// Returns the queue if it must now be deleted.
+    #[must_use]
+    fn end_grace(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<QueueIndex> {
+        let queue = self.store.queue_mut(index);
+        if queue.end_grace(cx.now) {
+            queue.used_at = cx.now;
+            if self.store.queue(index).is_abandoned() {
+                return Some(index);
+            }
+        }
+        self.store.note_clients(index);
+        FlowControl::new(self.store, self.consumers).choose_active(index);
+        self.store.touch(index);
+        None
+    }
+
+    /// Continues the graces from `now`. A frozen queue keeps them until it is activated.
+    pub(crate) fn resume_graces(&mut self, graces: RemainingGraces, now: Millis) {
+        for (owner, ms) in graces.owners {
+            self.grace.resume_owner(owner, now.after_ms(ms));
+        }
+        for (id, left) in graces.queues {
+            let Some(index) = self.store.index_of(id) else {
+                continue;
+            };
+            let queue = self.store.queue_mut(index);
+            if queue.placement().is_frozen() {
+                queue.awaited.get_or_insert_default().suspended = left;
+            } else {
+                self.grace.resume(now, &left, queue);
+                self.store.touch(index);
+            }
+        }
+    }
+
+    /// Renews the consumer's grace and returns its queue, if the engine serves that.
+    pub(crate) fn renew_grace(&mut self, it: &AttachedConsumer, now: Millis) -> Option<QueueId> {
+        let index = self
+            .store
+            .lookup()
+            .index_in(it)
+            .filter(|it| self.store.placement(*it).is_here())?;
+        self.grace.renew(now, it, self.store.queue_mut(index));
+        self.store.touch(index);
+        it.queue
+    }
+}
+
+pub(crate) fn graces_of_queues<'a>(
+    queues: impl Iterator<Item = &'a Queue>,
+    now: Millis,
+) -> RemainingGraces {
+    let queues = queues.filter_map(|it| Some((it.identity().id, it.remaining_grace(now)?)));
+    RemainingGraces {
+        queues: queues.collect(),
+        owners: Vec::new(),
+    }
+}

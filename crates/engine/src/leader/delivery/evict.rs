@@ -1,0 +1,165 @@
+//! Takes messages that expire, or that a limit, a purge or a redrive removes.
+
+use tanda_model::ids::QueueIndex;
+
+use crate::Millis;
+use crate::leader::context::Cx;
+use crate::leader::paging::READS_MAX;
+use crate::leader::queue::expiry::Expired;
+use crate::leader::queue::oldest::Subset;
+use crate::leader::queue::picks::{LaneWalk, Taken};
+use crate::leader::queue::wait_lists::WaitListCursor;
+use crate::leader::store::QueueStore;
+use crate::leader::throttle::admit::ThrottleGate;
+use crate::leader::x_death::death::Reason;
+use crate::state::queue::entries::Slot;
+use crate::throttle::registry::Throttles;
+
+/// Takes waiting messages without delivering them.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Evictor<'a> {
+    store: &'a mut QueueStore,
+    throttles: &'a mut Throttles,
+}
+
+impl Evictor<'_> {
+    /// Expires a queue's messages that are due by `until`, in at most `budget` steps.
+    pub(super) fn expire_messages(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        until: Millis,
+        budget: usize,
+    ) {
+        if !self.store.queue(index).has_expired(until) {
+            return;
+        }
+        let mut reads = READS_MAX;
+        let mut slots = Vec::new();
+        let room = self.store.queue(index).pending_dead_letters.room();
+        for _ in 0..budget.min(room) {
+            match self.store.queue_mut(index).take_expired(until) {
+                Expired::Message(slot) => {
+                    self.gate().unwake(cx.now, index, slot);
+                    slots.push(slot);
+                }
+                Expired::InPage(lane) if reads > 0 => {
+                    reads -= 1;
+                    self.store
+                        .pager()
+                        .load_next(cx, index, lane, Subset::QueueTtl);
+                }
+                Expired::InMixedPage(page) if reads > 0 => {
+                    reads -= 1;
+                    self.store.pager().load_expired(cx, index, page);
+                }
+                Expired::NotNow => {}
+                Expired::InPage(_) | Expired::InMixedPage(_) | Expired::Nothing => break,
+            }
+        }
+        self.store.queue_mut(index).expiry.expired += slots.len() as u64;
+        self.store
+            .messages()
+            .dead_letter_messages(cx, index, &slots, Reason::Expired);
+    }
+
+    /// Expires a queue's due messages, unless some still await immediate delivery.
+    pub(crate) fn expire_due(&mut self, cx: &mut Cx<'_>, index: QueueIndex, budget: usize) {
+        if !self.store.agenda.instant.iter().any(|(of, _)| *of == index) {
+            self.expire_messages(cx, index, cx.now, budget);
+        }
+    }
+
+    /// Takes the oldest message that is ready or delayed.
+    pub(super) fn take_head(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        reads: &mut u32,
+    ) -> Option<Slot> {
+        self.store.pager().load_for_groups(cx, index, reads);
+        if self.store.queue(index).groups.wants_page() {
+            return None;
+        }
+        loop {
+            let queue = self.store.queue(index);
+            let in_memory = queue.oldest_delayed_position().unwrap_or(u64::MAX);
+            let paged = queue
+                .paged
+                .oldest_delayed()
+                .filter(|(first, _)| *first < in_memory);
+            let limit = paged.map_or(in_memory, |(first, _)| first);
+            match self.take_ready(cx, index, limit, &mut Next::Oldest, reads) {
+                TakeResult::Message(slot) => return Some(slot),
+                TakeResult::OutOfReads => return None,
+                TakeResult::Nothing => {}
+            }
+            let Some((_, page)) = paged else {
+                return self.store.queue_mut(index).take_oldest_delayed();
+            };
+            *reads = reads.checked_sub(1)?;
+            self.store.pager().load_mixed(cx, index, page)?;
+        }
+    }
+
+    /// Takes a message with a position below `limit` from its lane, reading a page if needed.
+    pub(crate) fn take_ready(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        limit: u64,
+        next: &mut Next<'_>,
+        reads: &mut u32,
+    ) -> TakeResult {
+        loop {
+            let queue = self.store.queue_mut(index);
+            let (mut fresh, mut all) = (WaitListCursor::default(), u32::MAX);
+            let (wait_lists, visits) = match next {
+                Next::Oldest => (&mut fresh, &mut all),
+                Next::Any(walk) => (&mut walk.wait_lists, &mut walk.visits),
+            };
+            if queue.throttled.in_wait_lists > 0
+                && let Some(slot) = queue.take_from_wait_lists(wait_lists, limit, visits)
+            {
+                return TakeResult::Message(slot);
+            }
+            let taken = match next {
+                Next::Oldest => queue.lanes.take_oldest(&queue.state.entries, limit),
+                Next::Any(walk) => queue.lanes.take_before(&queue.state.entries, limit, walk),
+            };
+            match taken {
+                Taken::Message(slot) => {
+                    self.gate().unwake(cx.now, index, slot);
+                    return TakeResult::Message(slot);
+                }
+                Taken::Nothing => return TakeResult::Nothing,
+                Taken::InPage(_) if *reads == 0 => return TakeResult::OutOfReads,
+                Taken::InPage(lane) => {
+                    *reads -= 1;
+                    self.store.load_page(cx, index, lane);
+                }
+            }
+        }
+    }
+
+    fn gate(&mut self) -> ThrottleGate<'_> {
+        ThrottleGate::new(self.store, self.throttles)
+    }
+}
+
+/// Selects the next message to take from a queue's lanes.
+pub(crate) enum Next<'a> {
+    /// An individually throttled message (it was first in its lane), or else the oldest ready one.
+    Oldest,
+    /// Any ready message, visiting each once.
+    Any(&'a mut LaneWalk),
+}
+
+/// The result of taking a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TakeResult<T = Slot> {
+    Message(T),
+    Nothing,
+    /// A page must be read, but this step's read budget is exhausted.
+    OutOfReads,
+}

@@ -1,0 +1,108 @@
+//! Writes the leases and throttle charges of one turn, and decides what its deliveries wait for.
+
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::consumers::turn::PassScratch;
+use crate::leader::context::Cx;
+use crate::leader::store::QueueStore;
+use crate::record::{Kind, begin, put_positions};
+use crate::throttle::registry::Throttles;
+use crate::{Lsn, Millis, Ordering};
+
+/// Logs what a turn has delivered.
+#[derive(derive_more::Constructor)]
+pub(crate) struct TurnLog<'a> {
+    store: &'a mut QueueStore,
+    throttles: &'a mut Throttles,
+}
+
+impl TurnLog<'_> {
+    /// Logs the turn's throttle charges and leases. Returns the log position its deliveries wait
+    /// for.
+    pub(super) fn write_leases(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        pass: &mut PassScratch,
+    ) -> Lsn {
+        let charged = !pass.throttle.charged.is_empty();
+        if charged {
+            // Fast queues too: a crash must not allow deliveries beyond the limits.
+            let permits = core::mem::take(&mut pass.throttle.permits);
+            self.throttles.write_charges(
+                &mut cx.writer(&mut self.store.record),
+                &mut pass.throttle.charged,
+                permits,
+            );
+            self.store.queue_mut(index).last_lsn = cx.journal.end();
+        }
+        let queue = self.store.queue(index);
+        let fast = queue.is_fast();
+        if !pass.gone.is_empty() {
+            if fast && queue.remembers_deliveries() {
+                self.store
+                    .lease_log()
+                    .journal_removed(cx, index, &pass.gone);
+            }
+            self.store.messages().remove_all(cx, index, &pass.gone);
+            pass.gone.clear();
+        }
+        let queue = self.store.queue(index);
+        if !queue.remembers_deliveries() {
+            pass.positions.clear();
+            pass.untimed.clear();
+            pass.custom_leases.clear();
+        }
+        let before = queue.last_lsn;
+        self.write_leased(cx, index, pass);
+        let queue = self.store.queue_mut(index);
+        if !fast {
+            return queue.last_lsn;
+        }
+        // Nothing waits for a fast queue's lease records.
+        queue.last_lsn = before;
+        if queue.config().ordering == Ordering::None && !charged {
+            queue.stored_lsn
+        } else {
+            // A group's next message may be sent only once its predecessor's removal is durable.
+            queue.last_lsn
+        }
+    }
+
+    fn write_leased(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) {
+        let queue = self.store.queue(index);
+        let timed_end = cx.now.after_ms(queue.config().lease_ms);
+        let fast = queue.is_fast();
+        let id = queue.identity().id;
+        pass.custom_leases.sort_unstable();
+        let mut custom_leases: Vec<(Millis, Vec<u64>)> = Vec::new();
+        for (end, position) in pass.custom_leases.drain(..) {
+            match custom_leases.last_mut().filter(|last| last.0 == end) {
+                Some((_, positions)) => positions.push(position),
+                None => custom_leases.push((end, vec![position])),
+            }
+        }
+        let custom_leases = custom_leases
+            .iter_mut()
+            .map(|(end, positions)| (positions, *end));
+        let others = [
+            (&mut pass.positions, timed_end),
+            (&mut pass.untimed, Millis::NEVER),
+        ];
+        for (positions, end) in others.into_iter().chain(custom_leases) {
+            if positions.is_empty() {
+                continue;
+            }
+            positions.sort_unstable();
+            begin(&mut self.store.record, Kind::Leased, id, cx.now);
+            self.store.record.extend_from_slice(&end.0.to_be_bytes());
+            put_positions(&mut self.store.record, positions);
+            positions.clear();
+            let end = self.store.append(cx);
+            if fast {
+                cx.journal.journal_deliveries(&self.store.record);
+            }
+            self.store.queue_mut(index).last_lsn = end;
+        }
+    }
+}

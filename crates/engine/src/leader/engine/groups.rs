@@ -1,0 +1,329 @@
+//! Dispatches calls between groups, and their results.
+
+use tanda_model::call::{Call, CallKind, Letter, MoveChunk, Order, Return, ReturnKind};
+use tanda_model::group::QueuePlacement;
+
+use super::Engine;
+use crate::leader::context::Cx;
+use crate::leader::groups::balance::Balancer;
+use crate::leader::groups::calls::CallPurpose;
+use crate::leader::groups::departures;
+use crate::leader::groups::directory::Placements;
+use crate::leader::groups::export::{Export, Exporter};
+use crate::leader::groups::frozen::{FreezeCheck, Freezer};
+use crate::leader::groups::import::Importer;
+use crate::leader::groups::moves::LocalStep;
+use crate::leader::groups::orphans::OrphanKeeper;
+use crate::leader::groups::relay::relayed;
+use crate::record::orphan::Orphan;
+use crate::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, ReplyTo};
+
+impl Engine {
+    /// Tells the meta group's engine about the data groups. Queues move between them by themselves
+    /// only while `may_balance`.
+    pub fn set_groups(&mut self, now: Millis, hints: Vec<GroupHint>, may_balance: bool) {
+        let has_changed = self.directory.hints != hints;
+        self.moves.on_hints(now, may_balance, has_changed);
+        if has_changed {
+            self.sharing.on_hints(&self.directory.hints, &hints);
+            self.directory.hints = hints;
+        }
+    }
+
+    pub(super) fn on_group_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: GroupRequest) {
+        let reply = match request {
+            GroupRequest::Locate(keys) => return self.locator().locate(cx, to, keys),
+            GroupRequest::Move {
+                vhost,
+                name,
+                to: node,
+            } => return self.mover().on_move(cx, to, (vhost, &name), node),
+            GroupRequest::ListHomes(vhost) => {
+                GroupReply::Homes(self.locator().groups_of_queues(vhost))
+            }
+            GroupRequest::QueuesByGroup => GroupReply::QueuesByGroup(
+                Balancer::new(&self.store, &self.directory, &mut self.moves).queues_by_group(),
+            ),
+            GroupRequest::Hold(is_held) => GroupReply::Held(
+                self.mover()
+                    .hold_moves(cx.now, is_held)
+                    .filter(|_| self.relays.is_idle()),
+            ),
+            GroupRequest::Call(Call(call)) => match self.on_call(cx, to, call) {
+                Some(result) => GroupReply::Return(Return(result)),
+                None => return,
+            },
+            GroupRequest::Return(result) if to.conn == CALLS => {
+                return self.on_return(cx, to.token, result.map(|it| it.0));
+            }
+            GroupRequest::Return(_) => return,
+            GroupRequest::RenewGraces(consumers) => {
+                let served = consumers
+                    .iter()
+                    .filter_map(|it| self.graces().renew_grace(it, cx.now));
+                GroupReply::Served(served.collect())
+            }
+            GroupRequest::ResumeGraces(graces) => {
+                let serves_at = cx.now.after_ms(self.store.config.start_ms);
+                return self.graces().resume_graces(graces, serves_at);
+            }
+        };
+        cx.answer(to, reply.into());
+    }
+
+    /// `None` if the answer follows later.
+    fn on_call(&mut self, cx: &mut Cx<'_>, to: ReplyTo, call: CallKind) -> Option<ReturnKind> {
+        match call {
+            CallKind::Order { epoch, order } => self.on_order(cx, to, epoch, order),
+            CallKind::Arrive(arrivals) => {
+                let fates = arrivals.iter().map(|it| self.arrivals().arrive(cx, it));
+                Some(ReturnKind::Relayed(fates.collect()))
+            }
+            CallKind::Deleted(id) => {
+                let stale = self.locator().stale_entry(id);
+                self.delete_queues(cx, stale);
+                Some(ReturnKind::Done)
+            }
+            CallKind::Relay(letters) => {
+                self.relay(cx, to, letters);
+                None
+            }
+            CallKind::Tokens(request) => Some(self.granting().grant_tokens(cx, request)),
+        }
+    }
+
+    fn on_return(&mut self, cx: &mut Cx<'_>, ticket: u32, mut result: Option<ReturnKind>) {
+        let Some((group, purpose)) = self.calls.finish(ticket, &mut result) else {
+            return;
+        };
+        // After a forced recovery, an earlier leader may have had a higher epoch. A deposed leader
+        // gains nothing here, because its calls wait for a commit.
+
+        match purpose {
+            CallPurpose::Notice => {}
+            CallPurpose::Create(id) | CallPurpose::Activate(id) => {
+                let stale = self.locator().on_placed(cx, id, result);
+                self.delete_queues(cx, stale);
+            }
+            CallPurpose::Check(id) => {
+                let stale = self.locator().on_queue_checked(cx, id, group, result);
+                self.delete_queues(cx, stale);
+            }
+            CallPurpose::Export(id) => self.mover().on_exported(cx, id, result),
+            CallPurpose::Import(id) => self.mover().on_imported(cx, id, result),
+            CallPurpose::Share(version) => self.sharer().on_shared(cx, group, version, result),
+            CallPurpose::Survey => self.sharer().on_surveyed(cx, group, result),
+            CallPurpose::Arrive(relay, letters) => {
+                if let Some((to, reply)) = self.relays.on_arrived(relay, &letters, result) {
+                    cx.answer(to, reply);
+                }
+            }
+            CallPurpose::Depart(departure) => {
+                self.departure_sender().on_departed(cx, &departure, result)
+            }
+            CallPurpose::Orphans(id, batch) => {
+                OrphanKeeper::new(&mut self.store, &mut self.departures, &mut self.orphans)
+                    .on_orphans_sent(cx, id, batch, departures::fates(result));
+            }
+            CallPurpose::Redrive(job) => {
+                let job = self.departure_sender().on_redrive_relayed(cx, *job, result);
+                self.jobs.push_back(job);
+            }
+            CallPurpose::Tokens => self.granting().on_granted(cx.now, result),
+        }
+    }
+
+    /// `None` if the answer follows later.
+    fn on_order(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        epoch: u64,
+        order: Order,
+    ) -> Option<ReturnKind> {
+        if let Some(newer) = self.orders().raise_epoch(cx, epoch) {
+            return Some(ReturnKind::Fenced(newer));
+        }
+        let index_of = |id| self.store.index_of(id);
+        Some(match order {
+            Order::Share(shared) => {
+                for name in self.orders().stale_vhosts(&shared) {
+                    drop(self.delete_vhost(cx, &name));
+                }
+                self.orders().adopt(cx, to, *shared);
+                return None;
+            }
+            Order::Survey {
+                limits,
+                with_queues,
+            } => {
+                self.store.quotas.set_byte_limits(&limits);
+                ReturnKind::Surveyed(self.orders().survey(with_queues))
+            }
+            Order::Check(id) => index_of(id).map_or(ReturnKind::Missing, |_| ReturnKind::Done),
+            Order::Create(record) => self.on_create_order(cx, &record),
+            Order::Export {
+                queue,
+                from,
+                messages_max,
+            } => {
+                let frozen = QueuePlacement::Frozen;
+                self.export(
+                    cx,
+                    Export {
+                        queue,
+                        from,
+                        messages_max,
+                        frozen,
+                    },
+                )
+            }
+            Order::Import(chunk) => self.on_import_order(cx, &chunk),
+            Order::KeepGraces(graces) => {
+                self.graces().resume_graces(graces, cx.now);
+                ReturnKind::Done
+            }
+            Order::Activate { queue, since } => match index_of(queue) {
+                None => ReturnKind::Missing,
+                Some(index) => {
+                    if self.store.placement(index) == QueuePlacement::Frozen {
+                        let graces = Placements::new(&mut self.store, &mut self.directory)
+                            .place_here(cx, index, since);
+                        self.activator().thaw(cx, index, graces);
+                    }
+                    ReturnKind::Done
+                }
+            },
+            Order::Drop(id) => {
+                let frozen =
+                    index_of(id).filter(|it| self.store.placement(*it) == QueuePlacement::Frozen);
+                self.delete_queues(cx, frozen);
+                ReturnKind::Done
+            }
+        })
+    }
+
+    fn on_create_order(&mut self, cx: &mut Cx<'_>, record: &[u8]) -> ReturnKind {
+        if !Importer::new(&mut self.store).is_created(record) {
+            let replaced = Importer::new(&mut self.store).replaced_by(record);
+            self.delete_queues(cx, replaced);
+            let Some(index) = Importer::new(&mut self.store).create_ordered(cx, record) else {
+                return ReturnKind::Busy;
+            };
+            self.activator().start_created(cx, index);
+        }
+        ReturnKind::Done
+    }
+
+    fn on_import_order(&mut self, cx: &mut Cx<'_>, chunk: &MoveChunk) -> ReturnKind {
+        if !Importer::new(&mut self.store).has_room_for(cx, chunk) {
+            return ReturnKind::Busy;
+        }
+        // Only the first record of a chunk can be the queue's own.
+        let replaced = chunk
+            .records
+            .first()
+            .map(|it| Importer::new(&mut self.store).replaced_by(it));
+        self.delete_queues(cx, replaced.unwrap_or_default());
+        Importer::new(&mut self.store).import(cx, chunk)
+    }
+
+    /// Reads a chunk of a queue. The first call freezes the queue, unless it is too large or busy.
+    fn export(&mut self, cx: &mut Cx<'_>, it: Export) -> ReturnKind {
+        let Some(index) = self.store.index_of(it.queue) else {
+            return ReturnKind::Missing;
+        };
+        if self.store.placement(index).is_here() {
+            if let Some(refusal) =
+                FreezeCheck::new(&self.store, &self.inbound, &self.jobs, &self.calls)
+                    .check_freeze(index, it.messages_max)
+            {
+                return refusal;
+            }
+            Freezer {
+                store: &mut self.store,
+                consumers: &mut self.consumers,
+                throttles: &mut self.throttles,
+                inbound: &mut self.inbound,
+                policies: &mut self.policies,
+                scripts: &mut self.scripts,
+                replies: &mut self.replies,
+                grace: &mut self.grace,
+                directory: &mut self.directory,
+            }
+            .freeze(cx, index, it.frozen);
+        }
+        Exporter::new(&mut self.store).export_chunk(cx, index, it.from)
+    }
+
+    fn relay(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, letters: Vec<Letter>) {
+        // A backup reads one group after another, and would miss a message that passes between.
+        if cx.now < self.moves.held_until {
+            return cx.answer(reply, relayed(Vec::new()));
+        }
+        let (fates, by_group) = self.letter_router().route_letters(cx, letters);
+        if by_group.is_empty() {
+            return cx.answer(reply, relayed(fates));
+        }
+        let number = self.relays.open_relay(reply, fates, by_group.len());
+        for (group, (letters, arrivals)) in by_group {
+            // The targets need the policies under which the source gave up the messages.
+            self.sharer().share_with(cx, group);
+            self.calls.call(
+                cx,
+                group,
+                CallKind::Arrive(arrivals),
+                CallPurpose::Arrive(number, letters),
+            );
+        }
+    }
+
+    /// Ends a pass: sends the calls that are due.
+    pub(super) fn run_groups(&mut self, cx: &mut Cx<'_>) {
+        self.run_orphans(cx);
+        if !self.store.config.has_groups {
+            return;
+        }
+        self.departure_sender().run_departures(cx);
+        if self.store.is_data_group() {
+            self.granting().run_tokens(cx);
+            self.orders().answer_applied(cx);
+        } else {
+            self.sharer().run_sharing(cx);
+            self.mover().place_due(cx);
+            self.run_local_steps(cx);
+            self.locator().answer_waiting(cx);
+            self.mover().run_moves(cx);
+            self.run_local_steps(cx);
+            self.granting().run_grantor(cx);
+        }
+    }
+
+    pub(super) fn run_local_steps(&mut self, cx: &mut Cx<'_>) {
+        while let Some(step) = self.moves.local.pop_front() {
+            match step {
+                LocalStep::Export(it) => {
+                    let result = self.export(cx, it);
+                    self.mover().on_exported(cx, it.queue, Some(result));
+                }
+                LocalStep::Thaw(index, graces) => self.activator().thaw(cx, index, graces),
+            }
+        }
+    }
+
+    /// Sends the batches that are due.
+    pub(super) fn run_orphans(&mut self, cx: &mut Cx<'_>) {
+        while let Some((id, batch)) = (self.orphans).next_batch(cx.now, &self.store.state.orphans) {
+            let letters = batch.iter().map(Orphan::letter).collect();
+            if self.store.config.has_groups {
+                let (call, purpose) = (CallKind::Relay(letters), CallPurpose::Orphans(id, batch));
+                self.calls.call(cx, GroupId::META, call, purpose);
+            } else {
+                // This node was restored from the backup of a cluster.
+                let (fates, _) = self.letter_router().route_letters(cx, letters);
+                OrphanKeeper::new(&mut self.store, &mut self.departures, &mut self.orphans)
+                    .on_orphans_sent(cx, id, batch, fates.into_iter());
+            }
+        }
+    }
+}

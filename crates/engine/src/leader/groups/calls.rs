@@ -1,0 +1,100 @@
+//! Calls from one group to another.
+
+use std::collections::BTreeMap;
+
+use tanda_model::call::{Call, CallKind, Letter, Order, ReturnKind};
+
+use super::departures::Departure;
+use crate::leader::context::Cx;
+use crate::leader::jobs::Job;
+use crate::record::orphan::Orphan;
+use crate::{CALLS, Event, GroupId, GroupReply, QueueId};
+
+/// What a call is for.
+#[derive(Debug)]
+pub(crate) enum CallPurpose {
+    /// The result does not matter.
+    Notice,
+    Create(QueueId),
+    Check(QueueId),
+    Activate(QueueId),
+    Export(QueueId),
+    Import(QueueId),
+    Share(u64),
+    Survey,
+    /// The relay, and the letter of each arrival.
+    Arrive(u64, Vec<usize>),
+    Depart(Departure),
+    Orphans(QueueId, Vec<Orphan>),
+    Redrive(Box<Job>),
+    Tokens,
+}
+
+/// The calls that this engine has sent.
+#[derive(Debug, Default)]
+pub(crate) struct Calls {
+    /// The calls without a result, by ticket.
+    pub(super) open: BTreeMap<u32, (GroupId, CallPurpose)>,
+    next_ticket: u32,
+    /// In the meta group, the epoch of its orders.
+    pub(crate) epoch: u64,
+}
+
+impl Calls {
+    /// Ends a call. An order that was fenced has no result, and raises the epoch.
+    pub(crate) fn finish(
+        &mut self,
+        ticket: u32,
+        result: &mut Option<ReturnKind>,
+    ) -> Option<(GroupId, CallPurpose)> {
+        let call = self.open.remove(&ticket)?;
+        if let Some(ReturnKind::Fenced(epoch)) = *result {
+            self.epoch = self.epoch.max(epoch + 1);
+            *result = None;
+        }
+        Some(call)
+    }
+
+    /// Whether a redrive of this queue waits for a call.
+    pub(crate) fn has_job_of(&self, id: QueueId) -> bool {
+        self.open
+            .values()
+            .any(|it| matches!(&it.1, CallPurpose::Redrive(job) if job.queue == Some(id)))
+    }
+
+    pub(crate) fn call(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: GroupId,
+        call: CallKind,
+        purpose: CallPurpose,
+    ) {
+        let token = self.next_ticket;
+        self.next_ticket = token.wrapping_add(1);
+        self.open.insert(token, (to, purpose));
+        let reply = Box::new(GroupReply::Call(to, Call(call)).into());
+        cx.emit(CALLS, cx.journal.end(), Event::Admin { token, reply });
+    }
+
+    pub(super) fn order(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: GroupId,
+        order: Order,
+        purpose: CallPurpose,
+    ) {
+        let epoch = self.epoch;
+        self.call(cx, to, CallKind::Order { epoch, order }, purpose);
+    }
+
+    /// See [`Located::as_of`].
+    pub(super) fn stamp(&self, cx: &Cx<'_>) -> u64 {
+        cx.journal.order().0.max(self.epoch)
+    }
+
+    /// Suspends a redrive until the targets of its letters have answered.
+    pub(crate) fn relay_redrive(&mut self, cx: &mut Cx<'_>, job: Job, letters: Vec<Letter>) {
+        let purpose = CallPurpose::Redrive(Box::new(job));
+        self.call(cx, GroupId::META, CallKind::Relay(letters), purpose);
+    }
+}

@@ -1,0 +1,132 @@
+//! Stores the queues that the meta group creates in this group or moves to it.
+
+use tanda_model::call::{MoveChunk, ReturnKind};
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
+
+use crate::ReplayError;
+use crate::leader::context::Cx;
+use crate::leader::store::QueueStore;
+use crate::record::image::{Image, KeyImage, begin_counted, finish_counted};
+use crate::record::queue::QueueRecord;
+use crate::record::reader::{Header, Reader};
+use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
+use crate::state::messages::MessageChange;
+
+/// Adds queues to a data group.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Importer<'a> {
+    store: &'a mut QueueStore,
+}
+
+impl Importer<'_> {
+    /// Whether the queue of this record exists, because its order was repeated.
+    pub(crate) fn is_created(&self, record: &[u8]) -> bool {
+        Header::decode(&mut Reader::new(record))
+            .is_ok_and(|it| self.store.index_of(it.queue).is_some())
+    }
+
+    pub(crate) fn has_room_for(&self, cx: &Cx<'_>, chunk: &MoveChunk) -> bool {
+        !self.store.space.is_full && cx.journal.has_room_for(chunk.bytes())
+    }
+
+    /// The queues whose names a queue record takes. The meta group has forgotten them, so they must
+    /// be deleted before the record is added.
+    pub(crate) fn replaced_by(&self, record: &[u8]) -> Vec<QueueIndex> {
+        let (queues, topology) = (&self.store.state.queues, &self.store.state.topology);
+        let record = decode_queue(record).filter(|it| topology.vhost_name(it.vhost).is_some());
+        let names = record
+            .iter()
+            .flat_map(|it| [Some(it.identity()), it.partner()]);
+        let old = names
+            .flatten()
+            .filter_map(|it| queues.find_in(it.vhost, &it.name));
+        let mut old: Vec<_> = old.map(|it| queues.dedup_owner(it)).collect();
+        old.dedup();
+        old
+    }
+
+    pub(crate) fn create_ordered(&mut self, cx: &mut Cx<'_>, record: &[u8]) -> Option<QueueIndex> {
+        self.add_queue(cx, decode_queue(record)?, QueuePlacement::default())
+    }
+
+    pub(crate) fn import(&mut self, cx: &mut Cx<'_>, chunk: &MoveChunk) -> ReturnKind {
+        // A clock that is ahead of the source's must not shorten a delay or a window.
+        let ahead_ms = chunk.read_at.until(cx.now);
+        let mut records = chunk.records.iter();
+        match records.try_for_each(|it| self.import_record(cx, it, ahead_ms)) {
+            Ok(()) => ReturnKind::Done,
+            Err(_) => ReturnKind::Busy,
+        }
+    }
+
+    fn import_record(
+        &mut self,
+        cx: &mut Cx<'_>,
+        record: &[u8],
+        ahead_ms: u64,
+    ) -> Result<(), ReplayError> {
+        let reader = &mut Reader::new(record);
+        let header = Header::decode(reader)?;
+        if header.kind == Kind::Queue {
+            let record = QueueRecord::decode(header.queue, reader)?;
+            let added = self.add_queue(cx, record, QueuePlacement::Frozen);
+            return added
+                .map(drop)
+                .ok_or_else(|| reader.problem("no virtual host"));
+        }
+        let index = self.store.index_of(header.queue);
+        let index = index.filter(|it| self.store.placement(*it) == QueuePlacement::Frozen);
+        let index = index.ok_or_else(|| reader.problem("the queue is not frozen"))?;
+        let (count, mut own) = (reader.u32()?, Vec::new());
+        begin_counted(&mut own, header.kind, header.queue, cx.now);
+        finish_counted(&mut own, count);
+        if header.kind == Kind::Remembered {
+            let keys = (0..count).map(|_| KeyImage::decode(reader));
+            for mut key in keys.collect::<Result<Vec<_>, _>>()? {
+                key.left = key.left.map(|at| at.after_ms(ahead_ms));
+                key.encode(&mut own);
+                self.store.apply(index, MessageChange::Remembered(key));
+            }
+            cx.journal.append(&own);
+        } else {
+            let images = (0..count).map(|_| Image::decode(reader));
+            let mut images = images.collect::<Result<Vec<_>, _>>()?;
+            let dues = images.iter_mut().filter_map(|it| it.due.as_mut());
+            for due in dues.filter(|it| **it > DEAD_LETTER_MARKER_MAX) {
+                *due = due.after_ms(ahead_ms);
+            }
+            self.store.messages().store_images(cx, index, &images, own);
+        }
+        self.store.touch(index);
+        Ok(())
+    }
+
+    /// Creates a queue in place of any that has its name, which the meta group no longer knows.
+    /// `None` if the virtual host is missing.
+    fn add_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        mut record: QueueRecord,
+        home: QueuePlacement,
+    ) -> Option<QueueIndex> {
+        self.store.state.topology.vhost_name(record.vhost)?;
+        let mut clients = record.clients.as_deref().copied().unwrap_or_default();
+        clients.home = home;
+        record.clients = clients.boxed();
+        let index = self.store.write_queue(cx, record);
+        let both = [Some(index), self.store.dead_letters_of(index)];
+        both.into_iter()
+            .flatten()
+            .for_each(|it| self.store.touch(it));
+        Some(index)
+    }
+}
+
+fn decode_queue(record: &[u8]) -> Option<QueueRecord> {
+    let reader = &mut Reader::new(record);
+    let header = Header::decode(reader)
+        .ok()
+        .filter(|it| it.kind == Kind::Queue)?;
+    QueueRecord::decode(header.queue, reader).ok()
+}

@@ -1,0 +1,206 @@
+//! Finds the group of a queue.
+
+use std::sync::Arc;
+
+use tanda_model::call::{CallKind, Order, ReturnKind};
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::QueueIndex;
+
+use super::calls::{CallPurpose, Calls};
+use super::directory::{Directory, HeldRequest, Placements, WAIT_MS};
+use crate::leader::context::{Cx, give_up};
+use crate::leader::store::QueueStore;
+use crate::{
+    AdminReply, GroupId, GroupReply, Located, Outcome, Place, QueueId, QueueKey, ReplyTo, VhostId,
+};
+
+const RETRY_MS: u64 = 100;
+
+/// Tells other nodes where a queue is, and checks that with its group.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Locator<'a> {
+    store: &'a mut QueueStore,
+    calls: &'a mut Calls,
+    directory: &'a mut Directory,
+}
+
+impl Locator<'_> {
+    pub(crate) fn locate(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        keys: Vec<(QueueKey, Option<GroupId>)>,
+    ) {
+        // A group deletes a queue before the meta group learns of it.
+        for (key, suspect) in &keys {
+            if let Some(index) = self.store.lookup().find_by_key(key)
+                && let QueuePlacement::In(group) = self.store.placement(index)
+                && *suspect == Some(group)
+            {
+                self.check_queue(cx, self.store.lookup().source_id(index), group);
+            }
+        }
+        let keys: Vec<_> = keys.into_iter().map(|(key, _)| key).collect();
+        match self.located(cx, &keys) {
+            Some(reply) => cx.answer(to, reply),
+            None => {
+                let waiter = (cx.now.after_ms(WAIT_MS), to, HeldRequest::Locate(keys));
+                self.directory.waiting.push_back(waiter);
+            }
+        }
+    }
+
+    /// `None` while the home of one of the queues is not final.
+    fn located(&self, cx: &Cx<'_>, keys: &[QueueKey]) -> Option<AdminReply> {
+        let place = |key| {
+            let Some(index) = self.store.lookup().find_by_key(key) else {
+                return Some(None);
+            };
+            let identity = self.store.queue(index).identity();
+            self.directory.is_settled(self.store, index).then(|| {
+                Some(Place {
+                    id: identity.id,
+                    vhost: identity.vhost,
+                    name: Arc::clone(&identity.name),
+                    group: self.store.placement(index).group(GroupId::META),
+                })
+            })
+        };
+        let places = keys.iter().map(place).collect::<Option<_>>()?;
+        let as_of = self.calls.stamp(cx);
+        Some(GroupReply::Located(Located { places, as_of }).into())
+    }
+
+    /// Asks a group whether it still has a queue.
+    pub(super) fn check_queue(&mut self, cx: &mut Cx<'_>, id: QueueId, group: GroupId) {
+        if self.directory.checking.insert(id) {
+            self.calls
+                .order(cx, group, Order::Check(id), CallPurpose::Check(id));
+        }
+    }
+
+    /// Returns the queue if it must now be deleted.
+    #[must_use]
+    pub(crate) fn on_queue_checked(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: QueueId,
+        group: GroupId,
+        result: Option<ReturnKind>,
+    ) -> Option<QueueIndex> {
+        let directory = &mut self.directory;
+        // The requester may reach the group although this node cannot, and would ask again at once.
+        if result.is_none() {
+            directory.schedule(cx.now.after_ms(RETRY_MS), id);
+            return None;
+        }
+        directory.end_check(id);
+        let index = self.store.index_of(id);
+        if result == Some(ReturnKind::Missing)
+            && index.is_some_and(|it| self.store.placement(it) == QueuePlacement::In(group))
+        {
+            return self.stale_entry(id);
+        }
+        None
+    }
+
+    /// Takes the result of a `Create` or an `Activate`. Returns the queue if it must now be
+    /// deleted.
+    #[must_use]
+    pub(crate) fn on_placed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: QueueId,
+        result: Option<ReturnKind>,
+    ) -> Option<QueueIndex> {
+        let index = self.store.index_of(id)?;
+        match (result, self.store.placement(index)) {
+            (
+                Some(ReturnKind::Done),
+                QueuePlacement::Creating(group) | QueuePlacement::Activating(group),
+            ) => {
+                Placements::new(self.store, self.directory).set_placement(
+                    cx,
+                    index,
+                    QueuePlacement::In(group),
+                );
+            }
+            (Some(ReturnKind::Missing), QueuePlacement::Activating(_)) => {
+                return self.stale_entry(id);
+            }
+            _ => (self.directory).schedule(cx.now.after_ms(RETRY_MS), id),
+        }
+        None
+    }
+
+    /// Call before a queue is deleted.
+    pub(crate) fn on_queue_removed(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let (id, home) = (
+            self.store.queue(index).identity().id,
+            self.store.placement(index),
+        );
+        if !self.store.is_data_group() {
+            self.directory.on_removed(id, home);
+        } else if home.is_here() {
+            self.calls.call(
+                cx,
+                GroupId::META,
+                CallKind::Deleted(id),
+                CallPurpose::Notice,
+            );
+        }
+    }
+
+    /// The entry to delete, once a data group reports that it no longer has the queue.
+    pub(crate) fn stale_entry(&self, id: QueueId) -> Option<QueueIndex> {
+        let index = self.store.index_of(id)?;
+        let queue = self.store.queue(index);
+        let is_held = queue.placement().is_here() || queue.placement().is_frozen();
+        (!is_held && !queue.is_dead_letter()).then_some(index)
+    }
+
+    /// Answers the requests whose queues have settled, and fails those that have waited too long.
+    pub(crate) fn answer_waiting(&mut self, cx: &mut Cx<'_>) {
+        let waiting = &mut self.directory.waiting;
+        while let Some((_, to, waiter)) = waiting.pop_front_if(|it| it.0 <= cx.now) {
+            match waiter {
+                HeldRequest::Locate(_) => give_up(cx, to, Outcome::NotExecuted),
+                HeldRequest::Reply(..) => give_up(cx, to, Outcome::Unknown),
+            }
+        }
+        if core::mem::take(&mut self.directory.has_changed) {
+            let mut waiting = core::mem::take(&mut self.directory.waiting);
+            waiting.retain(|(_, to, waiter)| {
+                let reply = self.reply_for(cx, waiter);
+                reply.map(|it| cx.answer(*to, it)).is_none()
+            });
+            self.directory.waiting = waiting;
+        }
+    }
+
+    fn reply_for(&self, cx: &Cx<'_>, waiter: &HeldRequest) -> Option<AdminReply> {
+        match waiter {
+            HeldRequest::Locate(keys) => self.located(cx, keys),
+            HeldRequest::Reply(id, reply) => {
+                let index = self.store.index_of(*id);
+                (index.is_none_or(|it| self.directory.is_settled(self.store, it)))
+                    .then(|| AdminReply::clone(reply))
+            }
+        }
+    }
+
+    pub(crate) fn groups_of_queues(&self, vhost: VhostId) -> Vec<(Arc<str>, GroupId)> {
+        let queues = self.store.state.queues.iter().map(|(_, queue)| queue);
+        let own = queues.filter(|it| it.identity().vhost == vhost);
+        let mut homes: Vec<_> = own
+            .map(|it| {
+                (
+                    Arc::clone(&it.identity().name),
+                    it.placement().group(GroupId::META),
+                )
+            })
+            .collect();
+        homes.sort_unstable();
+        homes
+    }
+}

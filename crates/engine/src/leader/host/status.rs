@@ -1,0 +1,201 @@
+//! What a node can read between steps.
+
+use tanda_model::group::QueuePlacement;
+
+use crate::leader::attach::graces::graces_of_queues;
+use crate::leader::attach::timers::Grace;
+use crate::leader::catalog::cluster::ClusterAdmin;
+use crate::leader::cleanup::DeletedQueues;
+use crate::leader::consumers::Consumers;
+use crate::leader::enqueue::Inbound;
+use crate::leader::pressure::tenant_bytes;
+use crate::leader::routing::RouteScratch;
+use crate::leader::store::QueueStore;
+use crate::manage::monitor::BrokerReadings;
+use crate::manage::routing::ExchangeCounts;
+use crate::throttle::tokens::SEND_MS;
+use crate::{
+    AttachedConsumer, ConnId, DeliveryBatch, GroupId, Meter, Millis, PageErrors, PageSlot,
+    QueueKey, Reading, Rebalancing, RemainingGraces, Restriction, SegmentUse, VhostId,
+};
+
+/// Read-only counters and lookups.
+#[derive(Clone, Copy)]
+pub struct Status<'a> {
+    store: &'a QueueStore,
+    consumers: &'a Consumers,
+    inbound: &'a Inbound,
+    routes: &'a RouteScratch,
+    grace: &'a Grace,
+    deleted_queues: &'a DeletedQueues,
+}
+
+impl<'a> Status<'a> {
+    pub(crate) const fn new(
+        store: &'a QueueStore,
+        consumers: &'a Consumers,
+        inbound: &'a Inbound,
+        routes: &'a RouteScratch,
+        grace: &'a Grace,
+        deleted_queues: &'a DeletedQueues,
+    ) -> Self {
+        Self {
+            store,
+            consumers,
+            inbound,
+            routes,
+            grace,
+            deleted_queues,
+        }
+    }
+
+    /// Messages stored since startup, excluding moves between queues.
+    #[must_use]
+    pub const fn stored(self) -> u64 {
+        self.store.stored
+    }
+
+    /// The large contents that connections are sending, each counted once. They are not part of
+    /// `Engine::memory_bytes`.
+    #[must_use]
+    pub const fn outbound_bytes(self) -> u64 {
+        self.consumers.budgets.outbound.shared_bytes()
+    }
+
+    /// The part of `Engine::memory_bytes` that belongs to virtual hosts.
+    #[must_use]
+    pub fn tenant_memory_bytes(self) -> u64 {
+        tenant_bytes(&self.store.state, self.store.queue_bytes) as u64
+    }
+
+    /// The users of memory that are restricted now.
+    pub fn restrictions(self) -> impl Iterator<Item = &'a Restriction> {
+        self.store
+            .pressure
+            .restricted
+            .values()
+            .map(|it| &it.restriction)
+    }
+
+    /// A number that changes whenever a restriction begins or ends.
+    #[must_use]
+    pub const fn restriction_changes(self) -> u64 {
+        self.store.pressure.changes
+    }
+
+    /// Whether a limit blocks the connection's publishes.
+    #[must_use]
+    pub fn is_blocked(self, conn: ConnId) -> bool {
+        self.inbound.blocked.has(conn)
+    }
+
+    /// The counters of this engine since its start.
+    #[must_use]
+    pub fn readings(self) -> BrokerReadings {
+        self.store.metrics.read()
+    }
+
+    /// The sum of the counters of all exchanges since startup, deleted ones included.
+    #[must_use]
+    pub fn exchange_totals(self) -> ExchangeCounts {
+        self.routes.traffic.meters(None).map(Meter::total)
+    }
+
+    /// [`Self::exchange_totals`] with their rates.
+    #[must_use]
+    pub fn exchange_rates(self, now: Millis) -> ExchangeCounts<Reading> {
+        self.routes.traffic.meters(None).map(|it| it.read(now))
+    }
+
+    /// Total routing work since startup, in steps of about one hash lookup, covering binding
+    /// searches and copies to queues and watches. Subtract two readings to measure an operation.
+    #[must_use]
+    pub const fn routing_steps(self) -> u64 {
+        self.routes.steps
+    }
+
+    /// Number of keys in a virtual host, including expired ones not yet removed.
+    #[must_use]
+    pub fn key_count(self, vhost: VhostId) -> u64 {
+        self.store.state.keyspaces.count(vhost) as u64
+    }
+
+    /// The virtual host with this name. Its creation may not be durable yet.
+    #[must_use]
+    pub fn find_vhost(self, name: &str) -> Option<VhostId> {
+        self.store.state.topology.find_vhost(name)
+    }
+
+    /// All virtual hosts, including changes that are not durable yet.
+    pub fn vhosts(self) -> impl ExactSizeIterator<Item = VhostId> {
+        self.store.state.topology.vhosts().keys().copied()
+    }
+
+    /// Whether rebalancing is neither disabled nor paused.
+    #[must_use]
+    pub fn is_rebalancing(self, now: Millis) -> bool {
+        ClusterAdmin {
+            settings: &self.store.state.settings,
+            queues: &self.store.state.queues,
+        }
+        .mode(now)
+        .0 == Rebalancing::Enabled
+    }
+
+    /// In the meta group, the group that serves a queue; `None` while it is created or moved.
+    #[must_use]
+    pub fn group_of(self, key: &QueueKey) -> Option<GroupId> {
+        let home = self.store.placement(self.store.lookup().find_by_key(key)?);
+        matches!(home, QueuePlacement::Here { .. } | QueuePlacement::In(_))
+            .then(|| home.group(GroupId::META))
+    }
+
+    /// Whether an engine would send this consumer to another group.
+    #[must_use]
+    pub fn redirects(self, it: &AttachedConsumer) -> bool {
+        self.store.lookup().would_redirect(it)
+    }
+
+    /// All graces of an engine.
+    pub fn remaining_graces(self, now: Millis) -> RemainingGraces {
+        RemainingGraces {
+            owners: self.grace.remaining_of_owners(now),
+            ..graces_of_queues(self.store.state.queues.iter().map(|it| it.1), now)
+        }
+    }
+
+    /// Whether a delivery must not be sent, because the grantor has stopped counting its tokens.
+    pub fn is_overdue(self, now: Millis, batch: &DeliveryBatch) -> bool {
+        batch.throttled && self.store.is_data_group() && batch.leased_at.after_ms(SEND_MS) < now
+    }
+
+    /// Whether `Pickup::take_dead_letter_reports` would return any reports.
+    #[must_use]
+    pub fn has_dead_letter_reports(self) -> bool {
+        !self.store.dead_letter_reports.is_empty()
+    }
+
+    /// Failed page reads since startup.
+    #[must_use]
+    pub const fn page_errors(self) -> PageErrors {
+        self.store.storage.page_errors
+    }
+
+    /// The slots of all pages that the engine needs, unordered.
+    pub fn page_slots(self) -> impl Iterator<Item = PageSlot> {
+        let queues = self.store.state.queues.iter().map(|(_, queue)| queue);
+        let queues = queues.chain(self.deleted_queues.queues());
+        queues.flat_map(|queue| queue.page_slots())
+    }
+
+    /// The segments referenced by queued messages, in order, with their usage.
+    pub fn segments(self) -> impl Iterator<Item = (u64, SegmentUse)> {
+        self.store.storage.segments.iter()
+    }
+
+    /// The usage of one segment; zero if it is unknown.
+    #[must_use]
+    pub fn segment_use(self, segment: u64) -> SegmentUse {
+        self.store.storage.segments.needed_of(segment)
+    }
+}

@@ -1,0 +1,122 @@
+//! Checks that the parts of the engine's state agree with each other.
+
+use tanda_model::ids::QueueIndex;
+
+use super::Inspector;
+use crate::leader::cleanup::DeletedQueues;
+use crate::leader::consumers::Consumers;
+use crate::leader::enqueue::Inbound;
+use crate::leader::queue::Queue;
+use crate::leader::routing::RouteScratch;
+use crate::leader::store::QueueStore;
+use crate::leader::watch::Watches;
+use crate::throttle::registry::Throttles;
+
+/// Compares counters and schedules with the queues.
+pub(crate) struct Consistency<'a> {
+    pub(crate) store: &'a QueueStore,
+    pub(crate) consumers: &'a Consumers,
+    pub(crate) throttles: &'a Throttles,
+    pub(crate) inbound: &'a Inbound,
+    pub(crate) routes: &'a RouteScratch,
+    pub(crate) watches: &'a Watches,
+    pub(crate) deleted_queues: &'a DeletedQueues,
+}
+
+impl Consistency<'_> {
+    pub(crate) fn assert_all(&self) {
+        self.store.state.assert_invariants();
+        self.store
+            .quotas
+            .assert_invariants(&self.store.state, self.store.is_data_group());
+        self.watches.assert_invariants(&self.store.state.topology);
+        self.routes
+            .traffic
+            .assert_invariants(&self.store.state.topology);
+        let mut needed = self
+            .deleted_queues
+            .queues()
+            .map(|queue| queue.segment_refs())
+            .sum::<u64>();
+        for (index, queue) in self.store.state.queues.iter() {
+            needed += queue.segment_refs();
+            if !queue.placement().is_here() {
+                assert!(
+                    queue.placement().is_frozen() || queue.messages() == 0,
+                    "messages of another group"
+                );
+                continue;
+            }
+            self.assert_queue(index, queue);
+        }
+        self.inspector().assert_waiters();
+        let all = self.store.state.queues.iter().map(|(_, queue)| queue);
+        self.consumers.assert_invariants();
+        self.store
+            .leases
+            .assert_invariants(all.chain(self.deleted_queues.queues()));
+        assert_eq!(
+            needed,
+            self.store.storage.segments.total(),
+            "references to the log"
+        );
+        let all = self.store.state.queues.iter().map(|(_, queue)| queue);
+        let counted = all
+            .chain(self.deleted_queues.queues())
+            .map(|it| it.memory_counted);
+        assert_eq!(
+            counted.sum::<usize>(),
+            self.store.queue_bytes,
+            "memory of queues"
+        );
+        self.store
+            .pressure
+            .usage
+            .assert_invariants(&self.store.state.queues);
+        let left = (
+            self.consumers.pass.positions.len(),
+            self.consumers.pass.untimed.len(),
+        );
+        assert_eq!(left, (0, 0), "unwritten leases remain after a turn");
+    }
+
+    fn assert_queue(&self, index: QueueIndex, queue: &Queue) {
+        queue.assert_invariants();
+        self.inspector().assert_consumers(index, queue);
+        let waiting = queue.can_deliver();
+        let name = &queue.identity().name;
+        assert!(
+            queue.runnable || !waiting,
+            "{name} can deliver but is not scheduled"
+        );
+        assert_eq!(
+            queue.runnable,
+            self.store.agenda.runnable.contains(&index),
+            "{name}: scheduling state"
+        );
+        let awaits_page = queue.awaits_page || !queue.groups.wants_page();
+        assert!(awaits_page, "{name} needs a page but is not listed");
+        let listed = queue.hooks.as_ref().is_some_and(|hooks| hooks.listed);
+        assert!(
+            listed || !queue.wants_script(),
+            "{name} has script work but is not listed"
+        );
+        let armed = queue.next_deadline().is_none_or(|next| {
+            queue
+                .armed
+                .is_some_and(|at| at <= next && self.store.agenda.timers.contains(&(at, index)))
+        });
+        assert!(armed, "{name} has a deadline without a timer");
+    }
+
+    fn inspector(&self) -> Inspector<'_> {
+        Inspector::new(
+            self.store,
+            self.consumers,
+            self.throttles,
+            self.inbound,
+            self.routes,
+            self.deleted_queues,
+        )
+    }
+}

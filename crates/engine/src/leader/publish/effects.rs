@@ -1,0 +1,83 @@
+//! Notifies watches, counts traffic, and diverts messages for the queues of other groups. The meta
+//! group only routes such a message, and the publisher's node sends it on.
+
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_routing::WatchMatch;
+
+use super::BatchItem;
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::routing::RouteScratch;
+use crate::leader::store::QueueStore;
+use crate::leader::watch::Watches;
+use crate::{Content, Event, PublishBatch, PublishItem, QueueEvent, ReplyTo};
+
+/// Handles the receivers of a message other than local queues.
+#[derive(derive_more::Constructor)]
+pub(crate) struct RouteEffects<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    routes: &'a mut RouteScratch,
+    watches: &'a mut Watches,
+}
+
+impl RouteEffects<'_> {
+    /// Notes that another group must store the item at index `at`, if that group has the queue.
+    pub(crate) fn divert(&mut self, batch: &PublishBatch, at: usize, index: QueueIndex) -> bool {
+        let queue = self.store.queue(index);
+        // After a failed move, a publish that is stored at once could overtake a diverted one.
+        let has_returned = batch.as_of.is_none() && queue.placement() != QueuePlacement::default();
+        // A publish to a dead-letter queue is refused here.
+        let is_elsewhere =
+            (has_returned || !queue.placement().is_here()) && !queue.is_dead_letter();
+        if is_elsewhere {
+            let item = u32::try_from(at).unwrap_or(u32::MAX);
+            self.routes.diverted.push((item, queue.identity().id));
+        }
+        is_elsewhere
+    }
+
+    pub(crate) fn emit_diverted(&mut self, cx: &mut Cx<'_>, to: ReplyTo) {
+        if !self.routes.diverted.is_empty() {
+            let routed = QueueEvent::Routed(core::mem::take(&mut self.routes.diverted));
+            cx.emit(to.conn, cx.journal.end(), Event::Queue(to.token, routed));
+        }
+    }
+
+    /// Counts a message that `exchange` routed to `copies` queues and watches.
+    #[inline]
+    pub(crate) fn count_publish(
+        &mut self,
+        cx: &Cx<'_>,
+        BatchItem { item, batch, .. }: BatchItem<'_>,
+        exchange: ExchangeId,
+        copies: usize,
+    ) {
+        let traffic = &mut self.routes.traffic;
+        if copies > 0 {
+            return traffic.count_routed(exchange, copies, cx.now);
+        }
+        let (_, key) = Content::new(item.form, item.content.of(&batch.data)).address();
+        traffic.count_unroutable(exchange, key, item.mandatory, cx.now);
+    }
+
+    /// Sends an accepted message to the matching watches and returns how many received it.
+    pub(crate) fn notify_watches_of(
+        &mut self,
+        cx: &mut Cx<'_>,
+        item: &PublishItem,
+        batch: &PublishBatch,
+        seen: &[WatchMatch],
+    ) -> u32 {
+        if seen.is_empty() {
+            return 0;
+        }
+        let content = Content::new(item.form, item.content.of(&batch.data));
+        let mut keys = vec![content.routing_key()];
+        let extra = batch.extra_keys_of(item);
+        keys.extend(extra.iter().map(|span| span.text(&batch.data)));
+        self.watches
+            .notify(cx, self.consumers, content, &keys, seen)
+    }
+}

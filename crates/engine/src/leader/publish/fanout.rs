@@ -1,0 +1,249 @@
+//! Puts one published message into one queue or several.
+
+use tanda_model::ids::QueueIndex;
+
+use super::BatchItem;
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::deferred::{DIVERTED, DeferredReplies, ReplyBuilder, UNDECIDED};
+use crate::leader::delivery::Scheduler;
+use crate::leader::enqueue::Inbound;
+use crate::leader::enqueue::admission::Admitter;
+use crate::leader::enqueue::open_record::SharedBody;
+use crate::leader::enqueue::writer::Writer;
+use crate::leader::queue::hooks::UnscriptedPublish;
+use crate::leader::queue::incoming::Incoming;
+use crate::leader::store::QueueStore;
+use crate::throttle::registry::Throttles;
+use crate::{Overflow, PublishError, PublishItem, PublishResult, QueueId, Span};
+
+/// Stores a message in the queues that were found for it, or passes it to their scripts.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Fanout<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    inbound: &'a mut Inbound,
+    replies: &'a mut DeferredReplies,
+}
+
+impl Fanout<'_> {
+    pub(super) fn store_routed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queues: &[QueueIndex],
+        new: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) -> Result<PublishResult, PublishError> {
+        let BatchItem { item, batch, .. } = new;
+        for index in queues {
+            let queue = self.store.queue(*index);
+            // Deliver first, since messages that consumers can take do not count against the limit.
+            if queue.overflow() == Some(Overflow::Reject)
+                && queue.can_deliver()
+                && queue.is_full_for(item.form, item.content.of(&batch.data), 0)
+            {
+                self.writer().finish_store(cx);
+                Scheduler::new(self.store, self.consumers, self.throttles).catch_up(cx, *index);
+            }
+        }
+        Ok(match queues {
+            [] => PublishResult::Unroutable,
+            _ if self.store.space.is_full => return Err(PublishError::Storage),
+            [index] if self.store.queue(*index).is_dead_letter() => {
+                return Err(PublishError::ReservedQueueName);
+            }
+            [index] => self.take_one(cx, *index, new, answer)?,
+            several => self.store_in_each(cx, several, new, answer)?,
+        })
+    }
+
+    pub(super) fn take_one(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        new: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) -> Result<PublishResult, PublishError> {
+        let BatchItem { item, batch, .. } = new;
+        self.admitter().check_pressure(cx, batch, &[index])?;
+        let incoming = Incoming::new(item, &batch.data);
+        if !self.store.queue(index).holds_publishes() {
+            return self.writer().store_one(cx, index, &incoming);
+        }
+        self.store.intake(index).check_size(&incoming)?;
+        if let Some(id) = self.admitter().early_duplicate(cx, index, &incoming) {
+            return Ok(PublishResult::Duplicate(id));
+        }
+        self.wait_for_script(index, new, answer);
+        Ok(UNDECIDED)
+    }
+
+    /// Stores a message with a shared body in all queues or none. Queues with scripts decide later
+    /// and independently, with their own copy.
+    pub(super) fn store_in_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        ids: &[QueueId],
+        new: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) -> Result<PublishResult, PublishError> {
+        let BatchItem { item, batch, .. } = new;
+        let incoming = Incoming::new(item, &batch.data);
+        let mut targets = Vec::with_capacity(ids.len());
+        for id in ids {
+            targets.push(self.admitter().check_target(cx, *id, &incoming)?.0);
+        }
+        if targets.is_empty() {
+            return Err(PublishError::QueueNotFound);
+        }
+        targets.sort_unstable();
+        targets.dedup();
+        self.store_in_each(cx, &targets, new, answer)
+    }
+
+    /// Stores a message with a shared body in every queue that accepts it, and fails if any rejects
+    /// it. Queues with scripts decide later and independently, with their own copy.
+    fn store_in_each(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queues: &[QueueIndex],
+        new: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) -> Result<PublishResult, PublishError> {
+        let BatchItem { item, batch, .. } = new;
+        self.admitter().check_pressure(cx, batch, queues)?;
+        let incoming = Incoming::new(item, &batch.data);
+        let mut room = self.store.atomic_budget();
+        room.take_message(&incoming, &self.store.state.queues, queues.iter().copied())?;
+        // Use one record: recovery may relocate the newest records, which would break references
+        // between them.
+        let mut step = self.writer().begin_atomic(cx);
+        let result = self.store_in_several(&mut step.cx(), queues, new, answer);
+        self.writer().commit_atomic(step);
+        result
+    }
+
+    fn store_in_several(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queues: &[QueueIndex],
+        new: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) -> Result<PublishResult, PublishError> {
+        let BatchItem { item, batch, .. } = new;
+        let incoming = Incoming::new(item, &batch.data);
+        let (mut stored, mut duplicate) = (None, None);
+        let mut body = SharedBody::for_queues(queues.len());
+        let (mut waits, mut refused) = (false, None);
+        answer.stored_in = 0;
+        for index in queues {
+            let id = self.store.queue(*index).identity().id;
+            let (index, keys) = match self.admitter().check_target(cx, id, &incoming) {
+                Ok(taken) => taken,
+                Err(error) => {
+                    self.admitter().refuse(*index, &incoming, error);
+                    refused = refused.or(Some(error));
+                    continue;
+                }
+            };
+            self.writer().finish_store(cx);
+            let Some(keys) = keys else {
+                self.wait_for_script(index, new, answer);
+                waits = true;
+                answer.stored_in += 1;
+                continue;
+            };
+            if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
+                duplicate = duplicate.or(Some(id));
+                answer.has_duplicate = true;
+                continue;
+            }
+            let id = self
+                .writer()
+                .store_shared(cx, index, &keys, &incoming, &mut body);
+            stored = stored.or(Some(id));
+            answer.stored_in += 1;
+        }
+        if let Some(error) = refused {
+            return Err(error);
+        }
+        let stored = stored.map(PublishResult::Stored);
+        let stored = stored.or_else(|| duplicate.map(PublishResult::Duplicate));
+        Ok(stored
+            .or_else(|| waits.then_some(UNDECIDED))
+            .unwrap_or(PublishResult::Unroutable))
+    }
+
+    /// Queues a message for the script, or behind others waiting for it.
+    fn wait_for_script(
+        &mut self,
+        index: QueueIndex,
+        BatchItem { item, batch, at }: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) {
+        let pending_item = self.replies.defer(answer, at);
+        let Some(hooks) = &mut self.store.queue_mut(index).hooks else {
+            return;
+        };
+        let bytes = item.content.len as usize + WAITING_BYTES;
+        let (item, data) = if bytes.saturating_mul(batch.items.len()) < batch.data.len() / 2 {
+            // Copy, so that the message does not pin a frame that mostly holds other data.
+            own(item, &batch.data)
+        } else {
+            (*item, batch.data.clone())
+        };
+        hooks.held.messages += 1;
+        hooks.held.bytes += bytes;
+        hooks.waiting.push_back(UnscriptedPublish {
+            pending_item,
+            item,
+            data,
+            bytes,
+        });
+        self.store.touch(index);
+    }
+
+    fn writer(&mut self) -> Writer<'_> {
+        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
+    }
+
+    fn admitter(&mut self) -> Admitter<'_> {
+        Admitter::new(self.store, self.inbound)
+    }
+}
+
+/// Adjusts a result for the watches that received the message.
+pub(crate) fn watched(stored: PublishResult, receivers: u32) -> PublishResult {
+    match stored {
+        PublishResult::Unroutable | DIVERTED => PublishResult::Sent { receivers },
+        PublishResult::Stored(_)
+        | PublishResult::Duplicate(_)
+        | PublishResult::Sent { .. }
+        | PublishResult::Refused(_) => stored,
+    }
+}
+
+/// Memory overhead per waiting message.
+pub(super) const WAITING_BYTES: usize = 256;
+
+/// Copies an item into its own buffer.
+fn own(item: &PublishItem, data: &[u8]) -> (PublishItem, bytes::Bytes) {
+    let mut own = Vec::new();
+    let mut keep = |span: Span| {
+        let start = u32::try_from(own.len()).unwrap_or(u32::MAX);
+        own.extend_from_slice(span.of(data));
+        Span {
+            start,
+            len: span.len,
+        }
+    };
+    let item = PublishItem {
+        extra_keys: Span::default(),
+        content: keep(item.content),
+        fairness_key: keep(item.fairness_key),
+        idempotency_key: item.idempotency_key.map(&mut keep),
+        ..*item
+    };
+    (item, own.into())
+}

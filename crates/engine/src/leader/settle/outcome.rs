@@ -1,0 +1,234 @@
+//! Applies one ack, nack, reject or extension to its lease.
+
+use tanda_model::ids::QueueIndex;
+use tanda_model::policy::delayed_retry::RequeueCause;
+
+use super::requeues::Requeues;
+use super::settled_lease;
+use crate::leader::classify::Classifier;
+use crate::leader::classify::causes::Causes;
+use crate::leader::consumers::Consumers;
+use crate::leader::consumers::flow::FlowControl;
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::queue::leases::{LEASE_MS_MAX, Lease};
+use crate::leader::store::QueueStore;
+use crate::leader::store::lease_log::Timed;
+use crate::leader::store::messages::{Messages, Move, Retry};
+use crate::leader::x_death::death::Reason;
+use crate::manage::monitor::Counter;
+use crate::record::{Kind, MoveReason};
+use crate::state::messages::LeaseChange;
+use crate::state::queue::entries::Slot;
+use crate::{DeadLetterReason, Millis, SettleItem, SettleResult, Settlement};
+
+/// Settlements of one queue, written as one record of each kind.
+#[derive(Debug, Default)]
+pub(crate) struct SettleScratch {
+    acked: Vec<Slot>,
+    dead: Vec<Slot>,
+    pub(crate) causes: Causes,
+    /// Rejected messages of a queue with a dead-letter exchange; `spent` holds those over the
+    /// delivery limit.
+    rejected: Vec<Slot>,
+    pub(super) spent: Vec<Slot>,
+    pub(super) requeues: Requeues,
+    extended: Timed,
+    /// Messages whose delivery is not counted.
+    uncounted: Vec<u64>,
+    /// Whether any message was requeued.
+    pub(crate) any_requeued: bool,
+}
+
+impl SettleScratch {
+    /// Records a failure with its retry time. A transient message has no position and is not
+    /// logged.
+    pub(crate) fn push_failed(&mut self, position: Option<u64>, due: Millis) {
+        self.requeues.failed.push(position, due);
+    }
+
+    /// Records a message that is over the delivery limit, with its consumer's error.
+    fn push_spent(&mut self, queue: &Queue, slot: Slot, settlement: Settlement, data: &[u8]) {
+        self.spent.push(slot);
+        if let Settlement::Fail { error, .. } = settlement
+            && error.len > 0
+            && queue.dead_letters.is_some()
+        {
+            self.causes
+                .push(slot, DeadLetterReason::DeliveryLimit, error.of(data));
+        }
+    }
+}
+
+/// Ends leases, and collects the changes in a [`SettleScratch`] until they are logged.
+#[derive(derive_more::Constructor)]
+pub(crate) struct LeaseOutcomes<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+}
+
+impl LeaseOutcomes<'_> {
+    pub(crate) fn settle_one(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        item: &SettleItem,
+        data: &[u8],
+        scratch: &mut SettleScratch,
+    ) -> SettleResult {
+        let queue = self.store.state.queues.at_mut(index);
+        let lease = settled_lease(queue, item)?;
+        let slot = lease.slot;
+        let position = queue.logged_position(slot);
+        if !matches!(item.settlement, Settlement::Ack | Settlement::Extend { .. }) {
+            self.consumers.holders.on_ended(queue, item.id, lease);
+        }
+        match item.settlement {
+            Settlement::Oversized { .. } | Settlement::Release => {
+                if let Settlement::Oversized { frame_limit, .. } = item.settlement {
+                    queue.set_oversized(slot, frame_limit);
+                }
+                Messages::new(self.store).requeue(index, slot, LeaseChange::Returned);
+                scratch.uncounted.extend(position);
+                scratch.any_requeued = true;
+            }
+            Settlement::Ack => {
+                // Remove the lease now, so that a repeated id in the batch is not found.
+                queue.leases.remove(item.id);
+                scratch.acked.push(slot);
+                self.store.metrics.count(queue, Counter::Ack, 1);
+            }
+            Settlement::Requeue
+            | Settlement::RejectAndRequeue
+            | Settlement::Nack { .. }
+            | Settlement::Fail { .. }
+                if queue.is_over_delivery_limit(slot) =>
+            {
+                queue.leases.remove(item.id);
+                scratch.push_spent(queue, slot, item.settlement, data);
+            }
+            Settlement::Fail {
+                error,
+                retry_after_ms,
+            } => {
+                let delay_ms = retry_after_ms.or_else(|| lease.is_reclaim().then_some(0));
+                let retry = Retry { now, delay_ms };
+                if let Some(due) = self.store.messages().fail(index, slot, retry) {
+                    scratch.push_failed(position, due);
+                    scratch.any_requeued = true;
+                } else {
+                    let reason = DeadLetterReason::MaxAttempts;
+                    self.set_dead(index, slot, reason, error.of(data), scratch);
+                }
+            }
+            Settlement::Reject => {
+                self.set_dead(index, slot, DeadLetterReason::Rejected, &[], scratch)
+            }
+            Settlement::Unsent { .. } => {
+                Messages::new(self.store).requeue(index, slot, LeaseChange::Requeued);
+                scratch.requeues.ready.extend(position);
+                scratch.any_requeued = true;
+            }
+            Settlement::Requeue | Settlement::RejectAndRequeue | Settlement::Nack { .. } => {
+                let cause = RequeueCause::of(item.settlement);
+                (scratch.requeues).requeue(self.store, now, index, slot, cause);
+                scratch.any_requeued = true;
+            }
+            Settlement::Extend { by_ms } => {
+                let expires_at = now.after_ms(by_ms.min(LEASE_MS_MAX));
+                self.extend(index, lease, expires_at, scratch);
+                return Ok(expires_at);
+            }
+            Settlement::Refused(_) => {}
+        }
+        if lease.consumer != 0 {
+            FlowControl::new(self.store, self.consumers).on_settled(lease.consumer, slot);
+        }
+        Ok(Millis(0))
+    }
+
+    /// A lease that lasts as long as its connection stays as it is.
+    fn extend(
+        &mut self,
+        index: QueueIndex,
+        lease: Lease,
+        until: Millis,
+        scratch: &mut SettleScratch,
+    ) {
+        if lease.expires_at != Millis::NEVER {
+            let (queue, slot) = (self.store.queue_mut(index), lease.slot);
+            scratch.extended.push(queue.logged_position(slot), until);
+            queue.extend_lease(queue.entries.at(slot).id, lease, until);
+            self.store
+                .change_lease(index, slot, LeaseChange::Extended(until));
+        }
+    }
+
+    /// Ends a message's lease, if it has one, and sends the message to the dead-letter queue or
+    /// exchange, or drops it if there is neither.
+    pub(crate) fn set_dead(
+        &mut self,
+        index: QueueIndex,
+        slot: Slot,
+        reason: DeadLetterReason,
+        error: &[u8],
+        scratch: &mut SettleScratch,
+    ) {
+        let queue = self.store.queue_mut(index);
+        queue.leases.remove(queue.state.entries.at(slot).id);
+        if self.store.dead_letters_of(index).is_some() {
+            scratch.causes.push(slot, reason, error);
+            scratch.dead.push(slot);
+            let queue = self.store.state.queues.at_mut(index);
+            self.store.metrics.on_dead_letters(queue, reason, 1);
+        } else if self.store.queue(index).dead_letters.is_some() {
+            scratch.rejected.push(slot);
+        } else {
+            scratch.acked.push(slot);
+        }
+    }
+
+    pub(crate) fn finish_settle(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        scratch: &mut SettleScratch,
+    ) {
+        // Extensions go first: a message may be extended and then settled, but not the reverse.
+        if !self.store.queue(index).is_fast() {
+            self.store
+                .lease_log()
+                .write_timed(cx, index, Kind::Extended, &mut scratch.extended);
+        }
+        scratch.extended = Timed::default();
+        Classifier::new(self.store).store_causes(cx, index, &mut scratch.causes);
+        self.store.messages().remove_all(cx, index, &scratch.acked);
+        scratch.acked.clear();
+        self.store
+            .messages()
+            .dead_letter_messages(cx, index, &scratch.rejected, Reason::Rejected);
+        scratch.rejected.clear();
+        self.store.messages().dead_letter_messages(
+            cx,
+            index,
+            &scratch.spent,
+            Reason::DeliveryLimit,
+        );
+        scratch.spent.clear();
+        scratch.requeues.write(self.store, cx, index);
+        self.store
+            .lease_log()
+            .write_returned(cx, index, &mut scratch.uncounted);
+        if let Some(to) = self.store.dead_letters_of(index)
+            && !scratch.dead.is_empty()
+        {
+            let how = Move {
+                from: index,
+                to,
+                reason: MoveReason::DeadLetter,
+            };
+            self.store.messages().move_all(cx, how, &scratch.dead);
+            scratch.dead.clear();
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Per-queue timers: delays, lease and message expiry, deduplication windows.
+
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::deferred::DeferredReplies;
+use crate::leader::delivery::evict::Evictor;
+use crate::leader::settle::Settlements;
+use crate::leader::settle::outcome::SettleScratch;
+use crate::leader::store::QueueStore;
+use crate::throttle::registry::Throttles;
+
+/// Steps of each kind per queue and pass.
+const TIMER_STEPS: usize = 1024;
+/// Queues served per pass.
+const TIMER_QUEUES: usize = 64;
+
+/// Runs what is due in a queue.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Timers<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    replies: &'a mut DeferredReplies,
+    settle_scratch: &'a mut SettleScratch,
+    is_preparing: &'a bool,
+}
+
+impl Timers<'_> {
+    /// Takes all due queues at once, so that one with leftover work waits for the next pass.
+    pub(crate) fn take_due(&mut self, cx: &mut Cx<'_>) -> Vec<QueueIndex> {
+        let mut due = Vec::new();
+        while due.len() < TIMER_QUEUES
+            && let Some((at, index)) = self.store.agenda.timers.first().copied()
+            && at <= cx.now
+        {
+            self.store.agenda.timers.pop_first();
+            self.store.queue_mut(index).armed = None;
+            due.push(index);
+        }
+        due
+    }
+
+    /// Returns the queue if it is unused and must be deleted.
+    #[must_use]
+    pub(crate) fn run_queue_timers(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+    ) -> Option<QueueIndex> {
+        let queue = self.store.queue_mut(index);
+        if queue.unused_until().is_some_and(|at| at <= cx.now) {
+            if !*self.is_preparing {
+                return Some(index);
+            }
+            queue.used_at = cx.now;
+        }
+        let instant = self.store.pager().release_due(cx, index, TIMER_STEPS);
+        let queue = self.store.queue_mut(index);
+        queue.end_stalls(cx.now);
+        queue.parking.release_timed(cx.now, TIMER_STEPS);
+        queue.end_holds(cx.now);
+        if let Some(due) = instant {
+            self.store.note_instant(index, due);
+        }
+        self.settlements().expire_leases(cx, index, TIMER_STEPS);
+        Evictor::new(self.store, self.throttles).expire_due(cx, index, TIMER_STEPS);
+        self.store.messages().retry_dead_letters(index, cx.now);
+        self.store
+            .queue_mut(index)
+            .expire_dedup_keys(cx.now, TIMER_STEPS);
+        self.store.touch(index);
+        None
+    }
+
+    /// Frees the tables of queues that have stayed empty.
+    pub(crate) fn trim_emptied(&mut self, cx: &mut Cx<'_>) {
+        for _ in 0..TIMER_STEPS {
+            let Some(index) = self.store.agenda.emptied.pop_due(cx.now) else {
+                break;
+            };
+            if let Some(queue) = self.store.state.queues.get_mut(index) {
+                queue.awaits_trim = false;
+                self.store.touch(index);
+            }
+        }
+    }
+
+    fn settlements(&mut self) -> Settlements<'_> {
+        Settlements::new(
+            self.store,
+            self.consumers,
+            self.throttles,
+            self.replies,
+            self.settle_scratch,
+        )
+    }
+}
