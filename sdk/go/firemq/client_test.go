@@ -17,6 +17,14 @@ import (
 	"tanda.invalid/tanda/internal/testenv"
 )
 
+func encode(op firewire.Op, header any) []byte {
+	raw, err := firewire.Append(nil, op, header, nil, 1<<20)
+	if err != nil {
+		panic(err)
+	}
+	return raw
+}
+
 // connect dials a peer that accepts every request, and then passes each frame to script. The script
 // can cut the connection by returning false.
 func connect(t *testing.T, opts *Options, script func(c net.Conn, f firewire.Frame) bool) *Client {

@@ -15,14 +15,6 @@ import (
 	"tanda.invalid/tanda/internal/firewire"
 )
 
-func encode(op firewire.Op, header any) []byte {
-	raw, err := firewire.Append(nil, op, header, nil, 1<<20)
-	if err != nil {
-		panic(err)
-	}
-	return raw
-}
-
 func feed(t *testing.T, s *session, op firewire.Op, e event) {
 	f, _ := firewire.Split(encode(op, &e)[4:])
 	if err := s.receive(f); err != nil {
