@@ -108,7 +108,6 @@ impl Remover<'_> {
             dead_letters: partner,
             exchanges,
         };
-        // Applied last: consumers and scripts are notified while the queue is still there.
         let end = self.store.log(cx, &record);
         // A restart deletes a transient queue anyway, so the reply need not wait.
         let after = if is_transient { Lsn::ZERO } else { end };

@@ -109,7 +109,7 @@ impl DeadLetterSender<'_> {
     }
 
     /// Sends a queue's pending dead letters before it is deleted, within a routing budget. The
-    /// rest are dropped, and without groups so are those awaiting a retry.
+    /// rest are left to `OrphanKeeper::on_source_deleted`.
     pub(crate) fn flush_dead_letters(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let steps_end = self.routes.steps + DELETE_STEPS;
         while self.routes.steps < steps_end

@@ -125,7 +125,7 @@ impl Pops<'_> {
         Subscriptions::new(self.store, self.consumers, self.throttles).end_one_shot(cx, consumer);
     }
 
-    /// Cancels a blocked pop or key-value command.
+    /// Cancels a blocked pop.
     pub(crate) fn on_cancel_wait(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) {
         let sub = SubId {
             conn: reply.conn,

@@ -96,9 +96,6 @@ impl Engine {
         let Some((group, purpose)) = self.calls.finish(ticket, &mut result) else {
             return;
         };
-        // After a forced recovery, an earlier leader may have had a higher epoch. A deposed leader
-        // gains nothing here, because its calls wait for a commit.
-
         match purpose {
             CallPurpose::Notice => {}
             CallPurpose::Create(id) | CallPurpose::Activate(id) => {

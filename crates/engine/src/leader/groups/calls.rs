@@ -48,6 +48,8 @@ impl Calls {
         result: &mut Option<ReturnKind>,
     ) -> Option<(GroupId, CallPurpose)> {
         let call = self.open.remove(&ticket)?;
+        // After a forced recovery, an earlier leader may have had a higher epoch. A deposed leader
+        // gains nothing here, because its calls wait for a commit.
         if let Some(ReturnKind::Fenced(epoch)) = *result {
             self.epoch = self.epoch.max(epoch + 1);
             *result = None;
