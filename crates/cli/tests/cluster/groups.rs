@@ -15,8 +15,10 @@ use super::{across_nodes::amqp, harness::Cluster, status::get};
 use crate::cli::broker::Broker;
 
 fn group_of(node: &Broker, queue: &str) -> u64 {
-    let status = node.json("cluster status");
-    let mut queues = status["queues"].as_array().unwrap().iter();
+    // The status omits the queues if the meta group is slow to answer.
+    let list = || node.json("cluster status").get("queues").cloned();
+    let queues = wait_for("the groups of the queues", list);
+    let mut queues = queues.as_array().unwrap().iter();
     queues.find(|it| it["name"] == queue).unwrap()["group"]
         .as_u64()
         .unwrap()
