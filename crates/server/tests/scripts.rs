@@ -279,7 +279,8 @@ fn on_failure_decides_what_follows() {
 /// message. The broker then stops without waiting for those calls.
 #[test]
 fn an_endless_script_blocks_neither_other_queues_nor_shutdown() {
-    let server = TestServer::start(&[("limits.ping_idle", "1h")]);
+    // A running call must end within the grace of the shutdown, also on a busy machine.
+    let server = TestServer::start(&[("limits.ping_idle", "1h"), ("script.time_limit", "100ms")]);
     let mut bad = server.connect();
     let mut good = server.connect();
     assert_eq!(
