@@ -17,6 +17,9 @@ pub struct CreateKey {
     pub expires_at_ms: Field<Option<u64>>,
     #[serde(skip_serializing_if = "Field::is_absent")]
     pub grants: Field<Vec<Grant>>,
+    /// Binds the key to this virtual host. Not allowed with `is_superadmin`.
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub vhost: Field<Option<String>>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -33,6 +36,9 @@ pub struct CreatedKey {
     pub key_id: String,
     /// The secret, which the broker does not store.
     pub key: String,
+    /// The virtual host that the key is bound to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vhost: Option<String>,
 }
 
 /// An item of `GET /api/tanda/keys`.
@@ -44,6 +50,9 @@ pub struct ApiKey {
     pub expires_at_ms: Option<u64>,
     pub is_superadmin: bool,
     pub grants: Vec<Grant>,
+    /// The virtual host that the key is bound to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vhost: Option<String>,
 }
 
 /// The request of `PUT /api/tanda/keys/{id}/grants`, which replaces all grants.

@@ -6,14 +6,14 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use tanda_api::{
     Field,
-    key::{CreateKey, CreatedKey, Grant},
+    key::{ApiKey, CreateKey, CreatedKey, Grant},
 };
 use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permission};
 
 use crate::{
     acl::{Grants, grants, parse_grants},
     failure::Failure,
-    http_client::decode,
+    http_client::{decode, segment},
     note::note,
     output::{Output, printable},
     table::Table,
@@ -21,11 +21,13 @@ use crate::{
     timestamps,
 };
 
+const KEYS_PATH: &str = "/api/tanda/keys";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
     /// Create an API key and print its secret, which is shown only once.
     Create(CreateArgs),
-    /// List the API keys, without their secrets.
+    /// List the API keys, without their secrets; with --vhost, those bound to it.
     List(ListArgs),
     /// Revoke an API key immediately, including on open connections.
     Revoke(RevokeArgs),
@@ -36,6 +38,7 @@ pub(crate) enum KeyCommand {
 Only the secret is printed on standard output, so it can be redirected to a file:
   tanda key create worker --grant consume:orders > worker.key
 A key without grants can do nothing; `tanda acl set` replaces a key's grants.
+With --vhost, the key is bound: its connections use that virtual host, and see no other.
 With --user, an administrator creates the key over HTTP and needs no key for that.")]
 pub(crate) struct CreateArgs {
     #[command(flatten)]
@@ -84,12 +87,19 @@ pub(crate) async fn run(command: KeyCommand, before: TargetArgs) -> Result<(), F
 }
 
 async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    if vhost.is_some() && args.key.superadmin {
+        let text = "--superadmin cannot be used with --vhost; for all permissions in one virtual \
+                    host, use --grant 'produce:*,consume:*,admin:*'";
+        return Err(Failure::Usage(text.to_owned()));
+    }
     let expiry = expiry(args.key.expires_in, timestamps::now_ms())?;
     // A key in the environment takes precedence over a user there, as for the other key commands.
     let has_key = !target.login.is_given() && target.api_key()?.is_some();
-    let (created, granted) = if target.is_user() && !has_key {
-        (create_over_http(&target, &args.key, expiry).await?, Ok(()))
+    let (created, granted) = if vhost.is_some() || target.is_user() && !has_key {
+        let created = create_over_http(&target, &args.key, expiry, vhost.clone());
+        (created.await?, Ok(()))
     } else {
         let admin = target.connect().await?.admin();
         let created = admin
@@ -104,13 +114,14 @@ async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut out = Output::new();
     let id = &created.key_id;
     if target.json {
-        out.document(&json!({
+        let key = json!({
             "key_id": id,
             "name": args.name,
             "key": created.key,
             "expires_at_ms": expires_at_ms(expiry),
             "is_superadmin": created.is_superadmin,
-        }))?;
+        });
+        out.document(&with_vhost(key, vhost.as_deref()))?;
     } else {
         out.line(&created.key)?;
     }
@@ -124,19 +135,22 @@ async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
         || "never expires".to_owned(),
         |at| format!("expires {}", timestamps::utc(at)),
     );
+    let bound = vhost.map(|it| format!("is bound to the virtual host {it:?}, "));
     note(format_args!(
-        "created the key {:?} with ID {id}; it {may}, and {expires}. Its secret cannot be \
+        "created the key {:?} with ID {id}; it {}{may}, and {expires}. Its secret cannot be \
          shown again",
         args.name,
+        bound.unwrap_or_default(),
     ));
     granted
 }
 
-/// Fila accepts no password, so a user's request goes to the HTTP API.
+/// Fila's frames have no field for a password or a virtual host.
 async fn create_over_http(
     target: &Target,
     args: &NewKeyArgs,
     expiry: ApiKeyExpiry,
+    vhost: Option<String>,
 ) -> Result<CreatedApiKey, Failure> {
     let grants = args.grant.iter().flatten().map(|it| Grant {
         kind: it.kind.name().to_owned(),
@@ -147,12 +161,20 @@ async fn create_over_http(
         is_superadmin: Field::Valid(args.superadmin),
         expires_at_ms: Field::Valid(expires_at_ms(expiry)),
         grants: Field::Valid(grants.collect()),
+        vhost: Field::Valid(vhost.clone()),
     };
-    let response = target.http()?.ask("/api/tanda/keys", &request).await?;
-    let CreatedKey { key_id, key } = decode(&response)?;
+    let api = target.http()?;
+    let created: CreatedKey = decode(&api.ask(KEYS_PATH, &request).await?)?;
+    // Release 0.1.1 ignores the field, and creates an unbound key.
+    if created.vhost != vhost {
+        let path = format!("{KEYS_PATH}/{}", segment(&created.key_id));
+        api.delete(&path).await?;
+        let text = "this broker cannot bind a key to a virtual host; upgrade it first";
+        return Err(Failure::Refused(text.to_owned()));
+    }
     Ok(CreatedApiKey {
-        key_id,
-        key,
+        key_id: created.key_id,
+        key: created.key,
         is_superadmin: args.superadmin,
     })
 }
@@ -200,17 +222,9 @@ const fn expires_at_ms(expiry: ApiKeyExpiry) -> Option<u64> {
     }
 }
 
-fn shown_expiry(expiry: ApiKeyExpiry) -> String {
-    expires_at_ms(expiry).map_or_else(|| "never".to_owned(), timestamps::utc)
-}
-
 async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
-    let admin = target.connect().await?.admin();
-    let keys = admin
-        .list_api_keys()
-        .await
-        .map_err(|error| Failure::request("list the keys", &error))?;
+    let mut target = args.target.or(before);
+    let keys = read_keys(&mut target).await?;
     let mut out = Output::new();
     if target.json {
         out.document(&keys.iter().map(as_json).collect::<Value>())?;
@@ -220,32 +234,71 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     out.flush()
 }
 
-fn as_json(key: &ApiKeyInfo) -> Value {
-    json!({
+/// Prefers the HTTP API, because Fila's list has no virtual hosts.
+async fn read_keys(target: &mut Target) -> Result<Vec<ApiKey>, Failure> {
+    if let Some((api, vhost)) = target.http_if_available().await? {
+        let response = api.read(KEYS_PATH).await;
+        // HTTP prefers a user in the environment, who may have fewer permissions than the key.
+        if response.is_ok() || vhost.is_some() || target.login.is_given() {
+            let mut keys: Vec<ApiKey> = decode(&response?)?;
+            keys.retain(|it| vhost.is_none() || it.vhost == vhost);
+            return Ok(keys);
+        }
+    }
+    let keys = target.connect().await?.admin().list_api_keys().await;
+    let keys = keys.map_err(|error| Failure::request("list the keys", &error))?;
+    Ok(keys.into_iter().map(listed).collect())
+}
+
+fn listed(key: ApiKeyInfo) -> ApiKey {
+    ApiKey {
+        key_id: key.key_id,
+        name: key.name,
+        created_at_ms: key.created_at_ms,
+        expires_at_ms: expires_at_ms(key.expiry),
+        is_superadmin: key.is_superadmin,
+        grants: Vec::new(),
+        vhost: None,
+    }
+}
+
+fn as_json(key: &ApiKey) -> Value {
+    let json = json!({
         "key_id": key.key_id,
         "name": key.name,
         "created_at_ms": key.created_at_ms,
-        "expires_at_ms": expires_at_ms(key.expiry),
+        "expires_at_ms": key.expires_at_ms,
         "is_superadmin": key.is_superadmin,
-    })
+    });
+    with_vhost(json, key.vhost.as_deref())
 }
 
-fn table(keys: &[ApiKeyInfo], now_ms: u64) -> Table {
+fn with_vhost(mut key: Value, vhost: Option<&str>) -> Value {
+    if let Some((fields, vhost)) = key.as_object_mut().zip(vhost) {
+        fields.insert("vhost".to_owned(), vhost.into());
+    }
+    key
+}
+
+fn table(keys: &[ApiKey], now_ms: u64) -> Table {
     let mut table = Table::new(&["KEY ID", "NAME", "ACCESS", "CREATED", "EXPIRES"], &[]);
     for key in keys {
-        let may = if key.is_superadmin {
-            "everything"
-        } else {
-            "its grants"
+        let access = match &key.vhost {
+            Some(vhost) => format!("its grants, bound to {}", printable(vhost.as_bytes())),
+            None if key.is_superadmin => "everything".to_owned(),
+            None => "its grants".to_owned(),
         };
-        let is_expired = expires_at_ms(key.expiry).is_some_and(|at_ms| at_ms <= now_ms);
-        let suffix = if is_expired { " (expired)" } else { "" };
+        let expiry = match key.expires_at_ms {
+            Some(at_ms) if at_ms <= now_ms => format!("{} (expired)", timestamps::utc(at_ms)),
+            Some(at_ms) => timestamps::utc(at_ms),
+            None => "never".to_owned(),
+        };
         table.row([
             printable(key.key_id.as_bytes()),
             printable(key.name.as_bytes()),
-            may.to_owned(),
+            access,
             timestamps::utc(key.created_at_ms),
-            format!("{}{suffix}", shown_expiry(key.expiry)),
+            expiry,
         ]);
     }
     table
@@ -294,7 +347,7 @@ mod tests {
             key("root", ApiKeyExpiry::Never),
             key("old", ApiKeyExpiry::AtMs(1_000)),
         ];
-        let text = table(&keys, 1_000).lines().join("\n");
+        let text = table(&keys.map(listed), 1_000).lines().join("\n");
         let lines: Vec<&str> = text.lines().collect();
         assert!(
             lines[1].contains("everything") && lines[1].ends_with("never"),

@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     AclOf, ApiKeyHash, ApiKeyInfo, ApiKeyNotFound, BindingInfo, BindingSpec, Bootstrapped,
-    BucketStats, ClusterChange, ClusterChangeError, CreateApiKeyError, DeclareQueue, DeclaredQueue,
-    Destination, ExchangeInfo, ExchangeSpec, Grant, MessageId, Millis, NewApiKey, QueueChanges,
-    QueueConfig, QueueCounts, QueueExplanation, QueueInfo, QueueSpec, QueueStats, QueueSummary,
-    SetAclError, ThrottleNotFound, ThrottleStats, TopologyError, UserReply, UserRequest,
-    VhostCounts, VhostId, VhostInfo,
+    BucketStats, ClusterChange, ClusterChangeError, ConfigRequest, CreateApiKeyError, DeclareQueue,
+    DeclaredQueue, Destination, ExchangeInfo, ExchangeSpec, Grant, MessageId, Millis, NewApiKey,
+    QueueChanges, QueueConfig, QueueCounts, QueueExplanation, QueueInfo, QueueSpec, QueueStats,
+    QueueSummary, RuntimeConfigError, SetAclError, ThrottleNotFound, ThrottleStats, TopologyError,
+    UserReply, UserRequest, VhostCounts, VhostId, VhostInfo,
 };
 
 /// An administrative request.
@@ -89,19 +89,19 @@ pub enum AdminRequest {
         /// Which dead letters `on_enqueue` classifies again.
         reclassify: Reclassify,
     },
-    /// Set a runtime configuration entry.
+    /// Set a runtime configuration entry of `fila.vhost`.
     SetConfig {
         /// The key.
         key: String,
         /// The value; may be empty.
         value: String,
     },
-    /// Read a runtime configuration entry.
+    /// Read a runtime configuration entry of `fila.vhost`.
     GetConfig {
         /// The key.
         key: String,
     },
-    /// Runtime configuration entries by key prefix.
+    /// Runtime configuration entries of `fila.vhost`, by key prefix.
     ListConfig {
         /// Empty = all.
         prefix: String,
@@ -236,6 +236,24 @@ pub enum AdminRequest {
     Manage(Box<crate::manage::Request>),
     /// A request about groups.
     Group(Box<crate::GroupRequest>),
+    /// Create an API key that is bound to a virtual host. Since cluster version 2.
+    CreateBoundApiKey {
+        /// The key.
+        new: Box<NewApiKey>,
+        /// The virtual host's name.
+        vhost: String,
+    },
+    /// Read or change a virtual host's runtime configuration. Since cluster version 2.
+    VhostConfig(VhostId, ConfigRequest),
+    /// `CheckScripts` with a virtual host's runtime configuration. Since cluster version 2.
+    CheckVhostScripts {
+        /// The virtual host.
+        vhost: VhostId,
+        /// A script run on every enqueue.
+        on_enqueue: Option<String>,
+        /// A script run on every failure.
+        on_failure: Option<String>,
+    },
 }
 
 impl AdminRequest {
@@ -254,6 +272,11 @@ impl AdminRequest {
             Self::CheckScripts {
                 on_enqueue,
                 on_failure,
+            }
+            | Self::CheckVhostScripts {
+                on_enqueue,
+                on_failure,
+                ..
             } => script(on_enqueue) + script(on_failure),
             Self::SetConfig { key, value } => key.len() + value.len(),
             Self::DeleteQueue { name, .. }
@@ -269,6 +292,8 @@ impl AdminRequest {
             Self::GetConfig { key } => key.len(),
             Self::ListConfig { prefix } => prefix.len(),
             Self::CreateApiKey(new) => new.name.len(),
+            Self::CreateBoundApiKey { new, vhost } => new.name.len() + vhost.len(),
+            Self::VhostConfig(_, request) => request.weight_bytes(),
             Self::RevokeApiKey { id } | Self::GetAcl { id } => id.len(),
             Self::SetAcl { id, grants } => {
                 let grant = |grant: &Grant| size_of::<Grant>() + grant.pattern.len();
@@ -576,23 +601,4 @@ pub enum RedriveError {
     NotFound,
     /// The queue is not a dead-letter queue.
     NotDeadLetterQueue,
-}
-
-/// Why a runtime configuration entry was not set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RuntimeConfigError {
-    /// The key is empty or too long.
-    BadKey {
-        /// The key's length in bytes.
-        len: usize,
-        /// The maximum length.
-        max: usize,
-    },
-    /// The table is full.
-    TooMany {
-        /// The maximum number of entries.
-        max: usize,
-    },
-    /// The disk is full.
-    Storage,
 }

@@ -61,6 +61,11 @@ macro_rules! admin_calls {
 admin_calls! {
     CheckScripts { on_enqueue: Option<String>, on_failure: Option<String> }
         => ScriptsChecked: Result<(), CheckScriptsError>;
+    CheckVhostScripts { vhost: VhostId, on_enqueue: Option<String>, on_failure: Option<String> }
+        => ScriptsChecked: Result<(), CheckScriptsError>;
+    UnsetConfig { vhost: VhostId, key: String }
+        = AdminRequest::VhostConfig(vhost, crate::ConfigRequest::Unset { key })
+        => ConfigSet: Result<(), crate::RuntimeConfigError>;
     CreateQueue { spec: crate::QueueSpec } = AdminRequest::CreateQueue(Box::new(spec))
         => Created: Result<String, crate::CreateQueueError>;
     PurgeQueue { vhost: VhostId, name: String } => Purged: Result<u64, PurgeQueueError>;
@@ -79,6 +84,8 @@ admin_calls! {
         => ClusterChanged: Result<(), crate::ClusterChangeError>;
     Bootstrap { hash: ApiKeyHash } => Bootstrapped: Result<Bootstrapped, CreateApiKeyError>;
     CreateApiKey { new: crate::NewApiKey } = AdminRequest::CreateApiKey(Box::new(new))
+        => ApiKeyCreated: Result<crate::ApiKeyInfo, CreateApiKeyError>;
+    CreateBoundApiKey { new: Box<crate::NewApiKey>, vhost: String }
         => ApiKeyCreated: Result<crate::ApiKeyInfo, CreateApiKeyError>;
     SetAcl { id: String, grants: Vec<crate::Grant> }
         => AclSet: Result<crate::ApiKeyInfo, crate::SetAclError>;

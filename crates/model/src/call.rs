@@ -7,8 +7,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis, ParameterKey,
-    QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
+    ConfigChange, DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis,
+    ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
 };
 
 /// A request from one engine to another.
@@ -77,6 +77,8 @@ pub enum Order {
     Drop(QueueId),
     /// Gives a frozen queue the graces that it resumes when it is activated.
     KeepGraces(RemainingGraces),
+    /// Replaces `Share` from cluster version 2 on.
+    ShareWithConfig(Box<Shared>, SharedConfig),
 }
 
 /// The contents of a [`Return`].
@@ -111,12 +113,21 @@ pub struct Shared {
     pub vhosts: Vec<(VhostId, String)>,
     /// Policies and the metadata of virtual hosts.
     pub parameters: Vec<(ParameterKey, Bytes)>,
-    /// The entries that have changed. None is ever deleted.
+    /// In cluster version 1, the entries of the runtime configuration that have changed.
     pub config: Vec<(String, String)>,
     /// The quotas on stored bytes.
     pub limits: Vec<ByteLimit>,
     /// The throttles that other groups declare, with their keys.
     pub throttles: Vec<(String, Vec<KeyPart>)>,
+}
+
+/// The runtime configuration that a data group may lack.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedConfig {
+    /// Sorted by scope and key.
+    pub changes: Vec<ConfigChange>,
+    /// Whether `changes` has all entries, so that the group removes any others.
+    pub is_complete: bool,
 }
 
 /// A quota on stored bytes, and what the other groups use of it.
@@ -301,6 +312,7 @@ impl Call {
         match &self.0 {
             CallKind::Order { order, .. } => match order {
                 Order::Share(it) => it.weight_bytes(),
+                Order::ShareWithConfig(it, config) => it.weight_bytes() + config.weight_bytes(),
                 Order::Import(chunk) => chunk.bytes(),
                 Order::KeepGraces(it) => it.weight_bytes(),
                 Order::Create(record) => record.len(),
@@ -361,6 +373,13 @@ impl Shared {
         let config = self.config.iter().map(|(_, value)| value.len());
         let values = parameters.chain(config).map(|len| len + ENTRY_BYTES);
         self.vhosts.len() * ENTRY_BYTES + values.sum::<usize>()
+    }
+}
+
+impl SharedConfig {
+    fn weight_bytes(&self) -> usize {
+        let bytes = |it: &ConfigChange| it.key.len() + it.value.as_ref().map_or(0, String::len);
+        self.changes.iter().map(|it| bytes(it) + ENTRY_BYTES).sum()
     }
 }
 

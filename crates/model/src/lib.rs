@@ -35,6 +35,7 @@ pub mod publish;
 pub mod queue_config;
 pub mod quota;
 pub mod request;
+pub mod runtime_config;
 pub mod script;
 pub mod settle;
 pub mod share;
@@ -58,7 +59,7 @@ pub use tanda_kv::{
 pub use admin::{
     AdminReply, AdminRequest, CheckScriptsError, ClusterStatus, CreateQueueError, DeleteQueueError,
     PurgeQueueError, QueueDetails, QueueNotFound, Rebalancing, Reclassify, RedriveError, Redriven,
-    RuntimeConfigError, UpdateQueueError,
+    UpdateQueueError,
 };
 pub use admin_call::AdminCall;
 pub use attach::{
@@ -118,6 +119,9 @@ pub use queue_config::{
 pub use quota::{Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
 pub use request::{
     ConnLimits, ConnRequest, KvInput, QueueRequest, Request, SubRequest, WatchRequest,
+};
+pub use runtime_config::{
+    ConfigChange, ConfigRequest, ConfigScope, RuntimeConfigError, VHOST_SCOPE_VERSION,
 };
 pub use script::{
     CallContent, Classification, Decision, EnqueueCall, FailureCall, FailureReason, QueueScripts,

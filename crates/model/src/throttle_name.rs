@@ -18,6 +18,12 @@ impl<'a> ThrottleName<'a> {
     /// Separates the name from the virtual host in a qualified name.
     pub const SEPARATOR: char = '\x1f';
 
+    /// The form in which a request for statistics means this throttle and no namesake.
+    #[must_use]
+    pub fn exact(self) -> String {
+        format!("{self}{}", Self::SEPARATOR)
+    }
+
     /// Splits a qualified name.
     #[must_use]
     pub fn parse(qualified: &'a str) -> Self {

@@ -134,8 +134,8 @@ pub struct DeclaredQueue {
     pub consumers: u32,
 }
 
-/// An entry of a virtual host listing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A virtual host.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct VhostInfo {
     /// The id.
     pub id: VhostId,

@@ -160,7 +160,9 @@ impl fmt::Display for BootstrapError {
                 "cannot create the bootstrap key: the limit of {max} API keys is reached; \
                  raise limits.api_keys_max"
             ),
-            Self::Refused(CreateApiKeyError::BadName { problem }) => {
+            Self::Refused(
+                CreateApiKeyError::BadName { problem } | CreateApiKeyError::BadVhost { problem },
+            ) => {
                 write!(f, "cannot create the bootstrap key: {problem}")
             }
             Self::Refused(CreateApiKeyError::Storage) | Self::Storage => f.write_str(

@@ -184,6 +184,11 @@ pub trait Identity: fmt::Debug + Send + Sync {
     /// Whether the user may open a virtual host.
     fn may_open(&self, vhost: &str) -> bool;
 
+    /// The virtual host that the API key is bound to.
+    fn bound_vhost(&self) -> Option<&str> {
+        None
+    }
+
     /// Whether the user has a permission on the named exchange or queue.
     fn may(&self, permission: Permission, vhost: &str, name: &str) -> bool;
 

@@ -28,6 +28,7 @@ impl Keys {
             expires_at,
             is_superadmin: name == "root",
             is_bootstrap: false,
+            vhost: None,
             grants: Arc::default(),
             hash: ApiKeyHash::of(name.as_bytes()),
         }));

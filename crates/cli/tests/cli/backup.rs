@@ -22,6 +22,14 @@ fn a_restore_has_queued_messages_and_no_acked_ones() {
     let broker = Broker::start();
     broker.ok("queue create jobs");
     broker.ok("config set region eu");
+    broker.ok("vhost add shop");
+    let key = dir.file("shop.key");
+    fs::write(
+        &key,
+        broker.ok("key create shop --vhost shop --grant admin:*"),
+    )
+    .unwrap();
+    broker.ok(&format!("config set region us --api-key-file {key}"));
     broker.ok_with("send jobs", &lines(3000));
     let taken = broker.ok("consume jobs --ack --count 10 --raw");
     assert_eq!(taken, lines(10));
@@ -37,6 +45,8 @@ fn a_restore_has_queued_messages_and_no_acked_ones() {
     assert_eq!(ran.code, 0, "{ran:?}");
     let restored = Broker::start_in(data_dir);
     assert_eq!(restored.ok("config get region").trim(), "eu");
+    let region = restored.ok(&format!("config get region --api-key-file {key}"));
+    assert_eq!(region.trim(), "us");
     let all = restored.ok("consume jobs --ack --count 2990 --raw");
     assert_eq!(taken + &all, lines(3000));
     let left = restored.json("queue inspect jobs");

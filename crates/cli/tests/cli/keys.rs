@@ -182,3 +182,23 @@ async fn a_key_cannot_route_messages_to_queues_it_cannot_produce_to() {
     }
     declare(dead_to("my-dead")).await.unwrap();
 }
+
+#[test]
+fn a_bound_key_is_listed_with_its_virtual_host_and_uses_it() {
+    let guarded = Guarded::start();
+    for (options, code, text) in [("", 1, "no virtual host"), ("--superadmin", 2, "--grant")] {
+        let ran = guarded.run(SECRET, &format!("key create x --vhost shop {options}"));
+        assert_eq!((ran.code, ran.err.contains(text)), (code, true), "{ran:?}");
+    }
+    guarded.ok("vhost add shop");
+    let (_, key) = guarded.key("worker --vhost shop --grant admin:*");
+    let listed = guarded.ok("key list --vhost shop");
+    assert!(
+        listed.contains("bound to shop") && !listed.contains("bootstrap"),
+        "{listed}"
+    );
+    assert_eq!(guarded.run(&key, "queue create jobs").code, 0);
+    assert!(guarded.run(&key, "queue list").out.contains("jobs"));
+    assert!(guarded.ok("queue list --vhost shop").contains("jobs"));
+    assert!(!guarded.ok("queue list").contains("jobs"));
+}

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use super::reader::Reader;
 use super::{Kind, begin, put_len, put_short};
-use crate::{ApiKey, ApiKeyHash, ApiKeyId, Grant, Millis, Permission, QueueId, ReplayError};
+use crate::{
+    ApiKey, ApiKeyHash, ApiKeyId, Grant, Millis, Permission, QueueId, ReplayError, VhostId,
+    VhostInfo,
+};
 
 /// Subkinds of the `ApiKey` record.
 mod subkind {
@@ -69,6 +72,16 @@ impl ApiKeyRecord {
         })
     }
 
+    pub(super) fn decode_bound_key(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
+        let (id, name) = (VhostId(reader.u32()?), reader.short()?.to_owned());
+        let mut key = read_key(reader)?;
+        if key.is_superadmin {
+            return Err(reader.problem("a superadmin key is bound to a virtual host"));
+        }
+        key.vhost = Some(VhostInfo { id, name });
+        Ok(Self::Created(key.into()))
+    }
+
     pub(super) fn decode_acl(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
         let id = ApiKeyId(reader.u64()?);
         let count = reader.u32()? as usize;
@@ -87,7 +100,13 @@ fn begin_key(out: &mut Vec<u8>, now: Millis, subkind: u8) {
 
 /// Encodes an API key without its permissions.
 fn encode_api_key(out: &mut Vec<u8>, now: Millis, key: &ApiKey) {
-    begin_key(out, now, subkind::KEY);
+    if let Some(vhost) = &key.vhost {
+        begin(out, Kind::BoundApiKey, QueueId(0), now);
+        out.extend_from_slice(&vhost.id.0.to_be_bytes());
+        put_short(out, vhost.name.as_bytes());
+    } else {
+        begin_key(out, now, subkind::KEY);
+    }
     out.extend_from_slice(&key.id.0.to_be_bytes());
     put_short(out, key.name.as_bytes());
     out.extend_from_slice(&key.created_at.0.to_be_bytes());
@@ -128,6 +147,7 @@ fn read_key(reader: &mut Reader<'_>) -> Result<ApiKey, ReplayError> {
         is_bootstrap: flags & flag::BOOTSTRAP != 0,
         grants: [].into(),
         hash: read_hash(reader)?,
+        vhost: None,
     })
 }
 

@@ -7,8 +7,8 @@ use super::queue::QueueRecord;
 use super::reader::{Header, Reader};
 use super::topology::{self, put_exchanges, read_exchanges};
 use super::users::UserRecord;
-use super::{Kind, begin, put_long, put_short};
-use crate::{Millis, QueueId, Rebalancing, ReplayError};
+use super::{Kind, begin, runtime_config};
+use crate::{ConfigChange, Millis, QueueId, Rebalancing, ReplayError};
 use tanda_model::ids::ExchangeId;
 use tanda_routing::TopologyRecord;
 
@@ -24,11 +24,7 @@ pub(crate) enum CatalogRecord {
         /// Auto-delete exchanges that lost their last binding.
         exchanges: Vec<ExchangeId>,
     },
-    /// A runtime configuration entry was set.
-    Config {
-        key: String,
-        value: String,
-    },
+    Config(ConfigChange),
     Shard {
         next_queue_id: u32,
         rebalancing: Rebalancing,
@@ -62,11 +58,7 @@ impl CatalogRecord {
                     put_exchanges(out, exchanges);
                 }
             }
-            Self::Config { key, value } => {
-                begin(out, Kind::Config, QueueId(0), now);
-                put_short(out, key.as_bytes());
-                put_long(out, value.as_bytes());
-            }
+            Self::Config(change) => runtime_config::encode(change, out, now),
             Self::Shard {
                 next_queue_id,
                 rebalancing,
@@ -109,10 +101,9 @@ impl CatalogRecord {
                     Vec::new()
                 },
             },
-            Kind::Config => Self::Config {
-                key: reader.short()?.to_owned(),
-                value: reader.long()?.to_owned(),
-            },
+            Kind::Config | Kind::VhostConfig => {
+                Self::Config(runtime_config::decode(header.kind, reader)?)
+            }
             Kind::Shard => Self::Shard {
                 next_queue_id: reader.u32()?,
                 rebalancing: match (reader.u8()?, reader.u64()?) {
@@ -126,6 +117,7 @@ impl CatalogRecord {
                 pause_ends_at: reader.millis()?,
             },
             Kind::ApiKey => Self::ApiKey(ApiKeyRecord::decode_key(reader)?),
+            Kind::BoundApiKey => Self::ApiKey(ApiKeyRecord::decode_bound_key(reader)?),
             Kind::Acl => Self::ApiKey(ApiKeyRecord::decode_acl(reader)?),
             Kind::User => Self::User(UserRecord::decode_user(reader)?),
             Kind::Permission => Self::User(UserRecord::decode_permission(reader)?),

@@ -15,6 +15,7 @@ pub(crate) mod parameter;
 pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod reader;
+mod runtime_config;
 pub(crate) mod stored;
 pub(crate) mod topology;
 pub(crate) mod users;
@@ -49,7 +50,7 @@ pub(crate) enum Kind {
     Removed = 8,
     /// Messages moved to another queue: dead-lettered or redriven.
     Moved = 9,
-    /// A runtime configuration entry.
+    /// A runtime configuration entry of `fila.vhost` was set.
     Config = 10,
     /// Shard-wide counters and settings.
     Shard = 11,
@@ -101,6 +102,10 @@ pub(crate) enum Kind {
     OrphansRemoved = 35,
     /// Like `Requeued`, with a not-before time for each message.
     Postponed = 36,
+    /// An API key that is bound to a virtual host was created.
+    BoundApiKey = 39,
+    /// A runtime configuration entry of any virtual host was set or removed.
+    VhostConfig = 40,
 }
 
 impl Kind {
@@ -141,6 +146,8 @@ impl Kind {
             34 => Self::Orphan,
             35 => Self::OrphansRemoved,
             36 => Self::Postponed,
+            39 => Self::BoundApiKey,
+            40 => Self::VhostConfig,
             _ => return None,
         })
     }

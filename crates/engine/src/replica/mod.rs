@@ -241,8 +241,10 @@ impl Replica {
             Kind::Queue
             | Kind::QueueDeleted
             | Kind::Config
+            | Kind::VhostConfig
             | Kind::Shard
             | Kind::ApiKey
+            | Kind::BoundApiKey
             | Kind::Acl
             | Kind::User
             | Kind::Permission

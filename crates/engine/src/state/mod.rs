@@ -15,6 +15,7 @@ pub(crate) mod orphans;
 pub(crate) mod parameters;
 pub(crate) mod queue;
 pub(crate) mod queues;
+pub(crate) mod runtime_config;
 pub(crate) mod settings;
 pub(crate) mod snapshot;
 pub(crate) mod users;
@@ -29,13 +30,16 @@ use self::orphans::Orphans;
 use self::parameters::Parameters;
 use self::queue::entries::{NIL, Slot};
 use self::queues::{QueueRole, Queues};
+use self::runtime_config::RuntimeConfig;
 use self::settings::Settings;
 use self::users::Users;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
 use crate::record::users::UserRecord;
 use crate::storage::segments::SegmentRefs;
-use crate::{ApiKeyId, EngineConfig, Lsn, ParameterKey, QuotaTable, ReplayError, Subject};
+use crate::{
+    ApiKeyId, EngineConfig, Lsn, ParameterKey, QuotaTable, ReplayError, Subject, VhostInfo,
+};
 use tanda_model::ids::QueueIndex;
 use tanda_model::parameter::USER_QUOTA_COMPONENT;
 use tanda_routing::Topology;
@@ -46,6 +50,7 @@ use tanda_routing::TopologyRecord;
 pub(crate) struct State<Q> {
     pub(crate) queues: Queues<Q>,
     pub(crate) settings: Settings,
+    pub(crate) runtime_config: RuntimeConfig,
     pub(crate) parameters: Parameters,
     pub(crate) api_keys: ApiKeys,
     pub(crate) users: Users,
@@ -67,6 +72,7 @@ impl<Q: QueueRole> State<Q> {
         Self {
             queues: Queues::new(config),
             settings: Settings::default(),
+            runtime_config: RuntimeConfig::default(),
             parameters: Parameters::default(),
             api_keys: ApiKeys::new(&hasher),
             users: Users::new(),
@@ -119,6 +125,7 @@ impl<Q: QueueRole> State<Q> {
             CatalogRecord::Topology(record) => {
                 if let TopologyRecord::VhostDeleted(vhost) = record {
                     self.keyspaces.apply_vhost_deleted(vhost);
+                    self.runtime_config.retain_vhosts(|it| it != vhost);
                 }
                 if let Some(deleted_vhost) = self.topology.apply(record) {
                     self.users.forget_vhost(&deleted_vhost);
@@ -127,7 +134,7 @@ impl<Q: QueueRole> State<Q> {
             }
             CatalogRecord::Parameter(record) => self.parameters.apply(record),
             CatalogRecord::Orphan(record) => self.orphans.apply(record),
-            CatalogRecord::Config { key, value } => self.settings.set(key, value),
+            CatalogRecord::Config(change) => self.runtime_config.apply(change),
             CatalogRecord::Shard {
                 next_queue_id,
                 rebalancing,
@@ -177,6 +184,12 @@ impl<Q: QueueRole> State<Q> {
         !self.has_vhost_of(key) || key.is_quota() && self.subject_of(key).is_none()
     }
 
+    /// The API keys whose virtual host is gone. A backup or a salvaged log can have some.
+    fn orphaned_keys(&self) -> Vec<ApiKeyId> {
+        let is_gone = |it: &VhostInfo| self.topology.find_vhost(&it.name) != Some(it.id);
+        self.api_keys.bound_to(is_gone).collect()
+    }
+
     fn forget_parameters(&mut self, is_lost: fn(&Self, &ParameterKey) -> bool) {
         let lost = self.parameters.keys().filter(|key| is_lost(self, key));
         for key in lost.cloned().collect::<Vec<_>>() {
@@ -197,6 +210,11 @@ impl<Q: QueueRole> State<Q> {
         }
         self.topology
             .forget_lost(|id, vhost| self.queues.can_be_bound(id, vhost));
+        for id in self.orphaned_keys() {
+            self.api_keys.apply(ApiKeyRecord::Revoked(id));
+        }
+        self.runtime_config
+            .retain_vhosts(|it| self.topology.vhost_name(it).is_some());
         self.forget_parameters(Self::is_orphaned);
         self.keyspaces.start(end)
     }
@@ -206,6 +224,7 @@ impl<Q: QueueRole> State<Q> {
         State {
             queues: self.queues.into_role(),
             settings: self.settings,
+            runtime_config: self.runtime_config,
             parameters: self.parameters,
             api_keys: self.api_keys,
             users: self.users,
@@ -217,7 +236,7 @@ impl<Q: QueueRole> State<Q> {
 
     /// Approximate memory of everything but the queues.
     pub(crate) fn catalog_bytes(&self) -> usize {
-        self.settings.memory_bytes()
+        self.runtime_config.memory_bytes()
             + self.parameters.memory_bytes()
             + self.api_keys.memory_bytes()
             + self.users.memory_bytes()
@@ -228,6 +247,9 @@ impl<Q: QueueRole> State<Q> {
 
     pub(crate) fn assert_invariants(&self) {
         self.api_keys.assert_invariants();
+        assert_eq!(self.orphaned_keys(), [], "keys outlive their virtual host");
+        self.runtime_config
+            .assert_invariants(|it| self.topology.vhost_name(it).is_some());
         self.users.assert_invariants();
         self.parameters.assert_invariants();
         let orphan = self.parameters.keys().find(|key| self.is_orphaned(key));

@@ -5,14 +5,13 @@
 //! queue policies, users, bindings and deduplication keys, may be newer than that position. This
 //! is harmless, because its records set absolute values and are replayed afterwards.
 
-use core::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use super::State;
 
 use super::queue::snapshot::QueueStage;
 use super::queues::{QueueRole, Queues};
-use super::settings::Settings;
+use super::runtime_config::{ConfigKey, RuntimeConfig};
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::record::parameter::ParameterRecord;
@@ -37,7 +36,7 @@ pub(crate) struct SnapshotProgress {
 enum Stage {
     Shard,
     /// Runtime configuration after this key.
-    Config(Option<String>),
+    Config(Option<ConfigKey>),
     ApiKeyCounters,
     /// API keys after this one.
     ApiKeys(ApiKeyId),
@@ -94,7 +93,7 @@ impl SnapshotProgress {
                     );
                     Stage::Config(None)
                 }
-                Stage::Config(after) => self.config(&state.settings, after, &mut left, out),
+                Stage::Config(at) => self.config(&state.runtime_config, at, &mut left, out),
                 Stage::ApiKeyCounters => {
                     encoder(now, out)(state.api_keys.counters());
                     Stage::ApiKeys(ApiKeyId(0))
@@ -145,28 +144,18 @@ impl SnapshotProgress {
 
     fn config(
         &self,
-        settings: &Settings,
-        after: Option<String>,
+        config: &RuntimeConfig,
+        after: Option<ConfigKey>,
         left: &mut usize,
         out: &mut Vec<Vec<u8>>,
     ) -> Stage {
-        let from = after.map_or(Unbounded, Excluded);
-        let entries = settings.runtime().range::<String, _>((from, Unbounded));
-        let mut last = None;
-        for (key, value) in entries.take(*left + 1) {
-            out.push(
-                CatalogRecord::Config {
-                    key: key.clone(),
-                    value: value.clone(),
-                }
-                .to_bytes(self.now),
-            );
+        let mut next = Stage::ApiKeyCounters;
+        for key in config.keys(after.as_ref()).take(*left + 1) {
+            out.push(CatalogRecord::Config(config.change_of(key.clone())).to_bytes(self.now));
             *left = left.saturating_sub(1);
-            last = Some(key);
+            next = Stage::Config(Some(key));
         }
-        last.map_or(Stage::ApiKeyCounters, |key| {
-            Stage::Config(Some(key.clone()))
-        })
+        next
     }
 
     fn parameter(&self, it: ParameterRecord, left: &mut usize, out: &mut Vec<Vec<u8>>) -> Stage {

@@ -136,7 +136,9 @@ fn is_idempotent(request: &AdminRequest) -> bool {
         AdminRequest::Group(request) => {
             !matches!(**request, GroupRequest::Call(_) | GroupRequest::Return(_))
         }
+        AdminRequest::VhostConfig(_, request) => request.is_read(),
         AdminRequest::CheckScripts { .. }
+        | AdminRequest::CheckVhostScripts { .. }
         | AdminRequest::QueueStats { .. }
         | AdminRequest::InspectQueue { .. }
         | AdminRequest::ThrottleStats { .. }
@@ -170,6 +172,7 @@ fn is_idempotent(request: &AdminRequest) -> bool {
         | AdminRequest::SetConfig { .. }
         | AdminRequest::SetRebalancing(_)
         | AdminRequest::CreateApiKey(_)
+        | AdminRequest::CreateBoundApiKey { .. }
         | AdminRequest::RevokeApiKey { .. }
         | AdminRequest::SetAcl { .. }
         | AdminRequest::User(_)

@@ -165,7 +165,9 @@ fn fitting(request: &AdminRequest) -> &'static [Generator] {
     match request {
         AdminRequest::CreateQueue(_) => &[CREATED, CREATE_REFUSED],
         AdminRequest::UpdateQueue { .. } => &[UPDATED, UPDATE_REFUSED],
-        AdminRequest::CheckScripts { .. } => &[SCRIPTS_CHECKED],
+        AdminRequest::CheckScripts { .. } | AdminRequest::CheckVhostScripts { .. } => {
+            &[SCRIPTS_CHECKED]
+        }
         AdminRequest::DeleteQueue { .. } => &[DELETED, DELETE_REFUSED],
         AdminRequest::PurgeQueue { .. } => &[PURGED],
         AdminRequest::QueueStats { .. } => &[STATS, STATS_REFUSED],
@@ -178,11 +180,14 @@ fn fitting(request: &AdminRequest) -> &'static [Generator] {
         AdminRequest::SetConfig { .. } => &[CONFIG_SET, CONFIG_REFUSED],
         AdminRequest::GetConfig { .. } => &[CONFIG, CONFIG_UNSET],
         AdminRequest::ListConfig { .. } => &[CONFIG_LIST],
+        AdminRequest::VhostConfig(..) => &[CONFIG_SET, CONFIG_REFUSED, CONFIG, CONFIG_LIST],
         AdminRequest::SetRebalancing(_) => &[REBALANCING_SET],
         AdminRequest::ClusterStatus => &[CLUSTER_STATUS],
         AdminRequest::ChangeCluster(_) => &[CLUSTER_CHANGED],
         AdminRequest::Explain { .. } => &[EXPLAINED],
-        AdminRequest::CreateApiKey(_) => &[KEY_CREATED, KEY_REFUSED],
+        AdminRequest::CreateApiKey(_) | AdminRequest::CreateBoundApiKey { .. } => {
+            &[KEY_CREATED, KEY_REFUSED]
+        }
         AdminRequest::Bootstrap { .. } => &[BOOTSTRAPPED],
         AdminRequest::RevokeApiKey { .. } => &[KEY_REVOKED, KEY_UNKNOWN],
         AdminRequest::ListApiKeys => &[KEYS],

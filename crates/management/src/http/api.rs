@@ -48,6 +48,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     policies::routes,
     super::queue_list::routes,
     queues::routes,
+    super::runtime_config::routes,
     store::routes,
     throttles::routes,
     routing::routes,
@@ -94,15 +95,27 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
 /// cannot.
 async fn check_scripts(
     state: Api,
-    _asking: AuthContext,
+    auth: AuthContext,
     axum::Json(scripts): axum::Json<Value>,
 ) -> Answer<ScriptsChecked> {
     let scripts: CheckScripts = fields(scripts);
-    let request = admin_call::CheckScripts {
-        on_enqueue: scripts.on_enqueue.valid().cloned(),
-        on_failure: scripts.on_failure.valid().cloned(),
+    let on_enqueue = scripts.on_enqueue.valid().cloned();
+    let on_failure = scripts.on_failure.valid().cloned();
+    // A script's error can quote the runtime configuration.
+    let outcome = if let Some(vhost) = auth.principal.bound_vhost().map(|it| it.id) {
+        let request = admin_call::CheckVhostScripts {
+            vhost,
+            on_enqueue,
+            on_failure,
+        };
+        state.client.ask(request).await?
+    } else {
+        let request = admin_call::CheckScripts {
+            on_enqueue,
+            on_failure,
+        };
+        state.client.ask(request).await?
     };
-    let outcome = state.client.ask(request).await?;
     let problem = outcome.err().map(|error| match error {
         CheckScriptsError::Unsupported => "this broker does not support scripts".to_owned(),
         CheckScriptsError::Refused { problem } => problem,

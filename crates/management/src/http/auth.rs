@@ -4,6 +4,7 @@
 //!
 //! Credentials that are presented are always checked. The request then has their permissions,
 //! unless it would have full access without them: authentication is off and the `Host` is known.
+//! A bound key is confined even then.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -62,11 +63,13 @@ pub(super) async fn authenticate(
             Err(AuthError::Rejected(CredentialError::Unknown))
         }
         Some(presented) if is_unrestricted => {
-            let found = find(&state, peer, presented, &activity).await;
-            found
-                .map(|it| login = it.user_name().map(str::to_owned))
-                .or_else(AuthError::unless_correct)
-                .map(|()| anyone())
+            match find(&state, peer, presented, &activity).await {
+                Ok(key) if key.bound_vhost().is_some() => Ok(key),
+                found => found
+                    .map(|it| login = it.user_name().map(str::to_owned))
+                    .or_else(AuthError::unless_correct)
+                    .map(|()| anyone()),
+            }
         }
         Some(presented) => find(&state, peer, presented, &activity).await,
     };
@@ -189,12 +192,7 @@ async fn verify(
         .authenticate(Some(secret), state.clock.wall_now())
         .cloned()
     {
-        Ok(key) => {
-            return Ok(Principal::Caller(
-                Caller::Key(key),
-                state.authenticator.grants_vhost(),
-            ));
-        }
+        Ok(key) => return Ok(Principal::of_key(key, state)),
         Err(error) => error,
     };
     let Some(user) = presented.user.clone() else {
@@ -304,6 +302,22 @@ impl AuthContext {
     /// Requires read access to the whole broker.
     pub(super) fn require_monitoring(&self, action: &str) -> Result<(), Problem> {
         self.check(self.principal.can_monitor(), action, "")
+    }
+
+    /// Requires read access to the whole broker, or to all of a bound key's virtual host. The
+    /// handler must show such a key nothing else.
+    pub(super) fn require_scoped_monitoring(&self, action: &str) -> Result<(), Problem> {
+        self.check(
+            self.principal.can_monitor_vhost(self.default_vhost()),
+            action,
+            "",
+        )
+    }
+
+    /// The virtual host of a request that names none.
+    pub(super) fn default_vhost(&self) -> &str {
+        let bound = self.principal.bound_vhost();
+        bound.map_or(&self.state.config.fila_vhost, |it| &it.name)
     }
 
     pub(super) fn require_superadmin(&self, action: &str) -> Result<(), Problem> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::{ApiKeyId, Caller};
+use tanda_engine::ApiKeyId;
 
 use super::{ApiState, principal::Principal};
 
@@ -37,8 +37,7 @@ impl SessionCredential {
             Self::Key(id) => {
                 let key = newest.keys.find(*id);
                 let key = key.filter(|key| !key.is_expired(state.clock.wall_now()))?;
-                let vhost = state.authenticator.grants_vhost();
-                Principal::Caller(Caller::Key(Arc::clone(key)), vhost)
+                Principal::of_key(Arc::clone(key), state)
             }
             Self::Password { user, .. } => {
                 let user = Arc::clone(newest.users.find(user)?);

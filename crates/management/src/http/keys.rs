@@ -25,6 +25,7 @@ use super::{
     pagination::{LIST_OPTIONS, Pages},
     problem::Problem,
     routes::Routes,
+    vhosts,
 };
 
 const GRANTS_EXPECTED: &str = "grants must be a list of {kind, pattern}";
@@ -70,6 +71,7 @@ fn key_json(key: &ApiKey) -> key::ApiKey {
         expires_at_ms: key.expires_at.map(|at| at.0),
         is_superadmin: key.is_superadmin,
         grants: key.grants.iter().map(grant).collect(),
+        vhost: key.vhost.as_ref().map(|it| it.name.clone()),
     }
 }
 
@@ -117,7 +119,17 @@ async fn create(
         is_superadmin: optional(request.is_superadmin, "is_superadmin must be true or false")?,
         hash: secret.hash(),
     };
-    let created = state.client.ask(admin_call::CreateApiKey { new }).await?;
+    let vhost = optional(request.vhost, "vhost must be a virtual host's name")?;
+    let created = if let Some(vhost) = vhost.clone() {
+        vhosts::require_scopes(&state, "bind a key to a virtual host")?;
+        let new = Box::new(new);
+        state
+            .client
+            .ask(admin_call::CreateBoundApiKey { new, vhost })
+            .await?
+    } else {
+        state.client.ask(admin_call::CreateApiKey { new }).await?
+    };
     let key_id = created.map_err(key_refused)?.id.to_string();
     if !grants.is_empty() {
         let id = key_id.clone();
@@ -128,9 +140,10 @@ async fn create(
             return Err(grants_refused(&error));
         }
     }
-    auth.audit_success("CreateApiKey", &key_id);
+    let bound = vhost.as_ref().map(|it| format!("{key_id} in {it}"));
+    auth.audit_success("CreateApiKey", bound.as_ref().unwrap_or(&key_id));
     let key = secret.reveal().to_owned();
-    Ok((StatusCode::CREATED, Json(CreatedKey { key_id, key })))
+    Ok((StatusCode::CREATED, Json(CreatedKey { key_id, key, vhost })))
 }
 
 fn optional<T: Default>(field: Field<T>, expected: &str) -> Result<T, Problem> {
@@ -170,7 +183,9 @@ pub(super) fn no_key() -> Problem {
 
 fn key_refused(error: CreateApiKeyError) -> Problem {
     match error {
-        CreateApiKeyError::BadName { problem } => bad(problem),
+        CreateApiKeyError::BadName { problem } | CreateApiKeyError::BadVhost { problem } => {
+            bad(problem)
+        }
         CreateApiKeyError::TooMany { max } => Problem::new(
             StatusCode::BAD_REQUEST,
             "bad_request",

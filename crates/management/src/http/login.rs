@@ -139,14 +139,17 @@ fn account(state: &ApiState, principal: &Principal) -> Account {
             (AccountKind::User, &*user.name, user.has_tag("policymaker"))
         }
     };
-    let grants_vhost = state.authenticator.grants_vhost();
+    let grants_vhost = match principal {
+        Principal::Caller(_, vhost) => &**vhost,
+        Principal::User { .. } => &state.config.fila_vhost,
+    };
     Account {
         kind,
         name: name.to_owned(),
         is_administrator: principal.is_superadmin(),
         can_monitor: principal.can_monitor(),
-        can_set_policies: is_policymaker || principal.can_set_policies(Some(&grants_vhost)),
-        grants_vhost: grants_vhost.to_string(),
+        can_set_policies: is_policymaker || principal.can_set_policies(Some(grants_vhost)),
+        grants_vhost: grants_vhost.to_owned(),
     }
 }
 

@@ -47,6 +47,7 @@ mod queues;
 mod quotas;
 mod routes;
 mod routing;
+mod runtime_config;
 mod scan;
 mod serve;
 mod sessions;

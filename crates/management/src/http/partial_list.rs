@@ -19,13 +19,12 @@ pub(super) async fn of(
 ) -> Result<List, Problem> {
     let mut vhosts = listing::vhosts(&state.client).await?;
     vhosts.retain(|it| it.id == vhost);
-    let mut all: Vec<_> = scan::with_queues(state, principal, vhosts, |rows| {
+    let all: Vec<_> = scan::with_queues(state, principal, vhosts, |rows| {
         rows.iter()
             .map(|it| (it.sample.name.to_string(), it.is_unavailable))
             .collect()
     })
     .await?;
-    all.retain(|it| principal.has_any_permission(&state.config.fila_vhost, &it.0));
     let mut queues = Vec::new();
     for chunk in all.chunks(REQUESTS_MAX) {
         let mut requests = JoinSet::new();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKey, Caller, Permission, Subject, User};
+use tanda_engine::{ApiKey, Caller, Permission, Subject, User, VhostInfo};
 use tanda_session::login::{Identity, Permission as Wanted};
 
 use super::{ApiState, credential::SessionCredential};
@@ -41,6 +41,16 @@ const fn wanted(permission: Permission) -> Wanted {
 }
 
 impl Principal {
+    pub(super) fn of_key(key: Arc<ApiKey>, state: &ApiState) -> Self {
+        let vhost = state.authenticator.vhost_of(&key);
+        Self::Caller(Caller::Key(key), vhost)
+    }
+
+    /// The virtual host that the principal's API key is bound to.
+    pub(super) fn bound_vhost(&self) -> Option<&VhostInfo> {
+        self.key()?.vhost.as_ref()
+    }
+
     /// Whether the principal has `permission` on a queue.
     pub(super) fn has_permission(&self, permission: Permission, vhost: &str, queue: &str) -> bool {
         match self {
@@ -120,7 +130,7 @@ impl Principal {
     /// Whether the principal may read broker-wide information.
     pub(super) fn can_monitor(&self) -> bool {
         match self {
-            Self::Caller(caller, _) => caller.may_administer_all(),
+            Self::Caller(caller, _) => caller.may_administer_broker(),
             Self::User { user, .. } => has_monitoring_access(user),
         }
     }
@@ -128,8 +138,12 @@ impl Principal {
     /// Like [`Self::can_monitor`], for the contents of one virtual host: the grants of an API key
     /// apply only in its own.
     pub(super) fn can_monitor_vhost(&self, vhost: &str) -> bool {
-        let is_confined = matches!(self, Self::Caller(_, granted) if vhost != &**granted);
-        self.is_superadmin() || self.can_monitor() && !is_confined
+        match self {
+            Self::Caller(caller, granted) => {
+                caller.is_superadmin() || caller.may_administer_all() && vhost == &**granted
+            }
+            Self::User { user, .. } => has_monitoring_access(user),
+        }
     }
 
     /// Whether the principal may do everything, including managing keys and users.

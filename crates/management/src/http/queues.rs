@@ -193,7 +193,10 @@ impl<'a> QueueRef<'a> {
 }
 
 async fn list(state: Api, auth: AuthContext) -> Answer<List> {
-    let vhost = state.gate.fila_vhost().await;
+    let vhost = match auth.principal.bound_vhost() {
+        Some(bound) => bound.id,
+        None => state.gate.fila_vhost().await,
+    };
     let is_complete = QueueScan::begin(&state.client).await.is_complete();
     let listed = match is_complete {
         true => Some(state.client.ask(admin_call::ListQueues { vhost }).await),
@@ -207,13 +210,13 @@ async fn list(state: Api, auth: AuthContext) -> Answer<List> {
     let mut queues = listed?;
     queues.retain(|queue| {
         auth.principal
-            .has_any_permission(&state.config.fila_vhost, &queue.name)
+            .has_any_permission(auth.default_vhost(), &queue.name)
     });
     Ok(Json(json::queues(&queues)))
 }
 
 async fn inspect_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Details> {
-    let vhost = state.config.fila_vhost.clone();
+    let vhost = auth.default_vhost().to_owned();
     inspect(state, auth, Path((vhost, name))).await
 }
 
@@ -223,12 +226,12 @@ async fn explain_root(
     Path(name): Path<String>,
     query: RawQuery,
 ) -> Result<(Missing, Json<Explanation>), Problem> {
-    let vhost = state.config.fila_vhost.clone();
+    let vhost = auth.default_vhost().to_owned();
     explain(state, auth, Path((vhost, name)), query).await
 }
 
 async fn purge_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Purged> {
-    let vhost = state.config.fila_vhost.clone();
+    let vhost = auth.default_vhost().to_owned();
     purge(state, auth, Path((vhost, name))).await
 }
 

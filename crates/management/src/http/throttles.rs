@@ -1,5 +1,5 @@
 //! Throttles and their buckets. A throttle can span virtual hosts, so reading one needs monitoring
-//! access.
+//! access. A bound key with `admin:*` reads those that belong to its virtual host.
 
 use axum::extract::{Path, RawQuery};
 use tanda_api::throttle::{Bucket, ScopedThrottle, ThrottleList, ThrottleState};
@@ -34,14 +34,21 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(state: Api, auth: AuthContext, RawQuery(query): RawQuery) -> Answer<ThrottleList> {
-    auth.require_monitoring("ListThrottles")?;
-    let request = ListThrottles {
-        after: Query::read(query.as_deref())?
-            .text("cursor")
-            .map(str::to_owned),
-        limit: PAGE_SIZE + 1,
-    };
-    let mut throttles = state.client.ask(request).await?;
+    auth.require_scoped_monitoring("ListThrottles")?;
+    let only = auth.principal.bound_vhost().map(|it| it.id);
+    let mut after = Query::read(query.as_deref())?
+        .text("cursor")
+        .map(str::to_owned);
+    // Each request visits all throttles, so a filtered list reads larger parts.
+    let limit = only.map_or(PAGE_SIZE + 1, |_| 10 * PAGE_SIZE);
+    let (mut throttles, mut is_last) = (Vec::new(), false);
+    while !is_last && throttles.len() <= PAGE_SIZE {
+        let mut part = state.client.ask(ListThrottles { after, limit }).await?;
+        is_last = part.len() < limit;
+        after = part.last().map(|it| it.name.clone());
+        part.retain(|it| only.is_none() || ThrottleName::parse(&it.name).vhost == only);
+        throttles.append(&mut part);
+    }
     let vhosts = listing::vhosts(&state.client).await?;
     let has_more = throttles.len() > PAGE_SIZE;
     throttles.truncate(PAGE_SIZE);
@@ -58,8 +65,9 @@ async fn show(
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Answer<ThrottleState> {
-    auth.require_monitoring("ThrottleStats")?;
-    let vhosts = listing::vhosts(&state.client).await?;
+    auth.require_scoped_monitoring("ThrottleStats")?;
+    let mut vhosts = listing::vhosts(&state.client).await?;
+    vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
     let id_of = |name: &str| {
         let found = vhosts.iter().find(|it| it.name == name);
         found.map(|it| it.id).ok_or_else(|| no_vhost(name))
@@ -69,7 +77,10 @@ async fn show(
     // Before version 2, all throttles are broker-wide and the leader may know no qualified names.
     let vhost = vhost.filter(|_| super::cluster::view(&state).is_none_or(|it| it.version >= 2));
     let request = admin_call::ThrottleStats {
-        name: ThrottleName { name: &name, vhost }.to_string(),
+        name: match auth.principal.bound_vhost().map(|it| it.id) {
+            None => ThrottleName { name: &name, vhost }.to_string(),
+            vhost => ThrottleName { name: &name, vhost }.exact(),
+        },
         top_buckets: BUCKETS_MAX,
     };
     let stats = state

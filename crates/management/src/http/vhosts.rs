@@ -60,6 +60,19 @@ pub(super) async fn id_of(state: &ApiState, name: &str) -> Result<VhostId, Probl
     found.ok().ok_or_else(|| no_vhost(name))
 }
 
+/// Fails until every node supports bound keys and a runtime configuration for each virtual host.
+pub(super) fn require_scopes(state: &ApiState, feature: &str) -> Result<(), Problem> {
+    if state.client.cluster_version() >= tanda_engine::VHOST_SCOPE_VERSION {
+        return Ok(());
+    }
+    Err(Problem::new(
+        StatusCode::BAD_REQUEST,
+        "bad_request",
+        format!("the cluster cannot {feature} until its upgrade is complete"),
+        "run `tanda cluster finalize` first",
+    ))
+}
+
 /// The virtual host that the path names, or all that the client may see. A client without access
 /// gets 403 whether or not the virtual host exists.
 pub(super) async fn visible(

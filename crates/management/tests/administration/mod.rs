@@ -2,6 +2,7 @@
 
 mod access;
 mod bad_requests;
+mod bound_keys;
 mod definitions;
 mod monitors;
 mod policies;

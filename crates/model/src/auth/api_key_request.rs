@@ -89,6 +89,11 @@ pub enum CreateApiKeyError {
     },
     /// The disk is full.
     Storage,
+    /// The key cannot be bound to the virtual host.
+    BadVhost {
+        /// What is wrong and what to do.
+        problem: String,
+    },
 }
 
 /// Why permissions were not set.

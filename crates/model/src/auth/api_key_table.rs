@@ -1,13 +1,13 @@
 //! An immutable table of API keys.
 
 use core::fmt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ahash::RandomState;
 use serde::{Deserialize, Serialize};
 
-use crate::{ApiKeyHash, CredentialError, Grant, Millis, Permission};
+use crate::{ApiKeyHash, CredentialError, Grant, Millis, Permission, VhostInfo};
 
 /// Longer secrets are rejected without hashing.
 const SECRET_BYTES_MAX: usize = 4096;
@@ -52,6 +52,10 @@ pub struct ApiKey {
     pub grants: Arc<[Grant]>,
     /// The hash of the secret.
     pub hash: ApiKeyHash,
+    /// The virtual host that the key is bound to; `None` for every superadmin key. It is not sent
+    /// between nodes: a request names its virtual host, and carries a key only for the grants.
+    #[serde(skip)]
+    pub vhost: Option<VhostInfo>,
 }
 
 impl ApiKey {
@@ -74,7 +78,7 @@ impl ApiKey {
         self.is_superadmin || self.grants.iter().any(|grant| grant.covers(queue))
     }
 
-    /// Whether the key may perform broker-wide operations (`admin` on `*`).
+    /// Whether the key has `admin` on `*`.
     #[must_use]
     pub fn may_administer_all(&self) -> bool {
         let is_all =
@@ -95,6 +99,8 @@ pub struct ApiKeyTable {
     /// Indexed by a keyed hash of the secret's hash, so that lookup timing reveals nothing about
     /// the stored hashes.
     by_tag: BTreeMap<(u64, ApiKeyId), Arc<ApiKey>>,
+    /// The keys that are bound to a virtual host.
+    bound: BTreeSet<ApiKeyId>,
     hasher: RandomState,
     /// The hash of the latest bootstrap key, even if it was revoked.
     pub bootstrap: Option<ApiKeyHash>,
@@ -113,6 +119,7 @@ impl ApiKeyTable {
         Self {
             by_id: BTreeMap::new(),
             by_tag: BTreeMap::new(),
+            bound: BTreeSet::new(),
             hasher,
             bootstrap: None,
         }
@@ -163,6 +170,12 @@ impl ApiKeyTable {
         self.by_id.len()
     }
 
+    /// Whether any key is bound to a virtual host.
+    #[must_use]
+    pub fn has_bound_keys(&self) -> bool {
+        !self.bound.is_empty()
+    }
+
     /// Whether a bootstrap key was ever created.
     #[must_use]
     pub const fn was_bootstrapped(&self) -> bool {
@@ -190,6 +203,7 @@ impl ApiKeyTable {
     pub fn insert(&mut self, key: Arc<ApiKey>) {
         let tag = self.hasher.hash_one(key.hash.bytes());
         self.by_tag.insert((tag, key.id), Arc::clone(&key));
+        self.bound.extend(key.vhost.as_ref().map(|_| key.id));
         self.by_id.insert(key.id, key);
     }
 
@@ -197,6 +211,7 @@ impl ApiKeyTable {
     pub fn remove(&mut self, id: ApiKeyId) -> Option<Arc<ApiKey>> {
         let key = self.by_id.remove(&id)?;
         let tag = self.hasher.hash_one(key.hash.bytes());
+        self.bound.remove(&id);
         self.by_tag.remove(&(tag, id));
         Some(key)
     }

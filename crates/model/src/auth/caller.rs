@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ApiKey, ApiKeyId, Permission, Subject};
+use crate::{ApiKey, ApiKeyId, Permission, Subject, VhostInfo};
 
 /// The principal of a request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,13 +35,25 @@ impl Caller {
         }
     }
 
-    /// Whether the caller may perform broker-wide operations (`admin` on `*`).
+    /// Whether the caller has `admin` on `*` in its virtual host.
     #[must_use]
     pub fn may_administer_all(&self) -> bool {
         match self {
             Self::Anyone => true,
             Self::Key(key) => key.may_administer_all(),
         }
+    }
+
+    /// Whether the caller may perform operations that concern all virtual hosts.
+    #[must_use]
+    pub fn may_administer_broker(&self) -> bool {
+        self.may_administer_all() && self.bound_vhost().is_none()
+    }
+
+    /// The virtual host that the caller's API key is bound to.
+    #[must_use]
+    pub fn bound_vhost(&self) -> Option<&VhostInfo> {
+        self.key()?.vhost.as_ref()
     }
 
     /// Whether the caller has every permission, including API key management.

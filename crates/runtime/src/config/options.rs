@@ -267,10 +267,10 @@ options! {
     /// all nodes of a cluster the same value.
     throttles_broker_wide: bool = "throttles.broker_wide", "false";
 
-    /// Virtual host that Fila serves, and in which API key grants apply over AMQP, FireMQ and HTTP.
-    /// It is created at startup if missing, and cannot be deleted.
+    /// Virtual host of Fila connections without a bound API key, and of an unbound key's grants
+    /// over AMQP, FireMQ and HTTP. It is created at startup if missing, and cannot be deleted.
     fila_vhost: String = "fila.vhost", "/";
-    /// Virtual host that Amaquet serves.
+    /// Virtual host of Amaquet connections without a bound API key.
     amaquet_vhost: String = "amaquet.vhost", "/";
     /// Maximum payload of an Amaquet request. Responses may be longer because of escapes and
     /// base64.

@@ -47,7 +47,7 @@ impl fmt::Debug for Authenticated {
 impl Authenticated {
     pub(super) fn by_key(key: &Arc<ApiKey>, authenticator: &Authenticator) -> Self {
         Self {
-            identity: Arc::new(KeyIdentity::new(key, authenticator.grants_vhost())),
+            identity: Arc::new(KeyIdentity::new(key, authenticator.vhost_of(key))),
             credential: Credential::Key(Arc::clone(key)),
         }
     }

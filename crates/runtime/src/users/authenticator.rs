@@ -142,9 +142,15 @@ impl Authenticator {
         found.ok().map(|key| Authenticated::by_key(key, self))
     }
 
-    /// The virtual host in which API key grants apply.
+    /// The virtual host in which the grants of unbound API keys apply.
     pub fn grants_vhost(&self) -> Arc<str> {
         Arc::clone(&self.rules.grants_vhost)
+    }
+
+    /// The virtual host in which this key's grants apply.
+    pub fn vhost_of(&self, key: &tanda_engine::ApiKey) -> Arc<str> {
+        let bound = key.vhost.as_ref();
+        bound.map_or_else(|| self.grants_vhost(), |it| it.name.as_str().into())
     }
 
     async fn by_password(

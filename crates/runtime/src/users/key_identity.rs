@@ -6,9 +6,9 @@
 //! | produce | write |
 //! | consume | read |
 //!
-//! They apply to queues and exchanges with matching names in Fila's virtual host. On the default
-//! exchange, the routing key must be a queue name that a produce grant covers. A superadmin key may
-//! do everything in every virtual host.
+//! They apply to queues and exchanges with matching names in the virtual host that the key is bound
+//! to, or else in `fila.vhost`. On the default exchange, the routing key must be a queue name that
+//! a produce grant covers. A superadmin key may do everything in every virtual host.
 
 use std::sync::Arc;
 
@@ -66,6 +66,10 @@ impl Identity for KeyIdentity {
 
     fn may_open(&self, vhost: &str) -> bool {
         self.key.is_superadmin || vhost == &*self.vhost && !self.key.grants.is_empty()
+    }
+
+    fn bound_vhost(&self) -> Option<&str> {
+        self.key.vhost.as_ref().map(|it| it.name.as_str())
     }
 
     fn may(&self, permission: Permission, vhost: &str, name: &str) -> bool {

@@ -16,7 +16,7 @@ use super::fields::PayloadFields;
 use super::link::{Amaquet, Link};
 use super::outbound::CallOrigin;
 use crate::audit::{AuditEvent, AuditOutcome};
-use crate::login::{Authentication, STALE_NODE};
+use crate::login::STALE_NODE;
 
 impl Amaquet {
     /// The role of the published dialect that is closest to the caller's grants.
@@ -39,6 +39,11 @@ impl Amaquet {
         })
     }
 
+    /// Whether the caller is a bound key, which gets no statistics of the whole broker.
+    pub(super) fn is_bound(&self) -> bool {
+        self.caller.as_ref().and_then(Caller::bound_vhost).is_some()
+    }
+
     pub(super) fn may(&self, permission: Permission, name: &str) -> bool {
         let caller = self.caller.as_ref();
         caller.is_some_and(|caller| caller.may(permission, name))
@@ -49,11 +54,13 @@ impl Link {
     /// Handles AUTH.
     ///
     /// # Errors
-    /// The payload is malformed, the API key is invalid or cannot be checked, or a connection
-    /// limit is reached.
+    /// The payload is malformed, the API key is invalid or cannot be checked, or the connection is
+    /// not admitted.
     pub(super) fn on_auth(&mut self, asked: CallOrigin, payload: &[u8]) -> Result<(), Failure> {
         let secret = PayloadFields::read(payload)?.text("api_key")?;
-        if self.config.authentication == Authentication::Off {
+        if matches!(self.protocol.caller, Some(Caller::Anyone))
+            && !self.access.is_bound(Some(&secret))
+        {
             self.reply_login(asked, None);
             return Ok(());
         }
@@ -62,10 +69,13 @@ impl Link {
         }
         let found = self.find_key("AUTH", Some(&secret));
         let key = found.map_err(|it| Failure::new(ErrorCode::Unauthenticated, it.to_string()))?;
-        self.admit(Some(Subject::Key(key.id)))?;
+        let vhost = match key.is_superadmin {
+            true => &self.protocol.initial_vhost,
+            false => &key.vhost,
+        };
+        self.admit(vhost.clone(), Some(Subject::Key(key.id)))?;
         self.protocol.caller = Some(Caller::Key(Arc::clone(&key)));
         self.access.watched = Some(Arc::clone(&key));
-        self.connect();
         self.reply_login(asked, Some(&key));
         self.enforce_permissions();
         Ok(())

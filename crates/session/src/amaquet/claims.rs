@@ -1,7 +1,9 @@
 //! Limits shared by all Amaquet connections. Dropping a claim releases its share.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tanda_model::VhostId;
+use tanda_model::share::{SharedLimit, UsageByVhost};
 
 /// Payloads up to this size fit a connection's read buffer and need no reservation, so clients that
 /// exhaust the reservation cannot get all other connections closed.
@@ -14,9 +16,20 @@ const UNAUTHENTICATED_SHARE: u64 = 4;
 /// The kind of peer that declares a payload.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Declarer {
-    Known,
+    Known(Tenant),
     Unauthenticated,
 }
+
+/// The virtual host that a claim counts against.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Tenant {
+    /// `None` until the connection has one.
+    pub(super) vhost: Option<VhostId>,
+    /// The number of virtual hosts among which the limits are divided.
+    pub(super) vhosts: usize,
+}
+
+type Usage = UsageByVhost<Option<VhostId>>;
 
 /// A payload's reservation; `None` if it needs none.
 pub(super) type Reserved = Option<BudgetShare>;
@@ -24,44 +37,51 @@ pub(super) type Reserved = Option<BudgetShare>;
 /// Counters shared by all Amaquet connections.
 #[derive(Debug, Default)]
 pub struct AmaquetShared {
-    active: AtomicU64,
-    payload_bytes: AtomicU64,
+    active: Mutex<Usage>,
+    payload_bytes: Mutex<Usage>,
 }
 
 impl AmaquetShared {
     /// Commands in flight.
     #[must_use]
     pub fn active(&self) -> u64 {
-        self.active.load(Ordering::Relaxed)
+        lock(&self.active).total() as u64
     }
 
     /// Reserved payload bytes.
     #[must_use]
     pub fn payload_bytes(&self) -> u64 {
-        self.payload_bytes.load(Ordering::Relaxed)
+        lock(&self.payload_bytes).total() as u64
     }
 
-    /// Claims a command permit; `None` if `max` are in flight.
-    pub(super) fn begin(self: &Arc<Self>, max: usize) -> Option<BudgetShare> {
-        BudgetShare::new(self, |shared| &shared.active, 1, max as u64)
+    /// Claims a command permit; `None` beyond the tenant's share of `max`.
+    pub(super) fn begin(self: &Arc<Self>, tenant: Tenant, max: usize) -> Option<BudgetShare> {
+        BudgetShare::new(self, |shared| &shared.active, tenant, 1, max)
     }
 
-    /// Reserves payload bytes; `None` if that would exceed `max`.
+    /// Reserves payload bytes; `None` beyond the peer's share of `max`.
     pub(super) fn reserve(
         self: &Arc<Self>,
         bytes: u32,
         by: Declarer,
         max: u64,
     ) -> Option<Reserved> {
-        let bytes = u64::from(bytes);
-        if bytes <= SMALL_BYTES.min(max / SMALL_SHARE) {
+        if u64::from(bytes) <= SMALL_BYTES.min(max / SMALL_SHARE) {
             return Some(None);
         }
-        let max = match by {
-            Declarer::Known => max,
-            Declarer::Unauthenticated => max / UNAUTHENTICATED_SHARE,
+        let (tenant, max) = match by {
+            Declarer::Known(tenant) => (tenant, max),
+            Declarer::Unauthenticated => (Tenant::default(), max / UNAUTHENTICATED_SHARE),
         };
-        BudgetShare::new(self, |shared| &shared.payload_bytes, bytes, max).map(Some)
+        let max = usize::try_from(max).unwrap_or(usize::MAX);
+        BudgetShare::new(
+            self,
+            |shared| &shared.payload_bytes,
+            tenant,
+            bytes as usize,
+            max,
+        )
+        .map(Some)
     }
 }
 
@@ -69,20 +89,26 @@ impl AmaquetShared {
 #[derive(Debug)]
 pub(super) struct BudgetShare {
     shared: Arc<AmaquetShared>,
-    counter: fn(&AmaquetShared) -> &AtomicU64,
-    amount: u64,
+    counter: fn(&AmaquetShared) -> &Mutex<Usage>,
+    vhost: Option<VhostId>,
+    amount: usize,
 }
 
 impl BudgetShare {
     fn new(
         shared: &Arc<AmaquetShared>,
-        counter: fn(&AmaquetShared) -> &AtomicU64,
-        amount: u64,
-        max: u64,
+        counter: fn(&AmaquetShared) -> &Mutex<Usage>,
+        Tenant { vhost, vhosts }: Tenant,
+        amount: usize,
+        max: usize,
     ) -> Option<Self> {
-        let add = |used: u64| used.checked_add(amount).filter(|sum| *sum <= max);
-        let updated = counter(shared).fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
-        updated.ok().map(|_| Self {
+        let mut usage = lock(counter(shared));
+        SharedLimit { max, vhosts }
+            .check(&usage, &vhost, amount)
+            .ok()?;
+        usage.add(vhost, amount);
+        Some(Self {
+            vhost,
             shared: Arc::clone(shared),
             counter,
             amount,
@@ -92,31 +118,56 @@ impl BudgetShare {
 
 impl Drop for BudgetShare {
     fn drop(&mut self) {
-        (self.counter)(&self.shared).fetch_sub(self.amount, Ordering::Relaxed);
+        lock((self.counter)(&self.shared)).remove(&self.vhost, self.amount);
     }
+}
+
+fn lock(usage: &Mutex<Usage>) -> MutexGuard<'_, Usage> {
+    usage.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const ONLY: Tenant = Tenant {
+        vhost: None,
+        vhosts: 1,
+    };
+
+    #[test]
+    fn one_virtual_host_cannot_use_up_a_limit() {
+        let shared = Arc::new(AmaquetShared::default());
+        let [greedy, other] = [1, 2].map(|id| Tenant {
+            vhost: Some(VhostId(id)),
+            vhosts: 2,
+        });
+        let command = |tenant| shared.begin(tenant, 256);
+        let payload = |tenant| shared.reserve(1 << 20, Declarer::Known(tenant), 256 << 20)?;
+        for claim in [&command as &dyn Fn(Tenant) -> Reserved, &payload] {
+            let held: Vec<_> = core::iter::from_fn(|| claim(greedy)).collect();
+            assert!((200..256).contains(&held.len()), "{}", held.len());
+            assert!(claim(other).is_some());
+        }
+    }
+
     #[test]
     fn claims_are_released_on_drop() {
         let shared = Arc::new(AmaquetShared::default());
-        let first = shared.begin(2);
-        let second = shared.begin(2);
+        let first = shared.begin(ONLY, 2);
+        let second = shared.begin(ONLY, 2);
         assert!(first.is_some() && second.is_some());
-        assert!(shared.begin(2).is_none());
+        assert!(shared.begin(ONLY, 2).is_none());
         drop(first);
         assert_eq!(shared.active(), 1);
-        assert!(shared.begin(2).is_some());
+        assert!(shared.begin(ONLY, 2).is_some());
 
-        let payload = shared.reserve(10, Declarer::Known, 12);
+        let payload = shared.reserve(10, Declarer::Known(ONLY), 12);
         assert!(payload.is_some());
-        assert!(shared.reserve(3, Declarer::Known, 12).is_none());
+        assert!(shared.reserve(3, Declarer::Known(ONLY), 12).is_none());
         assert!(
             shared
-                .reserve(u32::MAX, Declarer::Known, u64::MAX)
+                .reserve(u32::MAX, Declarer::Known(ONLY), u64::MAX)
                 .is_some()
         );
         assert_eq!(shared.payload_bytes(), 10);
@@ -127,9 +178,12 @@ mod tests {
         let shared = Arc::new(AmaquetShared::default());
         let reserve = |bytes, by| shared.reserve(bytes, by, 256 << 20);
         let all_of = |by| core::iter::from_fn(|| reserve(16 << 20, by)).collect::<Vec<_>>();
-        let (unauthenticated, known) = (all_of(Declarer::Unauthenticated), all_of(Declarer::Known));
+        let (unauthenticated, known) = (
+            all_of(Declarer::Unauthenticated),
+            all_of(Declarer::Known(ONLY)),
+        );
         assert_eq!((unauthenticated.len(), known.len()), (4, 12));
-        for by in [Declarer::Unauthenticated, Declarer::Known] {
+        for by in [Declarer::Unauthenticated, Declarer::Known(ONLY)] {
             assert!(reserve(4_096, by).is_some());
             assert!(reserve(4_097, by).is_none());
         }

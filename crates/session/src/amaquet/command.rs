@@ -245,8 +245,13 @@ impl Link {
             return Err(self.overloaded(text));
         }
         let max = limits.active_total;
-        let claim = self.config.shared.begin(max);
-        claim.ok_or_else(|| self.overloaded(format!("{max} commands are not answered yet")))
+        let claim = self.config.shared.begin(self.tenant(), max);
+        claim.ok_or_else(|| {
+            self.overloaded(match self.tenant().vhosts {
+                0 | 1 => format!("{max} commands are not answered yet"),
+                _ => format!("the virtual host has its share of {max} unanswered commands"),
+            })
+        })
     }
 }
 

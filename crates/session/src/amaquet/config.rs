@@ -13,7 +13,7 @@ use crate::login::Authentication;
 pub struct AmaquetConfig {
     /// The commands and replies of the listener.
     pub dialect: Dialect,
-    /// The name of the virtual host to serve.
+    /// The virtual host of the connections that select no other.
     pub vhost: String,
     /// Whether clients must present an API key. If so, call [`crate::Session::on_keys`] before
     /// passing any input.

@@ -156,7 +156,7 @@ impl Link {
     /// Reports that the cluster could not answer a request.
     fn on_unavailable(&mut self, token: u32, outcome: Outcome) {
         if token == VHOST_TOKEN {
-            self.protocol.vhost = VhostLookup::Unavailable;
+            self.end_lookup(VhostLookup::Unavailable);
         } else if let Some(entry) = self.pending.remove(token) {
             let failure = match (&entry.call, outcome) {
                 // The first step of the command has taken effect.

@@ -100,12 +100,12 @@ fn on_frame(
         opcode: header.opcode,
         request_id: header.request_id,
     };
-    if link.config.authentication == Authentication::Off && !link.is_connected {
-        if let Err(failure) = link.admit(None) {
-            link.outbound.failure(asked, &failure);
-            return Break(());
-        }
-        link.connect();
+    if link.config.authentication == Authentication::Off
+        && !link.is_connected
+        && let Err(failure) = link.admit(link.protocol.selected_vhost.clone(), None)
+    {
+        link.outbound.failure(asked, &failure);
+        return Break(());
     }
     if header.kind != Kind::Request {
         let text = "the kind of the frame must be request (1)".to_owned();
@@ -130,7 +130,7 @@ fn reserve(link: &mut Link, header: Header) -> ControlFlow<(), Reserved> {
     let config = &link.config;
     let max = config.limits.payload_reservation;
     let by = match link.protocol.caller {
-        Some(_) => Declarer::Known,
+        Some(_) => Declarer::Known(link.tenant()),
         None => Declarer::Unauthenticated,
     };
     let claim = config.shared.reserve(header.payload_bytes, by, max);

@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 
 use tanda_model::{
     AdminReply, AdminRequest, Caller, ConnRequest, Event, Outcome, PublishItem, Request, Subject,
-    VhostId,
+    VhostId, VhostInfo,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
 use tanda_wire::amaquet::{ErrorCode, Opcode};
 
 use super::active::CancelReason;
-use super::claims::Reserved;
+use super::claims::{Reserved, Tenant};
 use super::command::Call;
 use super::config::Dialect;
 use super::fields::PayloadFields;
@@ -38,6 +38,12 @@ pub struct Amaquet {
     /// The cluster node cannot confirm that its API keys are current.
     pub(super) is_stale: bool,
     pub(super) vhost: VhostLookup,
+    /// The driver's choice of a virtual host, which a superadmin key keeps.
+    pub(super) initial_vhost: Option<VhostInfo>,
+    /// The virtual host that replaces the listener's.
+    pub(super) selected_vhost: Option<VhostInfo>,
+    /// A command or subscription has used the virtual host, so AUTH can no longer change it.
+    pub(super) is_vhost_fixed: bool,
     pub(super) subs: Subs,
     pub(super) uploads: published::Uploads,
     pub(super) own_claims: published::OwnClaims,
@@ -70,13 +76,58 @@ impl Link {
         self.config.dialect == Dialect::Published
     }
 
-    /// Counts the connection against the quotas of its virtual host and API key.
+    pub(super) fn vhost_name(&self) -> &str {
+        let selected = self.protocol.selected_vhost.as_ref();
+        selected.map_or(&self.config.vhost, |it| &it.name)
+    }
+
+    /// Without bound keys, the listener's virtual host has the shared limits to itself.
+    pub(super) fn tenant(&self) -> Tenant {
+        let is_divided =
+            self.protocol.selected_vhost.is_some() || self.access.table.has_bound_keys();
+        Tenant {
+            vhost: self.vhost().ok(),
+            vhosts: if is_divided {
+                self.quota.vhost_count()
+            } else {
+                1
+            },
+        }
+    }
+
+    /// Counts the connection against the quotas of `vhost` and its API key, and registers it with
+    /// the engine. Call once the peer has proved to be a client. `None` is the listener's virtual
+    /// host.
     ///
     /// # Errors
-    /// A limit is reached.
-    pub(super) fn admit(&mut self, key: Option<Subject>) -> Result<(), Failure> {
-        let admitted = self.quota.admit(&self.config.vhost, key);
-        admitted.map_err(|error| self.overloaded(error.to_string()))
+    /// A limit is reached, or the connection has used another virtual host.
+    pub(super) fn admit(
+        &mut self,
+        vhost: Option<VhostInfo>,
+        key: Option<Subject>,
+    ) -> Result<(), Failure> {
+        let name = vhost.as_ref().map_or(&self.config.vhost, |it| &it.name);
+        if self.protocol.is_vhost_fixed && name != self.vhost_name() {
+            let text = "this connection has used another virtual host than that of the API key: \
+                        open a new connection";
+            return Err(Failure::new(ErrorCode::Forbidden, text.to_owned()));
+        }
+        let admitted = self.quota.admit(name, key);
+        admitted.map_err(|error| self.overloaded(error.to_string()))?;
+        if !self.is_connected {
+            self.register();
+        } else if vhost == self.protocol.selected_vhost {
+            return Ok(());
+        }
+        match &vhost {
+            Some(it) => self.protocol.vhost = VhostLookup::Known(it.id),
+            None if self.config.vhost == DEFAULT_VHOST => {
+                self.protocol.vhost = VhostLookup::Known(VhostId::DEFAULT);
+            }
+            None => self.ask_vhost(),
+        }
+        self.protocol.selected_vhost = vhost;
+        Ok(())
     }
 
     /// Marks the messages that are over the publish rate as refused.
@@ -94,19 +145,6 @@ impl Link {
         Ok(())
     }
 
-    /// Registers the connection with the engine, once the peer has proved to be a client.
-    pub(super) fn connect(&mut self) {
-        if self.is_connected {
-            return;
-        }
-        self.register();
-        if self.config.vhost == DEFAULT_VHOST {
-            self.protocol.vhost = VhostLookup::Known(VhostId::DEFAULT);
-        } else {
-            self.ask_vhost();
-        }
-    }
-
     pub(super) fn ask_vhost(&mut self) {
         self.protocol.vhost = VhostLookup::Asked;
         let name = self.config.vhost.clone();
@@ -117,11 +155,18 @@ impl Link {
 
     /// Handles the result of the virtual host lookup.
     pub(super) fn on_vhost(&mut self, reply: &AdminReply) {
-        self.protocol.vhost = if let AdminReply::Vhost(Ok(vhost)) = reply {
+        self.end_lookup(if let AdminReply::Vhost(Ok(vhost)) = reply {
             VhostLookup::Known(*vhost)
         } else {
             VhostLookup::Missing
-        };
+        });
+    }
+
+    /// Ignores the result if AUTH has selected a virtual host meanwhile.
+    pub(super) fn end_lookup(&mut self, result: VhostLookup) {
+        if self.protocol.vhost == VhostLookup::Asked {
+            self.protocol.vhost = result;
+        }
     }
 
     /// The virtual host that commands apply to.
@@ -162,6 +207,7 @@ impl Link {
         if !matches!(asked.opcode, Opcode::Unknown(_)) {
             self.refuse_duplicate(asked, payload)?;
         }
+        self.protocol.is_vhost_fixed |= matches!(asked.opcode, Opcode::Command | Opcode::Subscribe);
         match asked.opcode {
             Opcode::Command if is_published => {
                 published::on_command(self, asked.request_id, payload, reserved)

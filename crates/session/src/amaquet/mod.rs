@@ -76,7 +76,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use tanda_model::{Caller, ConnId, Millis};
+use tanda_model::{Caller, ConnId, Millis, VhostInfo};
 
 use crate::lifecycle::{Lifecycle, Limits};
 use crate::login::Authentication;
@@ -104,5 +104,14 @@ impl AmaquetSession {
         };
         let link = Link::new(amaquet, config.dialect, conn, config, limits, now);
         Self::start(link, None)
+    }
+
+    /// Replaces the listener's virtual host. An API key in AUTH overrides this, unless it is a
+    /// superadmin key.
+    #[must_use]
+    pub fn in_vhost(mut self, vhost: VhostInfo) -> Self {
+        self.link.protocol.initial_vhost = Some(vhost.clone());
+        self.link.protocol.selected_vhost = Some(vhost);
+        self
     }
 }

@@ -13,12 +13,16 @@ impl Link {
         };
         let asked = CallOrigin::command(entry.request_id);
         let facts = std::sync::Arc::clone(&self.config.facts);
+        let (connections, memory_bytes) = match self.protocol.is_bound() {
+            true => (0, 0),
+            false => (facts.connections(), facts.memory_bytes()),
+        };
         self.reply_object(asked, |out| {
             out.key("version").str(facts.version());
             out.key("uptime_ms").u64(facts.uptime_ms());
             out.key("keys").u64(counts.keys);
-            out.key("connections").u64(facts.connections());
-            out.key("memory_bytes").u64(facts.memory_bytes());
+            out.key("connections").u64(connections);
+            out.key("memory_bytes").u64(memory_bytes);
             out.key("queues").u64(counts.queues);
         });
     }

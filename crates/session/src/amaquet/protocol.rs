@@ -126,12 +126,12 @@ impl Protocol for Amaquet {
     }
 
     fn status(link: &Link, _open: Option<&Open>) -> Status {
-        Status::of_caller(link.protocol.caller.as_ref(), &link.config.vhost)
+        Status::of_caller(link.protocol.caller.as_ref(), link.vhost_name())
     }
 
     fn vhost<'a>(link: &'a Link, _open: Option<&Open>) -> Option<(VhostId, &'a str)> {
         match link.protocol.vhost {
-            VhostLookup::Known(vhost) => Some((vhost, &link.config.vhost)),
+            VhostLookup::Known(vhost) => Some((vhost, link.vhost_name())),
             VhostLookup::Asked | VhostLookup::Missing | VhostLookup::Unavailable => None,
         }
     }

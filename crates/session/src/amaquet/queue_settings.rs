@@ -131,7 +131,7 @@ impl Link {
             }
             CreateQueueError::OverQuota(error) => return self.overloaded(error.to_string()),
             CreateQueueError::VhostNotFound => {
-                let text = format!("the virtual host {:?} was deleted", self.config.vhost);
+                let text = format!("the virtual host {:?} was deleted", self.vhost_name());
                 (ErrorCode::NotFound, text)
             }
             CreateQueueError::LowMemory { problem } => return self.overloaded(problem),

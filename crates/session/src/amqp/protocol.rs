@@ -222,8 +222,9 @@ impl OpenState<Amqp> for Open {
         if !core::mem::take(&mut link.protocol.is_renewing) {
             return Ok(());
         }
+        let is_foreign = |vhost: &str| vhost != link.access.vhost_name;
         match answer {
-            Ok(identity) => {
+            Ok(identity) if !identity.bound_vhost().is_some_and(is_foreign) => {
                 link.access.identity = identity;
                 self.forget_permissions();
                 // The new secret may be another API key.
@@ -232,7 +233,7 @@ impl OpenState<Amqp> for Open {
             }
             // As with RabbitMQ's internal users, the identity stays unchanged.
             Err(_) if link.access.identity.needs_no_renewal() => {}
-            Err(_) => {
+            Ok(_) | Err(_) => {
                 let text = "New secret was refused by one of the backends";
                 let fault = Fault::new(ReplyCode::NotAllowed, text);
                 return Err(fault.by(connection::UpdateSecret::ID));

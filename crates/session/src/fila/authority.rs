@@ -31,7 +31,7 @@ pub(super) struct LostKey {
 impl Link {
     /// Authenticates a handshake. Returns false after sending the error.
     pub(super) fn authenticate(&mut self, secret: Option<&str>) -> bool {
-        if self.config.authentication == Authentication::Off {
+        if self.config.authentication == Authentication::Off && !self.access.is_bound(secret) {
             return true;
         }
         if self.refuses(0, Cluster::key_refusal) {
@@ -39,6 +39,10 @@ impl Link {
         }
         match self.find_key("Handshake", secret) {
             Ok(key) => {
+                if !key.is_superadmin {
+                    let bound = key.vhost.clone();
+                    self.protocol.vhost = bound.unwrap_or_else(|| self.config.default_vhost());
+                }
                 self.protocol.caller = Caller::Key(Arc::clone(&key));
                 self.access.watched = Some(key);
                 true

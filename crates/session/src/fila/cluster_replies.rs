@@ -122,7 +122,7 @@ pub(super) fn move_leader(link: &mut Link, entry: &PendingRequest, queue: Option
         (&entry.kind, &link.protocol.cluster, queue)
     {
         let request = GroupRequest::Move {
-            vhost: link.config.vhost,
+            vhost: link.protocol.vhost.id,
             name: name.to_owned(),
             to: *target,
         }

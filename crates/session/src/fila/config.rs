@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::VhostId;
+use tanda_model::{VhostId, VhostInfo};
 
 pub use crate::login::Authentication;
 use crate::secret::Entropy;
@@ -10,7 +10,7 @@ use crate::secret::Entropy;
 /// Configuration shared by all Fila connections.
 #[derive(Clone, Debug)]
 pub struct SessionConfig {
-    /// The virtual host whose queues are served.
+    /// `fila.vhost`: the virtual host of the connections that select no other.
     pub vhost: VhostId,
     /// Its name, shown to operators.
     pub vhost_name: String,
@@ -56,6 +56,11 @@ pub struct SessionConfig {
 impl SessionConfig {
     /// The smallest frame size that avoids excessive splitting of deliveries and errors.
     pub const MAX_FRAME_SIZE_MIN: u32 = 1024;
+
+    pub(super) fn default_vhost(&self) -> VhostInfo {
+        let (id, name) = (self.vhost, self.vhost_name.clone());
+        VhostInfo { id, name }
+    }
 }
 
 impl Default for SessionConfig {

@@ -132,9 +132,10 @@ pub(super) const fn redrive(error: RedriveError) -> ErrorCode {
 /// `SetConfigResult`.
 pub(super) const fn set_config(error: RuntimeConfigError) -> ErrorCode {
     match error {
-        RuntimeConfigError::BadKey { .. } | RuntimeConfigError::TooMany { .. } => {
-            ErrorCode::InvalidConfigValue
-        }
+        RuntimeConfigError::BadKey { .. }
+        | RuntimeConfigError::TooMany { .. }
+        | RuntimeConfigError::TooManyBytes { .. }
+        | RuntimeConfigError::VhostNotFound => ErrorCode::InvalidConfigValue,
         RuntimeConfigError::Storage => ErrorCode::StorageError,
     }
 }
@@ -142,9 +143,9 @@ pub(super) const fn set_config(error: RuntimeConfigError) -> ErrorCode {
 /// `CreateApiKeyResult`.
 pub(super) const fn create_key(error: &CreateApiKeyError) -> ErrorCode {
     match error {
-        CreateApiKeyError::BadName { .. } | CreateApiKeyError::TooMany { .. } => {
-            ErrorCode::InvalidConfigValue
-        }
+        CreateApiKeyError::BadName { .. }
+        | CreateApiKeyError::TooMany { .. }
+        | CreateApiKeyError::BadVhost { .. } => ErrorCode::InvalidConfigValue,
         // Secrets are random, so a collision is a bug.
         CreateApiKeyError::SecretInUse => ErrorCode::InternalError,
         CreateApiKeyError::Storage => ErrorCode::StorageError,

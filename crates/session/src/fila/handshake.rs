@@ -65,7 +65,7 @@ impl AwaitHandshake {
             return None;
         }
         let subject = link.protocol.caller.subject();
-        if let Err(error) = link.quota.admit(&link.config.vhost_name, subject) {
+        if let Err(error) = link.quota.admit(&link.protocol.vhost.name, subject) {
             link.retry_later(0, &error.to_string(), None);
             return None;
         }

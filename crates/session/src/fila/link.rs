@@ -1,7 +1,7 @@
 //! The Fila part of the state that all phases of a connection use.
 
 use bytes::Bytes;
-use tanda_model::{AdminRequest, Caller, GroupId, Held, Request};
+use tanda_model::{AdminRequest, Caller, GroupId, Held, Request, VHOST_SCOPE_VERSION, VhostInfo};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::frame::FrameHeader;
@@ -39,6 +39,8 @@ pub struct Fila {
     pub(super) listener: &'static str,
     /// `Anyone` before the handshake, when no request is accepted yet.
     pub(super) caller: Caller,
+    /// The virtual host of all requests. It does not change after the handshake.
+    pub(super) vhost: VhostInfo,
     /// Set once the key is revoked or expired.
     pub(super) lost: Option<LostKey>,
     /// `None` on a single node.
@@ -46,6 +48,14 @@ pub struct Fila {
     pub(super) reasons: PendingReasons,
     /// Both sides support `CREDIT_FLOW_CONTROL`.
     pub(super) has_credit: bool,
+}
+
+impl Fila {
+    /// Whether virtual hosts have their own runtime configuration and throttle names.
+    pub(super) fn has_vhost_scopes(&self) -> bool {
+        let cluster = self.cluster.as_ref();
+        cluster.is_none_or(|it| it.view.version >= VHOST_SCOPE_VERSION)
+    }
 }
 
 impl Link {

@@ -43,7 +43,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use tanda_model::{Caller, ConnId, Millis};
+use tanda_model::{Caller, ConnId, Millis, VhostInfo};
 
 use crate::lifecycle::{Lifecycle, Limits};
 use crate::reasons::PendingReasons;
@@ -76,6 +76,7 @@ impl FilaSession {
         let fila = Fila {
             listener: "fila",
             caller: Caller::Anyone,
+            vhost: config.default_vhost(),
             lost: None,
             cluster: None,
             reasons: PendingReasons::default(),
@@ -84,6 +85,14 @@ impl FilaSession {
         let mut link = Link::new(fila, Encoder { max_frame_size }, conn, config, limits, now);
         link.requests.retry = Retry::Unordered;
         Self::start(link, Some(AwaitHandshake))
+    }
+
+    /// Replaces the listener's virtual host. An API key in the handshake overrides this, unless it
+    /// is a superadmin key.
+    #[must_use]
+    pub fn in_vhost(mut self, vhost: VhostInfo) -> Self {
+        self.link.protocol.vhost = vhost;
+        self
     }
 
     /// Names the connection's listener, as in [`tanda_model::NodeInfo`]; `fila` by default.

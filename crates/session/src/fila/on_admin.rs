@@ -1,6 +1,6 @@
 //! Admin requests for queues and runtime configuration.
 
-use tanda_model::AdminRequest;
+use tanda_model::{AdminRequest, ConfigRequest};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::config::{GetConfig, ListConfig, SetConfig};
 use tanda_wire::fila::queue_admin::{
@@ -17,7 +17,7 @@ pub(super) fn on_create_queue(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<CreateQueue<'_>>(call) else {
         return;
     };
-    match queue_settings::spec(&frame, link.config.vhost) {
+    match queue_settings::spec(&frame, link.protocol.vhost.id) {
         Ok(mut spec) => {
             spec.creator = link.protocol.caller.subject();
             let request = AdminRequest::CreateQueue(Box::new(spec));
@@ -45,7 +45,7 @@ pub(super) fn on_update_queue(link: &mut Link, call: &RawRequest) {
                 call.request_id,
                 RequestKind::Admin,
                 AdminRequest::UpdateQueue {
-                    vhost: link.config.vhost,
+                    vhost: link.protocol.vhost.id,
                     name,
                     changes,
                 },
@@ -68,7 +68,7 @@ pub(super) fn on_delete_queue(link: &mut Link, call: &RawRequest) {
         call.request_id,
         RequestKind::Admin,
         AdminRequest::DeleteQueue {
-            vhost: link.config.vhost,
+            vhost: link.protocol.vhost.id,
             name,
         },
     );
@@ -79,7 +79,7 @@ pub(super) fn on_list_queues(link: &mut Link, call: &RawRequest) {
         link.ask(
             call.request_id,
             RequestKind::Admin,
-            AdminRequest::ListQueues(link.config.vhost),
+            AdminRequest::ListQueues(link.protocol.vhost.id),
         );
     }
 }
@@ -93,7 +93,7 @@ pub(super) fn on_stats(link: &mut Link, call: &RawRequest) {
         call.request_id,
         RequestKind::Admin,
         AdminRequest::QueueStats {
-            vhost: link.config.vhost,
+            vhost: link.protocol.vhost.id,
             name,
         },
     );
@@ -121,7 +121,7 @@ pub(super) fn on_redrive(link: &mut Link, call: &RawRequest) {
         call.request_id,
         RequestKind::Admin,
         AdminRequest::Redrive {
-            vhost: link.config.vhost,
+            vhost: link.protocol.vhost.id,
             name,
             count,
             reclassify,
@@ -134,11 +134,7 @@ pub(super) fn on_set_config(link: &mut Link, call: &RawRequest) {
         return;
     };
     let (key, value) = (frame.key.to_owned(), frame.value.to_owned());
-    link.ask(
-        call.request_id,
-        RequestKind::Admin,
-        AdminRequest::SetConfig { key, value },
-    );
+    ask_config(link, call, ConfigRequest::Set { key, value });
 }
 
 pub(super) fn on_get_config(link: &mut Link, call: &RawRequest) {
@@ -146,11 +142,7 @@ pub(super) fn on_get_config(link: &mut Link, call: &RawRequest) {
         return;
     };
     let key = frame.key.to_owned();
-    link.ask(
-        call.request_id,
-        RequestKind::Admin,
-        AdminRequest::GetConfig { key },
-    );
+    ask_config(link, call, ConfigRequest::Get { key });
 }
 
 pub(super) fn on_list_config(link: &mut Link, call: &RawRequest) {
@@ -158,9 +150,24 @@ pub(super) fn on_list_config(link: &mut Link, call: &RawRequest) {
         return;
     };
     let prefix = frame.prefix.to_owned();
-    link.ask(
-        call.request_id,
-        RequestKind::Admin,
-        AdminRequest::ListConfig { prefix },
-    );
+    ask_config(link, call, ConfigRequest::List { prefix });
+}
+
+fn ask_config(link: &mut Link, call: &RawRequest, request: ConfigRequest) {
+    let (id, vhost) = (call.request_id, &link.protocol.vhost);
+    let request = if vhost.id == link.config.vhost {
+        request.in_default_scope(vhost.id)
+    } else if link.protocol.has_vhost_scopes() {
+        AdminRequest::VhostConfig(vhost.id, request)
+    } else {
+        let text = format!(
+            "the virtual host {:?} has no runtime configuration until the cluster's upgrade is \
+             complete; run `tanda cluster finalize` first",
+            vhost.name
+        );
+        return link
+            .outbound
+            .error(id, ErrorCode::InvalidConfigValue, &text, &[]);
+    };
+    link.ask(id, RequestKind::Admin, request);
 }

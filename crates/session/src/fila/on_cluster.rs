@@ -27,7 +27,7 @@ pub(super) fn on_routes(link: &mut Link, call: RawRequest) {
     link.ask(
         call.request_id,
         RequestKind::Routes(call.body),
-        GroupRequest::ListHomes(link.config.vhost).into(),
+        GroupRequest::ListHomes(link.protocol.vhost.id).into(),
     );
 }
 
@@ -104,7 +104,7 @@ pub(super) fn on_move_leader(link: &mut Link, call: &RawRequest) {
         call.request_id,
         RequestKind::MoveLeader(NodeId(frame.target_node_id)),
         AdminRequest::InspectQueue {
-            vhost: link.config.vhost,
+            vhost: link.protocol.vhost.id,
             name,
         },
     );

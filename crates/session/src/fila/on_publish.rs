@@ -46,7 +46,7 @@ pub(super) fn on_enqueue(link: &mut Link, call: RawRequest) {
     }
     let reply = link.reply_to(token);
     let batch = PublishBatch {
-        vhost: link.config.vhost,
+        vhost: link.protocol.vhost.id,
         data: call.body,
         items,
         ..PublishBatch::default()

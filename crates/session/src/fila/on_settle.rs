@@ -83,7 +83,7 @@ fn settle(link: &mut Link, call: RawRequest, items: Option<Vec<SettleItem>>, kin
     };
     let reply = link.reply_to(token);
     let batch = SettleBatch {
-        vhost: link.config.vhost,
+        vhost: link.protocol.vhost.id,
         data: call.body,
         items,
     };

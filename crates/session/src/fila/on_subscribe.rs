@@ -27,7 +27,7 @@ pub(super) fn on_consume(link: &mut Link, call: &RawRequest, has_credit: bool) {
         }
     };
     let spec = SubscribeSpec {
-        vhost: link.config.vhost,
+        vhost: link.protocol.vhost.id,
         queue: consume.queue.to_owned(),
         credit: Some(consume.credit).filter(|credit| has_credit && *credit > 0),
         lease: LeaseMode::Timed,

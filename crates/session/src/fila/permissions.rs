@@ -26,6 +26,8 @@ enum RequiredPermission {
     /// This permission on the queue named at the start of the body.
     Queue(Permission),
     /// `admin` on `*`.
+    WholeVhost,
+    /// `admin` on `*`, with a key that is not bound.
     WholeBroker,
     Superadmin,
 }
@@ -40,10 +42,11 @@ pub(super) fn refuses(link: &mut Link, call: &RawRequest) -> bool {
         RequiredPermission::Queue(_)
             if call.opcode == Opcode::MoveQueueLeader && link.protocol.cluster.is_some() =>
         {
-            (caller.may_administer_all(), queue)
+            (caller.may_administer_broker(), queue)
         }
         RequiredPermission::Queue(permission) => (caller.may(permission, queue), queue),
-        RequiredPermission::WholeBroker => (caller.may_administer_all(), ""),
+        RequiredPermission::WholeVhost => (caller.may_administer_all(), ""),
+        RequiredPermission::WholeBroker => (caller.may_administer_broker(), ""),
         RequiredPermission::Superadmin => (caller.is_superadmin(), ""),
     };
     if is_allowed {
@@ -73,10 +76,10 @@ const fn need_of(opcode: Opcode) -> RequiredPermission {
         | Opcode::GetConfig
         | Opcode::ListConfig
         | Opcode::GetThrottleStats
-        | Opcode::GetThrottleBucket
-        | Opcode::DrainNode
-        | Opcode::SetRebalancing
-        | Opcode::GetClusterStatus => RequiredPermission::WholeBroker,
+        | Opcode::GetThrottleBucket => RequiredPermission::WholeVhost,
+        Opcode::DrainNode | Opcode::SetRebalancing | Opcode::GetClusterStatus => {
+            RequiredPermission::WholeBroker
+        }
         _ => RequiredPermission::Superadmin,
     }
 }

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use tanda_model::{ApiKey, Caller, ClusterView, CredentialError, Event, Outcome, Request};
+use tanda_model::{ApiKey, Caller, ClusterView, CredentialError, Event, Outcome, Request, VhostId};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::control::Disconnect;
 use tanda_wire::fila::frame::LENGTH_BYTES;
@@ -102,7 +102,13 @@ impl Protocol for Fila {
     }
 
     fn status(link: &Link, _open: Option<&Open>) -> Status {
-        Status::of_caller(Some(&link.protocol.caller), &link.config.vhost_name)
+        Status::of_caller(Some(&link.protocol.caller), &link.protocol.vhost.name)
+    }
+
+    /// A bound key is revoked with its virtual host, and its client gets that error instead.
+    fn vhost<'a>(link: &'a Link, open: Option<&Open>) -> Option<(VhostId, &'a str)> {
+        let Self { vhost, caller, .. } = &link.protocol;
+        (open.is_some() && caller.bound_vhost().is_none()).then_some((vhost.id, &vhost.name))
     }
 
     fn assert_invariants(link: &Link, _open: Option<&Open>) {

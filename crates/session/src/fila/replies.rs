@@ -1,6 +1,8 @@
 //! Converts admin replies to result frames.
 
-use tanda_model::{AdminReply, QueueNotFound, QueueStats, QueueSummary, RedriveError, Redriven};
+use tanda_model::{
+    AdminReply, QueueNotFound, QueueStats, QueueSummary, RedriveError, Redriven, RuntimeConfigError,
+};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::cluster::SetRebalancingResult;
 use tanda_wire::fila::config::{ConfigEntry, GetConfigResult, ListConfigResult, SetConfigResult};
@@ -18,7 +20,6 @@ use super::slots::{PendingRequest, RequestKind};
 use super::throttles;
 use tanda_model::GroupReply;
 
-#[expect(clippy::too_many_lines, reason = "one arm for each kind of reply")]
 pub(super) fn on_reply(link: &mut Link, entry: &PendingRequest, reply: &AdminReply) {
     let id = entry.request_id;
     match reply {
@@ -41,10 +42,7 @@ pub(super) fn on_reply(link: &mut Link, entry: &PendingRequest, reply: &AdminRep
             }
         }
         AdminReply::Redriven(result) => redriven(link, id, *result),
-        AdminReply::ConfigSet(result) => {
-            let error_code = code_of(*result, errors::set_config);
-            link.outbound.body(id, &SetConfigResult { error_code });
-        }
+        AdminReply::ConfigSet(result) => config_set(link, id, *result),
         AdminReply::Config(value) => config(link, id, value.as_deref()),
         AdminReply::ConfigList(entries) => list_config(link, id, entries),
         AdminReply::RebalancingSet => {
@@ -218,4 +216,17 @@ fn list_config(link: &mut Link, id: u32, entries: &[(String, String)]) {
             entries,
         },
     );
+}
+
+fn config_set(link: &mut Link, id: u32, result: Result<(), RuntimeConfigError>) {
+    let error_code = code_of(result, errors::set_config);
+    // The result has no field for a text.
+    if let Err(RuntimeConfigError::TooManyBytes { max, total_max }) = result {
+        let text = format!(
+            "the runtime configuration is limited to {max} bytes for a virtual host, and \
+             {total_max} for all; remove some entries first"
+        );
+        return link.outbound.error(id, error_code, &text, &[]);
+    }
+    link.outbound.body(id, &SetConfigResult { error_code });
 }

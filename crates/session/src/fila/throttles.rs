@@ -64,7 +64,7 @@ pub(super) fn on_throttle_stats(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<GetThrottleStats<'_>>(call) else {
         return;
     };
-    let (name, top_buckets) = (frame.name.to_owned(), frame.top_buckets);
+    let (name, top_buckets) = (requested_name(link, frame.name), frame.top_buckets);
     let request = AdminRequest::ThrottleStats { name, top_buckets };
     link.ask(call.request_id, RequestKind::Admin, request);
 }
@@ -85,11 +85,23 @@ pub(super) fn on_throttle_bucket(link: &mut Link, call: &RawRequest) {
         }
     };
     let request = AdminRequest::ThrottleBucket {
-        name: frame.name.to_owned(),
+        name: requested_name(link, frame.name),
         shared,
         values: frame.values.iter().map(|it| (*it).to_owned()).collect(),
     };
     link.ask(call.request_id, RequestKind::Admin, request);
+}
+
+/// Only an administrator of the broker may read a throttle that other virtual hosts use.
+fn requested_name(link: &Link, name: &str) -> String {
+    let (fila, vhost) = (&link.protocol, Some(link.protocol.vhost.id));
+    if !fila.caller.may_administer_broker() {
+        ThrottleName { name, vhost }.exact()
+    } else if fila.vhost.id != link.config.vhost && fila.has_vhost_scopes() {
+        ThrottleName { name, vhost }.to_string()
+    } else {
+        name.to_owned()
+    }
 }
 
 pub(super) fn stats(link: &mut Link, id: u32, result: &Result<ThrottleStats, ThrottleNotFound>) {

@@ -43,6 +43,10 @@ impl Admission {
         self.ledger = Some(Arc::clone(ledger));
     }
 
+    pub(crate) fn vhost_count(&self) -> usize {
+        self.ledger.as_ref().map_or(1, |it| it.vhost_count())
+    }
+
     /// Counts the connection, or moves it and its channels to another principal.
     ///
     /// # Errors

@@ -94,6 +94,7 @@ impl QueueAdmin<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         to: ReplyTo,
+        vhost: Option<VhostId>,
         (on_enqueue, on_failure): (Option<String>, Option<String>),
     ) {
         let max = self.store.config.limits.script_bytes_max;
@@ -115,7 +116,7 @@ impl QueueAdmin<'_> {
             queue,
             on_enqueue,
             on_failure,
-            ScriptPurpose::Check(to, AfterCheck::Nothing),
+            ScriptPurpose::Check(to, AfterCheck::Nothing(vhost)),
         );
     }
 
@@ -142,7 +143,7 @@ impl QueueAdmin<'_> {
             (AfterCheck::Update(..), Some(problem)) => {
                 AdminReply::Updated(Err(UpdateQueueError::ScriptRefused { problem }))
             }
-            (AfterCheck::Nothing, problem) => {
+            (AfterCheck::Nothing(_), problem) => {
                 let refused = |problem| CheckScriptsError::Refused { problem };
                 AdminReply::ScriptsChecked(problem.map(refused).map_or(Ok(()), Err))
             }

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use tanda_routing::Topology;
+
 use super::Decision;
 use crate::leader::context::Space;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::state::api_keys::ApiKeys;
 use crate::{
     AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
-    CreateApiKeyError, Grant, Limits, Millis, NewApiKey, SetAclError,
+    CreateApiKeyError, Grant, Limits, Millis, NewApiKey, SetAclError, VhostId, VhostInfo,
 };
 
 const NAME_BYTES_MAX: usize = 255;
@@ -17,6 +19,7 @@ const BOOTSTRAP_NAME: &str = "bootstrap";
 
 pub(crate) struct ApiKeyAdmin<'a> {
     pub(super) keys: &'a ApiKeys,
+    pub(super) topology: &'a Topology,
     pub(super) limits: &'a Limits,
     pub(super) space: Space,
 }
@@ -26,10 +29,12 @@ impl ApiKeyAdmin<'_> {
         &self,
         now: Millis,
         new: &NewApiKey,
+        vhost: Option<String>,
     ) -> Result<Decision<ApiKeyInfo>, CreateApiKeyError> {
         check_name(&new.name)?;
         self.check_capacity()?;
-        let key = self.new_key(now, new)?;
+        let mut key = self.new_key(now, new)?;
+        key.vhost = vhost.map(|it| self.check_vhost(new, it)).transpose()?;
         let info = ApiKeyInfo::from(&key);
         Ok(Decision::new([ApiKeyRecord::Created(key.into())], info))
     }
@@ -70,6 +75,12 @@ impl ApiKeyAdmin<'_> {
     pub(crate) fn revoke(&self, id: &str) -> Result<Decision<ApiKeyInfo>, ApiKeyNotFound> {
         let key = self.find(id).ok_or(ApiKeyNotFound)?;
         Ok(Decision::new([ApiKeyRecord::Revoked(key.id)], key.into()))
+    }
+
+    /// Revokes the keys of a virtual host, so that they never apply to a later one of its name.
+    pub(super) fn revoke_bound(&self, vhost: VhostId) -> Decision {
+        let keys = self.keys.bound_to(|it| it.id == vhost);
+        Decision::new(keys.map(ApiKeyRecord::Revoked), ())
     }
 
     pub(crate) fn set_acl(
@@ -115,6 +126,18 @@ impl ApiKeyAdmin<'_> {
             .map(|key| &**key)
     }
 
+    fn check_vhost(&self, new: &NewApiKey, name: String) -> Result<VhostInfo, CreateApiKeyError> {
+        let problem = match self.topology.find_vhost(&name) {
+            _ if new.is_superadmin => format!(
+                "a superadmin key cannot be bound to the virtual host {name:?}; grant produce, \
+                 consume and admin on * instead"
+            ),
+            Some(id) => return Ok(VhostInfo { id, name }),
+            None => format!("there is no virtual host {name:?}; create it first"),
+        };
+        Err(CreateApiKeyError::BadVhost { problem })
+    }
+
     fn check_capacity(&self) -> Result<(), CreateApiKeyError> {
         if self.space.is_full {
             return Err(CreateApiKeyError::Storage);
@@ -140,6 +163,7 @@ impl ApiKeyAdmin<'_> {
             is_bootstrap: false,
             grants: [].into(),
             hash: new.hash,
+            vhost: None,
         })
     }
 }

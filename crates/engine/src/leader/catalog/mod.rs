@@ -34,7 +34,8 @@ use crate::manage::quotas::{ChangeQuota, Reply, Request};
 use crate::record::catalog::CatalogRecord;
 use crate::typed::DataType;
 use crate::{
-    AdminReply, BindingSpec, PublishError, Quota, ReplyTo, TopologyCode, TopologyError, VhostId,
+    AdminReply, BindingSpec, ConfigRequest, PublishError, Quota, ReplyTo, TopologyCode,
+    TopologyError, VhostId,
 };
 
 /// The records that an accepted request commits, in order, and its reply.
@@ -183,6 +184,7 @@ impl Catalog<'_> {
     pub(crate) const fn api_key_admin(&self) -> ApiKeyAdmin<'_> {
         ApiKeyAdmin {
             keys: &self.store.state.api_keys,
+            topology: &self.store.state.topology,
             limits: &self.store.config.limits,
             space: self.store.space,
         }
@@ -233,12 +235,22 @@ impl Catalog<'_> {
         }
     }
 
-    pub(crate) const fn config_admin(&self) -> ConfigAdmin<'_> {
-        ConfigAdmin {
-            settings: &self.store.state.settings,
+    /// `None` stands for `fila.vhost`.
+    pub(crate) fn on_config_request(
+        &mut self,
+        cx: &mut Cx<'_>,
+        vhost: Option<VhostId>,
+        request: ConfigRequest,
+    ) -> AdminReply {
+        let admin = ConfigAdmin {
+            config: &self.store.state.runtime_config,
+            scope: self.store.config_scope(vhost),
+            topology: &self.store.state.topology,
             limits: &self.store.config.limits,
             space: self.store.space,
-        }
+        };
+        let decision = admin.decide(request);
+        self.execute(cx, decision)
     }
 
     pub(crate) const fn cluster_admin(&self) -> ClusterAdmin<'_> {
@@ -282,6 +294,7 @@ impl Catalog<'_> {
     }
 
     pub(crate) fn delete_empty_vhost(&mut self, cx: &mut Cx<'_>, id: VhostId) {
+        self.change(cx, |it| it.api_key_admin().revoke_bound(id));
         let record = TopologyRecord::VhostDeleted(id).into();
         self.store.catalog_lsn = self.store.log(cx, &record);
         // Applying the record drops the keyspace, which holds the waits.

@@ -1,38 +1,75 @@
-//! Sets and lists runtime configuration.
+//! Reads and changes one table of the runtime configuration.
+
+use tanda_routing::Topology;
 
 use super::Decision;
 use crate::leader::context::Space;
 use crate::record::catalog::CatalogRecord;
-use crate::state::settings::Settings;
-use crate::{Limits, RuntimeConfigError};
+use crate::state::runtime_config::{RuntimeConfig, entry_bytes};
+use crate::{AdminReply, ConfigChange, ConfigRequest, ConfigScope, Limits, RuntimeConfigError};
+
+/// Tenants write the tables other than the default one, and every group holds a copy of them.
+const VHOST_BYTES_MAX: usize = 2 << 20;
+const TOTAL_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) struct ConfigAdmin<'a> {
-    pub(super) settings: &'a Settings,
+    pub(super) config: &'a RuntimeConfig,
+    pub(super) scope: ConfigScope,
+    pub(super) topology: &'a Topology,
     pub(super) limits: &'a Limits,
     pub(super) space: Space,
 }
 
 impl ConfigAdmin<'_> {
-    pub(crate) fn set(&self, key: String, value: String) -> Result<Decision, RuntimeConfigError> {
-        let limits = self.limits;
-        let (len, max) = (key.len(), limits.config_key_bytes_max);
+    pub(super) fn decide(&self, request: ConfigRequest) -> Decision<AdminReply> {
+        let scope = self.scope;
+        let entries = &self.config.table(scope).entries;
+        let change = |key, value| {
+            let record = CatalogRecord::Config(ConfigChange { scope, key, value });
+            Decision::new([record], AdminReply::ConfigSet(Ok(())))
+        };
+        Decision::unchanged(match request {
+            ConfigRequest::Set { key, value } => match self.check(&key, &value) {
+                Ok(()) => return change(key, Some(value)),
+                Err(error) => AdminReply::ConfigSet(Err(error)),
+            },
+            ConfigRequest::Unset { key } if entries.contains_key(&key) => return change(key, None),
+            ConfigRequest::Unset { .. } => AdminReply::ConfigSet(Ok(())),
+            ConfigRequest::Get { key } => AdminReply::Config(entries.get(&key).cloned()),
+            ConfigRequest::List { prefix } => {
+                let from = entries.range(prefix.clone()..);
+                let found = from.take_while(|(key, _)| key.starts_with(&prefix));
+                AdminReply::ConfigList(found.map(|it| (it.0.clone(), it.1.clone())).collect())
+            }
+        })
+    }
+
+    fn check(&self, key: &str, value: &str) -> Result<(), RuntimeConfigError> {
+        let (len, max) = (key.len(), self.limits.config_key_bytes_max);
         if key.is_empty() || len > max {
             return Err(RuntimeConfigError::BadKey { len, max });
         }
         if self.space.is_full {
             return Err(RuntimeConfigError::Storage);
         }
-        let max = limits.config_entries_max;
-        if self.settings.runtime().len() >= max && !self.settings.runtime().contains_key(&key) {
+        let table = self.config.table(self.scope);
+        let (old, max) = (table.entries.get(key), self.limits.config_entries_max);
+        if table.entries.len() >= max && old.is_none() {
             return Err(RuntimeConfigError::TooMany { max });
         }
-        Ok(Decision::new([CatalogRecord::Config { key, value }], ()))
-    }
-
-    pub(crate) fn list(&self, prefix: String) -> Vec<(String, String)> {
-        let from = self.settings.runtime().range(prefix.clone()..);
-        from.take_while(|(key, _)| key.starts_with(&prefix))
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect()
+        let ConfigScope::Vhost(vhost) = self.scope else {
+            return Ok(());
+        };
+        if self.topology.vhost_name(vhost).is_none() {
+            return Err(RuntimeConfigError::VhostNotFound);
+        }
+        let growth =
+            entry_bytes(key, value).saturating_sub(old.map_or(0, |it| entry_bytes(key, it)));
+        let total = self.config.memory_bytes() - self.config.table(ConfigScope::Default).bytes;
+        let (max, total_max) = (VHOST_BYTES_MAX, TOTAL_BYTES_MAX);
+        if growth > 0 && (table.bytes + growth > max || total + growth > total_max) {
+            return Err(RuntimeConfigError::TooManyBytes { max, total_max });
+        }
+        Ok(())
     }
 }

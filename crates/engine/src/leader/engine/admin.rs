@@ -18,7 +18,8 @@ use crate::leader::throttle::namespace;
 use crate::manage::Request;
 use crate::typed::DataType;
 use crate::{
-    AdminReply, AdminRequest, ConnId, Engine, Lsn, ReplyTo, TopologyError, VhostCounts, VhostId,
+    AdminReply, AdminRequest, ConfigRequest, ConnId, Engine, Lsn, ReplyTo, TopologyError,
+    VhostCounts, VhostId,
 };
 
 impl Engine {
@@ -44,7 +45,17 @@ impl Engine {
             } => {
                 return self
                     .queue_admin()
-                    .on_check_scripts(cx, to, (on_enqueue, on_failure));
+                    .on_check_scripts(cx, to, None, (on_enqueue, on_failure));
+            }
+            AdminRequest::CheckVhostScripts {
+                vhost,
+                on_enqueue,
+                on_failure,
+            } => {
+                let scripts = (on_enqueue, on_failure);
+                return self
+                    .queue_admin()
+                    .on_check_scripts(cx, to, Some(vhost), scripts);
             }
             AdminRequest::DeleteQueue { vhost, name } => {
                 let found = self.remover().check_delete(to.conn, (vhost, &name));
@@ -98,15 +109,20 @@ impl Engine {
             AdminRequest::ListQueues(vhost) => {
                 return self.run_job(cx, Some(Job::global(to, Work::List(QueueWalk::new(vhost)))));
             }
-            AdminRequest::SetConfig { key, value } => AdminReply::ConfigSet(
+            AdminRequest::SetConfig { key, value } => {
                 self.catalog()
-                    .try_change(cx, |it| it.config_admin().set(key, value)),
-            ),
+                    .on_config_request(cx, None, ConfigRequest::Set { key, value })
+            }
             AdminRequest::GetConfig { key } => {
-                AdminReply::Config(self.store.state.settings.runtime().get(&key).cloned())
+                self.catalog()
+                    .on_config_request(cx, None, ConfigRequest::Get { key })
             }
             AdminRequest::ListConfig { prefix } => {
-                AdminReply::ConfigList(self.catalog().config_admin().list(prefix))
+                self.catalog()
+                    .on_config_request(cx, None, ConfigRequest::List { prefix })
+            }
+            AdminRequest::VhostConfig(vhost, request) => {
+                self.catalog().on_config_request(cx, Some(vhost), request)
             }
             AdminRequest::SetRebalancing(rebalancing) => {
                 self.catalog().change(cx, |it| {
@@ -125,7 +141,11 @@ impl Engine {
             }
             AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
                 self.catalog()
-                    .try_change(cx, |it| it.api_key_admin().create(wall, &new)),
+                    .try_change(cx, |it| it.api_key_admin().create(wall, &new, None)),
+            ),
+            AdminRequest::CreateBoundApiKey { new, vhost } => AdminReply::ApiKeyCreated(
+                self.catalog()
+                    .try_change(cx, |it| it.api_key_admin().create(wall, &new, Some(vhost))),
             ),
             AdminRequest::Bootstrap { hash } => AdminReply::Bootstrapped(
                 self.catalog()

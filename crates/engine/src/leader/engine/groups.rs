@@ -150,6 +150,11 @@ impl Engine {
                 self.orders().adopt(cx, to, *shared);
                 return None;
             }
+            Order::ShareWithConfig(shared, config) => {
+                self.on_order(cx, to, epoch, Order::Share(shared));
+                self.orders().adopt_config(cx, config);
+                return None;
+            }
             Order::Survey {
                 limits,
                 with_queues,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::call::{Return, ReturnKind, Shared, Survey};
+use tanda_model::call::{Return, ReturnKind, Shared, SharedConfig, Survey};
 use tanda_model::group::QueuePlacement;
 use tanda_routing::TopologyRecord;
 
@@ -15,7 +15,7 @@ use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
-use crate::{GroupReply, ParameterKey, ReplyTo};
+use crate::{ConfigChange, ConfigScope, GroupReply, ParameterKey, ReplyTo};
 
 /// Copies the meta group's settings, and reports this group's queues.
 #[derive(derive_more::Constructor)]
@@ -97,13 +97,39 @@ impl Orders<'_> {
             self.store.agenda.policies.start_walk(vhost, None);
         }
         for (key, value) in shared.config {
-            if self.store.state.settings.runtime().get(&key) != Some(&value) {
-                self.store.commit(cx, CatalogRecord::Config { key, value });
-            }
+            let (scope, value) = (ConfigScope::Default, Some(value));
+            self.adopt_entry(cx, ConfigChange { scope, key, value });
         }
         self.store.quotas.set_byte_limits(&shared.limits);
         self.throttles.set_foreign(shared.throttles);
         self.sharing.unapplied.push(to);
+    }
+
+    /// Call after [`Self::adopt`], which creates the virtual hosts.
+    pub(crate) fn adopt_config(&mut self, cx: &mut Cx<'_>, config: SharedConfig) {
+        if config.is_complete {
+            let wanted: BTreeSet<_> = config
+                .changes
+                .iter()
+                .map(|it| (it.scope, &it.key))
+                .collect();
+            let own = self.store.state.runtime_config.keys(None);
+            let gone: Vec<_> = own.filter(|it| !wanted.contains(&(it.0, &it.1))).collect();
+            for (scope, key) in gone {
+                let value = None;
+                self.adopt_entry(cx, ConfigChange { scope, key, value });
+            }
+        }
+        for change in config.changes {
+            self.adopt_entry(cx, change);
+        }
+    }
+
+    fn adopt_entry(&mut self, cx: &mut Cx<'_>, change: ConfigChange) {
+        let own = &self.store.state.runtime_config;
+        if own.value(change.scope, &change.key) != change.value.as_ref() {
+            self.store.commit(cx, CatalogRecord::Config(change));
+        }
     }
 
     pub(crate) fn answer_applied(&mut self, cx: &mut Cx<'_>) {

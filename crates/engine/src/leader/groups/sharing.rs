@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use tanda_model::call::{ByteLimit, Order, ReturnKind, Shared};
+use tanda_model::call::{ByteLimit, Order, ReturnKind, Shared, SharedConfig};
 use tanda_model::group::QueuePlacement;
 
 use super::calls::{CallPurpose, Calls};
@@ -14,7 +14,10 @@ use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::manage::{policy, quotas};
 use crate::record::catalog::CatalogRecord;
-use crate::{AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject, manage};
+use crate::state::runtime_config::ConfigKey;
+use crate::{
+    AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject, VHOST_SCOPE_VERSION, manage,
+};
 
 /// How long the reply to a change waits for a group that has a leader.
 const WAIT_MS: u64 = 2_000;
@@ -39,7 +42,7 @@ struct GroupCopy {
     confirmed: Option<u64>,
     sent: Option<u64>,
     /// The configuration entries that changed since the last `Share`; `None` stands for all.
-    config: Option<BTreeSet<String>>,
+    config: Option<BTreeSet<ConfigKey>>,
     retry_at: Option<Millis>,
     /// `None` while a survey is in flight.
     survey_at: Option<Millis>,
@@ -137,29 +140,34 @@ impl Sharer<'_> {
             return;
         }
         let changed = copy.config.replace(BTreeSet::new());
-        let runtime = self.store.state.settings.runtime();
-        let entry = |key: &String| Some((key.clone(), runtime.get(key)?.clone()));
+        let runtime = &self.store.state.runtime_config;
+        let is_complete = changed.is_none();
+        let keys = changed.unwrap_or_else(|| runtime.keys(None).collect());
+        let changes = keys.into_iter().map(|it| runtime.change_of(it));
         let vhosts = self.store.state.topology.vhosts().iter();
         let parameters = self.store.state.parameters.of_vhosts();
         let parameters = parameters.filter(|(key, _)| key.is_reserved() && !key.is_quota());
-        let shared = Shared {
+        let mut shared = Shared {
             vhosts: vhosts.map(|(id, name)| (*id, name.to_string())).collect(),
             parameters: parameters
                 .map(|(key, it)| (key.clone(), it.clone()))
                 .collect(),
-            config: match changed {
-                Some(keys) => keys.iter().filter_map(entry).collect(),
-                None => runtime.keys().filter_map(entry).collect(),
-            },
+            config: Vec::new(),
             limits: self.byte_limits(group),
             throttles: self.grantor.throttles_outside(group),
         };
-        self.calls.order(
-            cx,
-            group,
-            Order::Share(Box::new(shared)),
-            CallPurpose::Share(version),
-        );
+        let order = if self.store.config.cluster_version >= VHOST_SCOPE_VERSION {
+            let config = SharedConfig {
+                changes: changes.collect(),
+                is_complete,
+            };
+            Order::ShareWithConfig(Box::new(shared), config)
+        } else {
+            shared.config = changes.filter_map(|it| Some((it.key, it.value?))).collect();
+            Order::Share(Box::new(shared))
+        };
+        self.calls
+            .order(cx, group, order, CallPurpose::Share(version));
     }
 
     fn byte_limits(&self, group: GroupId) -> Vec<ByteLimit> {

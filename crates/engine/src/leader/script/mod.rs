@@ -133,6 +133,17 @@ impl ScriptJobs<'_> {
         task: ScriptTask,
         purpose: ScriptPurpose,
     ) {
+        let vhost = if let ScriptPurpose::Check(_, next) = &purpose {
+            next.vhost()
+        } else {
+            let index = self.store.index_of(queue_id);
+            index.map(|it| self.store.queue(it).identity().vhost)
+        };
+        let config = self
+            .store
+            .state
+            .runtime_config
+            .table(self.store.config_scope(vhost));
         self.scripts.newest_ticket += 1;
         let ticket = self.scripts.newest_ticket;
         self.scripts.out.insert(ticket, purpose);
@@ -141,7 +152,7 @@ impl ScriptJobs<'_> {
             queue_id,
             queue,
             scripts,
-            runtime: Arc::clone(self.store.state.settings.runtime()),
+            runtime: Arc::clone(&config.entries),
             task,
         });
     }
@@ -263,5 +274,17 @@ fn enqueue_results(outcome: ScriptOutcome) -> Vec<Result<Classification, ScriptF
 pub(crate) enum AfterCheck {
     Create(Box<QueueSpec>),
     Update((VhostId, String), Box<QueueChanges>),
-    Nothing,
+    /// Only replies. The virtual host is `None` for `fila.vhost`.
+    Nothing(Option<VhostId>),
+}
+
+impl AfterCheck {
+    /// A check runs a script's top level, which can read this virtual host's configuration.
+    const fn vhost(&self) -> Option<VhostId> {
+        match self {
+            Self::Create(spec) => Some(spec.vhost),
+            Self::Update((vhost, _), _) => Some(*vhost),
+            Self::Nothing(vhost) => *vhost,
+        }
+    }
 }

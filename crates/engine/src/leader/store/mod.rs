@@ -34,9 +34,13 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::queue::QueueRecord;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
+use crate::state::runtime_config::ConfigKey;
 use crate::state::{Change, State};
 use crate::storage::Storage;
-use crate::{DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, QueueId, VhostId};
+use crate::{
+    ConfigScope, DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, QueueId,
+    VHOST_SCOPE_VERSION, VhostId,
+};
 
 /// Target size of a record, so that a large batch is split.
 pub(crate) const RECORD_BYTES: usize = 1 << 20;
@@ -79,7 +83,7 @@ pub(crate) struct SharedChanges {
     /// Incremented by every change.
     pub(crate) version: u64,
     /// The runtime configuration that has changed since the last copy.
-    pub(crate) config_keys: BTreeSet<String>,
+    pub(crate) config_keys: BTreeSet<ConfigKey>,
 }
 
 impl QueueStore {
@@ -160,6 +164,16 @@ impl QueueStore {
         self.apply(index, MessageChange::Lease(slot, change));
     }
 
+    /// The runtime configuration of a virtual host; `None` stands for `fila.vhost`.
+    pub(crate) fn config_scope(&self, vhost: Option<VhostId>) -> ConfigScope {
+        let fila = self.state.topology.find_vhost(&self.config.fila_vhost);
+        // Release 0.1.1 has one table, and a script must read the same under every leader.
+        let is_own = vhost != fila && self.config.cluster_version >= VHOST_SCOPE_VERSION;
+        vhost
+            .filter(|_| is_own)
+            .map_or(ConfigScope::Default, ConfigScope::Vhost)
+    }
+
     /// Logs and applies a change of the catalog. Returns the log position after its record.
     pub(crate) fn commit(&mut self, cx: &mut Cx<'_>, record: CatalogRecord) -> Lsn {
         let end = self.log(cx, &record);
@@ -183,10 +197,8 @@ impl QueueStore {
         use TopologyRecord::{VhostCreated, VhostDeleted};
         self.quotas.on_catalog_change(record, &self.state.topology);
         match record {
-            CatalogRecord::Config { key, .. }
-                if self.config.has_groups && !self.is_data_group() =>
-            {
-                self.shared.config_keys.insert(key.clone());
+            CatalogRecord::Config(it) if self.config.has_groups && !self.is_data_group() => {
+                self.shared.config_keys.insert((it.scope, it.key.clone()));
                 self.shared.version += 1;
             }
             CatalogRecord::Parameter(_)
@@ -200,7 +212,7 @@ impl QueueStore {
             CatalogRecord::QueueDeleted { .. } | CatalogRecord::Topology(_) => {
                 self.topology_version += 1
             }
-            CatalogRecord::Config { .. }
+            CatalogRecord::Config(_)
             | CatalogRecord::Shard { .. }
             | CatalogRecord::ApiKey(_)
             | CatalogRecord::Orphan(_)

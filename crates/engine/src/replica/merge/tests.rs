@@ -44,8 +44,9 @@ fn shard(next_queue_id: u32, time: u64) -> Vec<u8> {
 }
 
 fn config(value: &str) -> Vec<u8> {
-    let (key, value) = ("region".to_owned(), value.to_owned());
-    CatalogRecord::Config { key, value }.to_bytes(Millis(1))
+    let (key, value) = ("region".to_owned(), Some(value.to_owned()));
+    let scope = crate::ConfigScope::Default;
+    CatalogRecord::Config(crate::ConfigChange { scope, key, value }).to_bytes(Millis(1))
 }
 
 fn push(merge: &mut Merge, group: GroupId, records: &[Vec<u8>]) -> Vec<Vec<u8>> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 
 use crate::record::api_keys::ApiKeyRecord;
-use crate::{ApiKey, ApiKeyId, ApiKeyTable};
+use crate::{ApiKey, ApiKeyId, ApiKeyTable, VhostInfo};
 
 /// The catalog of API keys.
 #[derive(Debug)]
@@ -46,6 +46,15 @@ impl ApiKeys {
 
     pub(crate) const fn pattern_bytes(&self) -> usize {
         self.pattern_bytes
+    }
+
+    /// The keys that are bound to a selected virtual host.
+    pub(crate) fn bound_to(
+        &self,
+        select: impl Fn(&VhostInfo) -> bool,
+    ) -> impl Iterator<Item = ApiKeyId> {
+        let keys = self.table.iter();
+        keys.filter_map(move |key| select(key.vhost.as_ref()?).then_some(key.id))
     }
 
     /// Ignores unknown keys: a snapshot can be newer than the records that follow it.

@@ -11,6 +11,7 @@ fn key(id: u64, secret: &str) -> ApiKey {
         expires_at: Some(Millis(5_000)),
         is_superadmin: false,
         is_bootstrap: false,
+        vhost: None,
         grants: [].into(),
         hash: ApiKeyHash::of(secret.as_bytes()),
     }

@@ -38,9 +38,12 @@ impl Access {
     pub(super) fn to_see(principal: &Principal) -> Self {
         let mut access = Self::to_close(principal);
         match principal {
-            _ if !principal.can_monitor() => {}
-            Principal::Caller(_, granted) => access.vhost = Some(granted.to_string()),
-            Principal::User { .. } => access.is_unrestricted = true,
+            Principal::Caller(_, granted) => {
+                access.vhost = principal
+                    .can_monitor_vhost(granted)
+                    .then(|| granted.to_string())
+            }
+            Principal::User { .. } => access.is_unrestricted = principal.can_monitor(),
         }
         access
     }

@@ -93,7 +93,7 @@ impl ReadableQueue {
         Path(QueuePathSegments { vhost, name }): QueuePath,
         action: &str,
     ) -> Result<Self, Problem> {
-        let vhost_name = vhost.unwrap_or_else(|| state.config.fila_vhost.clone());
+        let vhost_name = vhost.unwrap_or_else(|| auth.default_vhost().to_owned());
         auth.require_on_queue(Permission::Consume, &vhost_name, &name, action)?;
         let vhost = vhosts::id_of(state, &vhost_name).await?;
         Ok(Self {

@@ -36,14 +36,18 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
-    auth.require_monitoring("metrics")?;
+    auth.require_scoped_monitoring("metrics")?;
+    // A bound key gets only the series that belong to its virtual host.
+    let sees_broker = auth.principal.can_monitor();
     let status = state.status().await?;
     let mut families = Families::default();
-    broker::node(&mut families, &nodes::describe(&state, &status).await);
-    broker::storage(&mut families, &status);
-    broker::memory_parts(&mut families, &status);
-    broker::restrictions(&mut families, &status, &auth.principal);
-    broker::connections(&mut families, &state.registry.totals());
+    if sees_broker {
+        broker::node(&mut families, &nodes::describe(&state, &status).await);
+        broker::storage(&mut families, &status);
+        broker::memory_parts(&mut families, &status);
+        broker::restrictions(&mut families, &status, &auth.principal);
+        broker::connections(&mut families, &state.registry.totals());
+    }
     broker::build(&mut families);
     let view = super::cluster::view(&state);
     // A single node has one engine, whose counters need no history.
@@ -54,7 +58,9 @@ async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
         None if status.failed.is_some() => None,
         None => {
             identity(&mut families, &state).await?;
-            broker::messages(&mut families, &*state.client.ask(ReadBroker {}).await?);
+            if sees_broker {
+                broker::messages(&mut families, &*state.client.ask(ReadBroker {}).await?);
+            }
             Some(engine(&mut families, &mut history, &state, &auth).await?)
         }
         Some(view) => member(&mut families, &mut history, &state, &auth, &view).await,
@@ -66,8 +72,10 @@ async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
         history.end_scrape(Instant::now());
         drop(history);
         let mut registry = Registry::default();
-        let help = "Time to write and sync one batch of the log";
-        registry.register("tanda_commit_duration_seconds", help, status.commits);
+        if sees_broker {
+            let help = "Time to write and sync one batch of the log";
+            registry.register("tanda_commit_duration_seconds", help, status.commits);
+        }
         registry.register_collector(Box::new(families));
         let mut text = String::new();
         prometheus_text::encode(&mut text, &registry).map(|()| text)
@@ -89,9 +97,11 @@ async fn member(
     auth: &AuthContext,
     view: &ClusterView,
 ) -> Option<TopQueues> {
-    let totals = state.node.totals();
-    cluster::add(families, view, totals.snapshots_received);
-    broker::messages(families, &totals.messages);
+    if auth.principal.can_monitor() {
+        let totals = state.node.totals();
+        cluster::add(families, view, totals.snapshots_received);
+        broker::messages(families, &totals.messages);
+    }
     if view.own_state != OwnState::Current || view.leader.is_none() {
         return None;
     }
@@ -129,7 +139,8 @@ async fn engine(
 }
 
 async fn top_queues(state: &ApiState, auth: &AuthContext) -> Result<TopQueues, Problem> {
-    let vhosts = listing::vhosts(&state.client).await?;
+    let mut vhosts = listing::vhosts(&state.client).await?;
+    vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
     let queues_max = settings::count(state.config.metrics_queues_max);
     let mut top = scan::with_queues(state, &auth.principal, vhosts, move |rows| {
         TopQueues::select(rows, queues_max)

@@ -413,7 +413,10 @@ fn info(run: &mut StepContext<'_>) -> StepResult {
     }
     ask_admin(CountVhost { vhost: run.vhost }, |run, counts| {
         let config = Arc::clone(&run.link.config);
-        let used_bytes = config.facts.memory_bytes();
+        let (used_bytes, reserved_bytes) = match run.link.protocol.is_bound() {
+            true => (0, 0),
+            false => (config.facts.memory_bytes(), config.shared.payload_bytes()),
+        };
         done(object! {
             name: "Amaquet",
             protocol_version: u64::from(PROTOCOL_VERSION),
@@ -433,7 +436,7 @@ fn info(run: &mut StepContext<'_>) -> StepResult {
                 used_bytes: used_bytes,
                 heap_alloc_bytes: used_bytes,
                 heap_sys_bytes: used_bytes,
-                reserved_bytes: config.shared.payload_bytes(),
+                reserved_bytes: reserved_bytes,
                 max_bytes: config.limits.memory_bytes_max,
                 policy: "noeviction",
                 evicted_keys: 0_u64,
