@@ -67,6 +67,7 @@ pub mod store;
 mod tests;
 pub mod throttle;
 pub mod topology;
+pub mod upgrade;
 pub mod user;
 pub mod vhost;
 

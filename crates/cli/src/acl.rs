@@ -2,14 +2,18 @@
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+use tanda_api::key::{ApiKey, Grant};
 use tanda_client::admin::{KeyAcl, Permission, PermissionKind};
 
 use crate::{
     failure::Failure,
+    http_client::{decode, segment},
     output::{Output, printable},
     table::Table,
-    target::TargetArgs,
+    target::{Target, TargetArgs},
 };
+
+const KEYS: &str = "/api/tanda/keys";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {
@@ -102,11 +106,12 @@ pub(crate) fn grants(permissions: &[Permission]) -> String {
 async fn read(args: GetArgs, before: TargetArgs) -> Result<(), Failure> {
     let id = args.id;
     let target = args.target.or(before);
-    let admin = target.connect().await?.admin();
-    let acl = admin
-        .acl(&id)
-        .await
-        .map_err(|error| Failure::request(format!("read the grants of the key {id:?}"), &error))?;
+    let acl = if target.has_url() {
+        read_over_http(&target, &id).await?
+    } else {
+        let acl = target.connect().await?.admin().acl(&id).await;
+        acl.map_err(|error| Failure::request(format!("read the grants of the key {id:?}"), &error))?
+    };
     let mut out = Output::new();
     if target.json {
         out.document(&as_json(&acl))?;
@@ -116,6 +121,21 @@ async fn read(args: GetArgs, before: TargetArgs) -> Result<(), Failure> {
         out.table(&table(&acl))?;
     }
     out.flush()
+}
+
+async fn read_over_http(target: &Target, id: &str) -> Result<KeyAcl, Failure> {
+    let keys: Vec<ApiKey> = decode(&target.http()?.read(KEYS).await?)?;
+    let key = keys.into_iter().find(|it| it.key_id == id).ok_or_else(|| {
+        Failure::NotFound(format!(
+            "no API key has the ID {id:?}; `tanda key list` shows all keys"
+        ))
+    })?;
+    let permission = |it: Grant| Permission::new(PermissionKind::from_name(&it.kind), it.pattern);
+    Ok(KeyAcl {
+        key_id: key.key_id,
+        is_superadmin: key.is_superadmin,
+        permissions: key.grants.into_iter().map(permission).collect(),
+    })
 }
 
 fn as_json(acl: &KeyAcl) -> Value {
@@ -144,15 +164,25 @@ fn table(acl: &KeyAcl) -> Table {
 async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
     let (id, permissions) = (args.id, args.grants.concat());
     let target = args.target.or(before);
-    let admin = target.connect().await?.admin();
-    admin
-        .set_acl(&id, &permissions)
-        .await
-        .map_err(|error| Failure::request(format!("set the grants of the key {id:?}"), &error))?;
+    let listed = permissions.iter().map(grant_json).collect::<Value>();
+    if target.has_url() {
+        let path = format!("{KEYS}/{}/grants", segment(&id));
+        target
+            .http()?
+            .put(&path, &json!({"grants": listed}))
+            .await?;
+    } else {
+        let set = target
+            .connect()
+            .await?
+            .admin()
+            .set_acl(&id, &permissions)
+            .await;
+        set.map_err(|error| Failure::request(format!("set the grants of the key {id:?}"), &error))?;
+    }
     let mut out = Output::new();
     if target.json {
-        let grants = permissions.iter().map(grant_json).collect::<Value>();
-        out.document(&json!({"key_id": id, "grants": grants}))?;
+        out.document(&json!({"key_id": id, "grants": listed}))?;
     } else {
         let may = match permissions.as_slice() {
             [] => "nothing".to_owned(),

@@ -179,7 +179,7 @@ fn print(args: &BenchArgs, target: &Target, results: Measurements) -> Result<(),
     out.line(format_args!(
         "{messages} messages of {size} bytes in batches of {}, one connection to {}",
         grouped(u64::from(args.batch)),
-        target.address(Protocol::Fila)
+        target.shown_address(Protocol::Fila)
     ))?;
     let rates = [
         ("sent", results.send),

@@ -22,7 +22,12 @@ pub(crate) struct KeyArgs {
     api_key_file: Option<PathBuf>,
     /// The API key. Other users of this machine can see it in the process list, so prefer
     /// --api-key-file or the environment [env: TANDA_API_KEY]
-    #[arg(long, value_name = "KEY", conflicts_with = "api_key_file")]
+    #[arg(
+        long,
+        value_name = "KEY",
+        conflicts_with = "api_key_file",
+        hide_short_help = true
+    )]
     api_key: Option<Secret>,
 }
 

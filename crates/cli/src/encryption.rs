@@ -20,19 +20,29 @@ const NAME_ENV: &str = "TANDA_SERVER_NAME";
 pub(crate) struct TlsArgs {
     /// Use TLS; the Fila address must be a TLS listener. Implied by the other TLS flags. Without
     /// --ca, the system's CAs are trusted [env: TANDA_TLS=1]
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     tls: bool,
     /// Trust only the CA certificates in this PEM file [env: TANDA_CA]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", hide_short_help = true)]
     ca: Option<PathBuf>,
     /// Client certificate, as a PEM file; requires --key [env: TANDA_CLIENT_CERT]
-    #[arg(long = "cert", id = "tls_cert", value_name = "FILE")]
+    #[arg(
+        long = "cert",
+        id = "tls_cert",
+        value_name = "FILE",
+        hide_short_help = true
+    )]
     cert: Option<PathBuf>,
     /// Private key for --cert, as a PEM file [env: TANDA_CLIENT_KEY]
-    #[arg(long = "key", id = "tls_key", value_name = "FILE")]
+    #[arg(
+        long = "key",
+        id = "tls_key",
+        value_name = "FILE",
+        hide_short_help = true
+    )]
     key: Option<PathBuf>,
-    /// Name in the broker's certificate, if it is not the host of --addr [env: TANDA_SERVER_NAME]
-    #[arg(long, value_name = "NAME")]
+    /// Name in the broker's certificate, if it is not the address's host [env: TANDA_SERVER_NAME]
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
     server_name: Option<String>,
 }
 
@@ -40,6 +50,7 @@ pub(crate) struct TlsArgs {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Encryption {
     is_enabled: bool,
+    is_required: bool,
     ca: Option<PathBuf>,
     cert: Option<PathBuf>,
     key: Option<PathBuf>,
@@ -50,6 +61,7 @@ impl TlsArgs {
     /// Merges these flags, the flags before the subcommand, and the environment, in that order of
     /// precedence.
     pub(crate) fn or(self, before: Self) -> Encryption {
+        let has_flag = self != Self::default() || before != Self::default();
         let path =
             |given: Option<PathBuf>, name| given.or_else(|| variable(name).map(PathBuf::from));
         let ca = path(self.ca.or(before.ca), CA_ENV);
@@ -68,6 +80,7 @@ impl TlsArgs {
             || server_name.is_some();
         Encryption {
             is_enabled,
+            is_required: has_flag || is_set,
             ca,
             cert,
             key,
@@ -80,6 +93,11 @@ impl Encryption {
     /// Whether any flag or variable enables TLS.
     pub(crate) const fn is_enabled(&self) -> bool {
         self.is_enabled
+    }
+
+    /// Whether a flag or `TANDA_TLS` enables TLS. The other variables may be for another broker.
+    pub(crate) const fn is_required(&self) -> bool {
+        self.is_required
     }
 
     /// Reads the certificate and key files.

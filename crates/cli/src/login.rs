@@ -1,4 +1,4 @@
-//! The user and password with which a command logs in over HTTP or FireMQ.
+//! The user and password with which a command logs in.
 
 use std::{
     io::{self, IsTerminal},
@@ -29,16 +29,21 @@ pub(crate) const SHORT_NAMES: [(&str, &str); 3] = [
 
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LoginArgs {
-    /// User to log in as, over HTTP and FireMQ [env: TANDA_USER]
-    #[arg(long, value_name = "USER")]
+    /// User to log in as [env: TANDA_USER]
+    #[arg(long, value_name = "USER", hide_short_help = true)]
     username: Option<String>,
     /// File whose first line is that user's password; without a password the command prompts for it
     /// [env: TANDA_PASSWORD_FILE]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", hide_short_help = true)]
     login_password_file: Option<PathBuf>,
     /// That user's password. Other users of this machine can see it in the process list, so prefer
     /// a file or the environment [env: TANDA_PASSWORD]
-    #[arg(long, value_name = "PASSWORD", conflicts_with = "login_password_file")]
+    #[arg(
+        long,
+        value_name = "PASSWORD",
+        conflicts_with = "login_password_file",
+        hide_short_help = true
+    )]
     login_password: Option<Secret>,
 }
 
@@ -120,6 +125,19 @@ impl LoginArgs {
         };
         let password = password.into();
         Ok(Some(Credentials::User { name, password }))
+    }
+
+    /// Like [`Self::credentials`], but prompts for the password that a URL's user lacks.
+    pub(crate) fn url_credentials(
+        &self,
+        key: &KeyArgs,
+        userinfo: Option<&str>,
+    ) -> Result<Option<Credentials>, Failure> {
+        let mut login = self.clone();
+        if let Some(name) = userinfo.filter(|it| !it.contains(':') && !key.is_given()) {
+            login.username.get_or_insert(decode(name)?);
+        }
+        login.credentials(key, userinfo)
     }
 
     const fn has_password(&self) -> bool {

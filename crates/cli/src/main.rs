@@ -193,7 +193,8 @@ fn main() -> ExitCode {
         Command::Doctor(args) => doctor::run(&args, cli.target),
         Command::Backup(args) => block_on(backup::backup(args, cli.target)),
         Command::Restore(_) | Command::Repair(_) if cli.target.has_login_or_vhost() => {
-            let text = "this command works on a whole data directory; it takes no login or --vhost";
+            let text =
+                "this command works on a whole data directory; omit --url, logins and --vhost";
             Err(Failure::Usage(text.to_owned()))
         }
         Command::Restore(args) => backup::restore(&args, cli.target.json),

@@ -127,10 +127,6 @@ pub(crate) async fn run_topic(
     }
 }
 
-fn vhost(target: &mut Target) -> String {
-    target.take_vhost().unwrap_or_else(|| "/".to_owned())
-}
-
 fn path(kind: &str, vhost: &str, user: &str) -> String {
     format!("/api/{kind}/{}/{}", segment(vhost), segment(user))
 }
@@ -145,7 +141,7 @@ async fn put(target: &Target, path: &str, document: &impl Serialize) -> Result<(
 
 async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
-    let (user, vhost) = (args.user, vhost(&mut target));
+    let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let request = PutPermission {
         configure: Field::Valid(args.configure.clone()),
         write: Field::Valid(args.write.clone()),
@@ -165,7 +161,7 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn clear(args: ClearArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
-    let (user, vhost) = (args.user, vhost(&mut target));
+    let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let path = path("permissions", &vhost, &user);
     target.http()?.delete(&path).await?;
     let document = json!({"user": user, "vhost": vhost, "cleared": true});
@@ -178,7 +174,7 @@ async fn clear(args: ClearArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn set_topic(args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
-    let (user, vhost) = (args.user, vhost(&mut target));
+    let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let request = PutTopicPermission {
         exchange: Field::Valid(args.exchange.clone()),
         write: Field::Valid(args.write.clone()),
@@ -202,7 +198,7 @@ async fn set_topic(args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure
 
 async fn clear_topic(args: ClearTopicArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
-    let (user, vhost) = (args.user, vhost(&mut target));
+    let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let mut path = path("topic-permissions", &vhost, &user);
     if let Some(exchange) = &args.exchange {
         path.push('/');

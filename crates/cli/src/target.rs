@@ -7,9 +7,13 @@ mod guard;
 mod legacy;
 mod listener;
 
-use std::{env, sync::Arc};
+use std::{
+    env, fmt,
+    sync::{Arc, OnceLock},
+};
 
 use clap::Args;
+use tanda_api::{session::Session, upgrade};
 use tanda_client::{Client, ReconnectPolicy, Tls};
 use tanda_text::{Endpoint, redact_url};
 
@@ -17,28 +21,30 @@ use crate::{
     credentials::{HOW_TO_GIVE, KeyArgs, Secret},
     encryption::{Encryption, TlsArgs},
     failure::Failure,
-    http_client::{HttpAddress, HttpClient},
+    http_client::{HttpAddress, HttpClient, UpgradeDial, decode},
     login::{Credentials, FireLogin, LoginArgs},
     note::note,
 };
 pub(crate) use addresses::Protocol;
-use addresses::{Addresses, Source};
+use addresses::{Address, Addresses, Source};
 pub(crate) use guard::Guard;
 
 /// Flags of every command that connects to a broker; they may come before or after the subcommand.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[command(next_help_heading = "Broker")]
 pub(crate) struct TargetArgs {
+    /// The broker and the login, as `http://USER:PASSWORD@HOST:15672` [env: TANDA_URL]
+    #[arg(long, value_name = "URL", conflicts_with = "http")]
+    url: Option<String>,
     /// Address of the broker's Fila listener, or of several nodes, separated by commas [env:
     /// TANDA_ADDR, else TANDA_FILA] [default: 127.0.0.1:5555; with TLS port 5556]
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", hide_short_help = true)]
     addr: Option<String>,
     /// URL of the broker's HTTP API; use https:// for TLS [env: TANDA_HTTP] [default:
     /// http://127.0.0.1:15672]
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", hide_short_help = true)]
     http: Option<String>,
-    /// Virtual host, for commands that use HTTP or FireMQ [default: all when listing exchanges,
-    /// bindings and permissions; Fila's for queues; otherwise /]
+    /// Virtual host [default: the API key's or the broker's default; all in most lists]
     #[arg(long, value_name = "VHOST")]
     vhost: Option<String>,
     #[command(flatten)]
@@ -56,8 +62,12 @@ pub(crate) struct TargetArgs {
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     addresses: Arc<Addresses>,
-    /// Set until a command takes it. Connecting fails while it is still set.
     vhost: Option<String>,
+    /// Whether the command puts the virtual host into its HTTP requests.
+    is_vhost_taken: bool,
+    /// The logins at the URL and at the HTTP address. Each is read once, because it may come from a
+    /// prompt or a pipe.
+    logins: Arc<[OnceLock<Option<Credentials>>; 2]>,
     key: KeyArgs,
     pub(crate) login: LoginArgs,
     encryption: Encryption,
@@ -81,7 +91,7 @@ impl TargetArgs {
     }
 
     pub(crate) fn has_login_or_vhost(&self) -> bool {
-        self.login.is_given() || self.vhost.is_some()
+        self.url.is_some() || self.login.is_given() || self.vhost.is_some()
     }
 
     /// Merges with the flags given before the subcommand; `self` takes precedence.
@@ -98,14 +108,18 @@ impl TargetArgs {
     ) -> Target {
         let encryption = self.tls.or(before.tls);
         let mut addresses = Addresses::from_variables(encryption.is_enabled(), variable);
+        addresses.apply_url(Source::FlagBefore, before.url);
         addresses.apply_flag(Protocol::Fila, Source::FlagBefore, before.addr);
         addresses.apply_flag(Protocol::Http, Source::FlagBefore, before.http);
+        addresses.apply_url(Source::FlagAfter, self.url);
         addresses.apply_flag(Protocol::Fila, Source::FlagAfter, self.addr);
         addresses.apply_flag(Protocol::Http, Source::FlagAfter, self.http);
         addresses.apply_flag(protocol, Source::FlagAfter, flag);
         Target {
             addresses: Arc::new(addresses),
             vhost: self.vhost.or(before.vhost),
+            is_vhost_taken: false,
+            logins: Arc::default(),
             key: self.key.or(before.key),
             login: self.login.or(before.login),
             encryption,
@@ -122,33 +136,50 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 }
 
 impl Target {
-    /// Takes the value of `--vhost`. Commands that support the flag call this before connecting;
-    /// all others reject it.
-    pub(crate) const fn take_vhost(&mut self) -> Option<String> {
-        self.vhost.take()
+    /// The value of `--vhost`. [`Self::http`] rejects the flag unless the command has called this.
+    pub(crate) fn take_vhost(&mut self) -> Option<String> {
+        self.is_vhost_taken = true;
+        self.vhost.clone()
     }
 
-    /// Whether the command logs in as a user, which Fila does not support.
+    /// Like [`Self::take_vhost`]. The default is `/`, or with a URL that of the login.
+    pub(crate) async fn take_vhost_or_default(&mut self) -> Result<String, Failure> {
+        if let Some(vhost) = self.take_vhost() {
+            return Ok(vhost);
+        }
+        let mut account = None;
+        if self.addresses.of(Protocol::Http).is_url() {
+            account = decode::<Session>(&self.http()?.read("/api/tanda/session").await?)?.account;
+        }
+        let vhost = account.map_or_else(|| "/".to_owned(), |it| it.grants_vhost);
+        Ok(self.vhost.insert(vhost).clone())
+    }
+
+    /// Whether Fila would run over HTTP, so that a plain HTTP request is the better choice.
+    pub(crate) fn has_url(&self) -> bool {
+        self.upgrades(Protocol::Fila)
+    }
+
+    /// Whether the command logs in as a user, which Fila's listener does not support.
     pub(crate) fn is_user(&self) -> bool {
         let in_url =
             Endpoint::parse(&self.address(Protocol::Http)).is_ok_and(|url| url.userinfo.is_some());
         self.login.is_given() || (!self.key.is_given() && (in_url || self.login.has_user()))
     }
 
-    /// Validates an address for Fila or Amaquet, which support neither users nor virtual hosts.
+    /// Validates the address of a Fila or Amaquet listener, which takes no user or virtual host.
     pub(crate) fn address_for(&self, protocol: &str, text: &str) -> Result<String, Failure> {
         let name = protocol.to_ascii_lowercase();
         if self.vhost.is_some() {
             return Err(Failure::Usage(format!(
-                "--vhost cannot be used: this command uses {protocol}, which serves only the \
-                 virtual host set by the broker's option {name}.vhost"
+                "--vhost cannot be used: the {protocol} listener serves only the API key's virtual \
+                 host, or that of the broker's option {name}.vhost; connect with --url instead"
             )));
         }
         if self.login.is_given() {
             return Err(Failure::Usage(format!(
-                "a user and password cannot be used: this command uses {protocol}, which \
-                 accepts only API keys; pass one with {HOW_TO_GIVE} (an administrator creates \
-                 one with `tanda key create NAME --user USER`)"
+                "a user and password cannot be used: the {protocol} listener accepts only API \
+                 keys; connect with --url instead, or pass a key with {HOW_TO_GIVE}"
             )));
         }
         let invalid = |problem: &str| {
@@ -182,6 +213,14 @@ impl Target {
             WhenLost::Fail => ReconnectPolicy::never(),
             WhenLost::Reconnect => ReconnectPolicy::default(),
         };
+        if self.upgrades(Protocol::Fila) {
+            let dial = self.upgrade(upgrade::Protocol::Fila).await?;
+            let connected = Client::builder()
+                .reconnect(policy)
+                .connect_through(dial)
+                .await;
+            return connected.map_err(|error| self.handshake_failure(Protocol::Fila, error));
+        }
         let nodes = self.address(Protocol::Fila);
         let nodes = nodes
             .split(',')
@@ -202,6 +241,31 @@ impl Target {
             has_key,
             source,
         })
+    }
+
+    /// Whether `protocol` runs over an upgraded HTTP connection.
+    pub(crate) fn upgrades(&self, protocol: Protocol) -> bool {
+        self.address_of(protocol).protocol != protocol
+    }
+
+    /// Opens the transport of a protocol that [`Self::upgrades`].
+    pub(crate) async fn upgrade(&self, to: upgrade::Protocol) -> Result<UpgradeDial, Failure> {
+        let api = self.logged_in(match to {
+            upgrade::Protocol::Fila => Protocol::Fila,
+            upgrade::Protocol::FireMq => Protocol::FireMq,
+            upgrade::Protocol::Amaquet => Protocol::Amaquet,
+        })?;
+        UpgradeDial::open(api, to, self.vhost.as_deref()).await
+    }
+
+    /// A protocol's own handshake failed after the upgrade.
+    pub(crate) fn handshake_failure(
+        &self,
+        protocol: Protocol,
+        error: impl fmt::Display,
+    ) -> Failure {
+        let address = self.shown_address(protocol);
+        Failure::Refused(format!("cannot connect to {address}: {error}"))
     }
 
     pub(crate) fn is_encrypted(&self) -> bool {
@@ -230,9 +294,10 @@ impl Target {
         Ok(FireLogin::GuestThenKey)
     }
 
-    /// Builds an HTTP API client. May prompt for a password, so call it once per command.
+    /// Builds an HTTP API client. May prompt for a password.
     pub(crate) fn http(&self) -> Result<HttpClient, Failure> {
-        self.http_with(|userinfo| self.login.credentials(&self.key, userinfo))
+        self.check_vhost_is_taken()?;
+        self.logged_in(Protocol::Http)
     }
 
     /// The HTTP API and the value of `--vhost`, for a command that can also use Fila. `None` if it
@@ -240,7 +305,7 @@ impl Target {
     pub(crate) async fn http_if_available(
         &mut self,
     ) -> Result<Option<(HttpClient, Option<String>)>, Failure> {
-        let needs_http = self.vhost.is_some() || self.login.is_given();
+        let needs_http = self.has_url() || self.vhost.is_some() || self.login.is_given();
         if self.addresses.prefer_fila() && !needs_http {
             return Ok(None);
         }
@@ -256,34 +321,77 @@ impl Target {
             let text = "this request takes no credentials; remove the login or the API key";
             return Err(Failure::Usage(text.to_owned()));
         }
-        self.http_with(|_userinfo| Ok(None))
+        self.check_vhost_is_taken()?;
+        self.http_with(Protocol::Http, |_userinfo| Ok(None))
+    }
+
+    fn check_vhost_is_taken(&self) -> Result<(), Failure> {
+        if self.vhost.is_some() && !self.is_vhost_taken {
+            let text = "--vhost cannot be used: this command applies to the whole broker";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// A client for the HTTP address that serves `protocol`.
+    fn logged_in(&self, protocol: Protocol) -> Result<HttpClient, Failure> {
+        let ([at_url, at_http], is_url) = (&*self.logins, self.address_of(protocol).is_url());
+        let known = if is_url { at_url } else { at_http };
+        self.http_with(protocol, |userinfo| {
+            if let Some(credentials) = known.get() {
+                return Ok(credentials.clone());
+            }
+            let credentials = match is_url {
+                true => self.login.url_credentials(&self.key, userinfo)?,
+                false => self.login.credentials(&self.key, userinfo)?,
+            };
+            Ok(known.get_or_init(|| credentials).clone())
+        })
     }
 
     fn http_with(
         &self,
+        protocol: Protocol,
         credentials: impl FnOnce(Option<&str>) -> Result<Option<Credentials>, Failure>,
     ) -> Result<HttpClient, Failure> {
-        if self.vhost.is_some() {
-            let text = "--vhost cannot be used: this command applies to the whole broker";
-            return Err(Failure::Usage(text.to_owned()));
-        }
-        let url = self.address(Protocol::Http);
-        let (address, userinfo) = HttpAddress::parse(&url).map_err(Failure::Usage)?;
+        let given = self.address_of(protocol);
+        let (address, userinfo) = HttpAddress::parse(&given.text).map_err(Failure::Usage)?;
         let tls = match address.is_encrypted {
             true => Some(self.encryption.load()?),
+            false if given.is_url() && self.encryption.is_required() => {
+                return Err(Failure::Usage(format!(
+                    "a flag or TANDA_TLS asks for TLS, but {given} is not encrypted; use https:// \
+                     and the broker's HTTPS port"
+                )));
+            }
             false => None,
         };
         let credentials = credentials(userinfo)?;
-        let guard = Guard::new(self, Protocol::Http, credentials.clone());
+        let guard = Guard::new(self, protocol, credentials.clone());
         Ok(HttpClient::new(address, credentials, tls, Some(guard)))
     }
 
-    pub(crate) fn http_url(&self) -> String {
-        redact_url(&self.address(Protocol::Http)).into_owned()
+    /// The address without its login.
+    pub(crate) fn shown_address(&self, protocol: Protocol) -> String {
+        redact_url(&self.address(protocol)).into_owned()
     }
 
     /// The address as given. Connect to it only after a [`Guard`] has checked it.
     pub(crate) fn address(&self, protocol: Protocol) -> String {
-        self.addresses.of(protocol).text
+        self.address_of(protocol).text
+    }
+
+    fn address_of(&self, protocol: Protocol) -> Address {
+        let own = self.addresses.of(protocol);
+        // These listeners would refuse the flags, and the user has not asked for them.
+        let needs_http = matches!(protocol, Protocol::Fila | Protocol::Amaquet)
+            && (self.vhost.is_some() || self.login.is_given())
+            && own.source == Source::Default
+            && !self.is_encrypted();
+        if needs_http {
+            self.addresses.of(Protocol::Http)
+        } else {
+            own
+        }
     }
 }

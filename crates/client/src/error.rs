@@ -12,7 +12,6 @@ use tanda_wire::fila::{EncodeError, ErrorCode};
 use crate::driver::LossError;
 use crate::shared_error;
 use crate::throttle::InvalidThrottle;
-use crate::tls;
 
 /// The server's rejection of a request or of a batch item.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -265,7 +264,7 @@ impl ConnectError {
     #[must_use]
     pub fn retryable(&self) -> bool {
         match self {
-            Self::Io(error) => tls::problem(error).is_none(),
+            Self::Io(error) => shared_error::is_retryable(error),
             Self::TimedOut { .. } => true,
             Self::Rejected(rejection) => rejection.retryable(),
             Self::NotFila { .. } | Self::Unencodable(_) => false,

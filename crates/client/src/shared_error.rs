@@ -6,6 +6,13 @@ use std::{fmt, io};
 
 use crate::tls;
 
+/// Whether another attempt to connect can succeed. The system's own `PermissionDenied` comes from a
+/// firewall and may pass, unlike that of a [`Dial`](crate::Dial).
+pub(crate) fn is_retryable(error: &io::Error) -> bool {
+    let is_denied = error.kind() == io::ErrorKind::PermissionDenied && error.get_ref().is_some();
+    !is_denied && tls::problem(error).is_none()
+}
+
 pub(crate) fn connection_lost(
     outcome_unknown: &bool,
     reason: &str,

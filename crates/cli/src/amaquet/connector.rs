@@ -1,8 +1,9 @@
-//! Connects to the Amaquet listener and explains connection failures.
+//! Connects over Amaquet and explains connection failures.
 
 use std::io;
 
 use clap::Args;
+use tanda_api::upgrade;
 use tanda_client::{
     ReconnectPolicy, TlsProblem,
     amaquet::{AmaquetClient, ConnectError, ErrorCode},
@@ -22,11 +23,11 @@ const NO_TLS_THERE: &str = "it does not speak TLS: pass the TLS listener's addre
 pub(crate) struct ConnectorArgs {
     /// Address of the broker's Amaquet listener [env: TANDA_AMAQUET] [default: 127.0.0.1:7272; with
     /// TLS port 7273]
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", hide_short_help = true)]
     amaquet: Option<String>,
     /// Expected public key of the broker, in base64, as shown by `status` in the shell [env:
     /// TANDA_AMAQUET_NODE_KEY]
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY", hide_short_help = true)]
     node_key: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
@@ -44,7 +45,10 @@ impl ConnectorArgs {
             .target
             .with_address(before, Protocol::Amaquet, self.amaquet);
         Ok(Connector {
-            addr: target.address_for("Amaquet", &target.address(Protocol::Amaquet))?,
+            addr: match target.upgrades(Protocol::Amaquet) {
+                true => target.shown_address(Protocol::Amaquet),
+                false => target.address_for("Amaquet", &target.address(Protocol::Amaquet))?,
+            },
             node_key: self.node_key.or_else(|| variable(NODE_KEY_ENV)),
             target,
         })
@@ -57,6 +61,18 @@ impl Connector {
         let mut builder = AmaquetClient::builder()
             .address(&self.addr)
             .reconnect(policy);
+        if self.target.upgrades(Protocol::Amaquet) {
+            if self.node_key.is_some() {
+                return Err(Failure::Usage(format!(
+                    "--node-key and {NODE_KEY_ENV} cannot protect a login over HTTP, which is sent \
+                     first; verify the broker with https:// instead, or connect with --amaquet"
+                )));
+            }
+            let dial = self.target.upgrade(upgrade::Protocol::Amaquet).await?;
+            // The broker answers AUTH with the HTTP login, which the shell's `status` shows.
+            let connected = builder.api_key("unused").connect_through(dial).await;
+            return connected.map_err(|it| self.target.handshake_failure(Protocol::Amaquet, it));
+        }
         let api_key = self.target.api_key()?;
         let has_key = api_key.is_some();
         if let Some(api_key) = api_key {
@@ -128,9 +144,9 @@ fn remedy(error: &ConnectError) -> Option<String> {
              `status` in a trusted shell, or omit --node-key";
         return Some(text.to_owned());
     }
-    error.retryable().then(|| {
-        format!("{IS_IT_RUNNING} --amaquet HOST:PORT (or TANDA_AMAQUET) sets another address")
-    })
+    error
+        .retryable()
+        .then(|| format!("{IS_IT_RUNNING} --url URL or --amaquet HOST:PORT sets another address"))
 }
 
 const fn tls_remedy(problem: TlsProblem) -> Option<&'static str> {

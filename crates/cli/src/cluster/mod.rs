@@ -113,7 +113,8 @@ pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(
         ClusterCommand::Move(args) => move_leader(args, before).await,
         ClusterCommand::Rebalance(command) => rebalance(command, before).await,
         ClusterCommand::ForceRecover(_) if before.has_login_or_vhost() => Err(Failure::Usage(
-            "force-recover works on a data directory, and takes no user or virtual host".to_owned(),
+            "force-recover works on a data directory, and takes no --url, login or --vhost"
+                .to_owned(),
         )),
         ClusterCommand::ForceRecover(args) => force_recover::run(&args, before.json),
         ClusterCommand::Remove(args) => remove(args, before).await,

@@ -17,7 +17,7 @@ use crate::{
     http_client::{HttpClient, decode, queue_path, segment},
     output::{self, Output},
     signals::StopSignals,
-    target::{Target, TargetArgs},
+    target::{Protocol, Target, TargetArgs},
 };
 
 const JOBS: &str = "tanda-demo.jobs";
@@ -62,13 +62,14 @@ pub(crate) struct DemoArgs {
 }
 
 pub(crate) async fn run(args: DemoArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
     let mut stop = StopSignals::listen()?;
     let client = target.connect().await?;
     let http = target.http()?;
     http.check_broker().await?;
     create_queues(&client).await?;
-    let exchange = create_exchange(&http).await?;
+    let exchange = create_exchange(&http, vhost.as_deref()).await?;
     announce(&target)?;
 
     let mut tasks = JoinSet::new();
@@ -106,8 +107,8 @@ async fn create_queues(client: &Client) -> Result<(), Failure> {
 
 /// Creates the exchange and its queue in the virtual host of the other queues. Returns the
 /// exchange's path.
-async fn create_exchange(http: &HttpClient) -> Result<String, Failure> {
-    let jobs: tanda_api::queue::Details = decode(&http.read(&queue_path(None, JOBS)).await?)?;
+async fn create_exchange(http: &HttpClient, vhost: Option<&str>) -> Result<String, Failure> {
+    let jobs: tanda_api::queue::Details = decode(&http.read(&queue_path(vhost, JOBS)).await?)?;
     let vhost = segment(&jobs.vhost);
     let exchange = format!("/api/exchanges/{vhost}/{EVENTS}");
     http.put(&exchange, &json!({"type": "topic", "durable": true}))
@@ -122,7 +123,7 @@ async fn create_exchange(http: &HttpClient) -> Result<String, Failure> {
 }
 
 fn announce(target: &Target) -> Result<(), Failure> {
-    let url = target.http_url();
+    let url = target.shown_address(Protocol::Http);
     if target.json {
         let queues = QUEUES.map(|(name, _)| name);
         return output::done(true, &json!({"url": url, "queues": queues}), "");

@@ -1,6 +1,7 @@
 //! The FireMQ connection of the `exchange` commands.
 
 use clap::Args;
+use tanda_api::upgrade;
 use tanda_client::{
     ReconnectPolicy,
     fire::{ConnectError, FireClient, FireClientBuilder},
@@ -11,7 +12,7 @@ use crate::{
     failure::{Failure, IS_IT_RUNNING},
     http_client::segment,
     login::{Credentials, FireLogin},
-    target::{Guard, Protocol, TargetArgs},
+    target::{Guard, Protocol, Target, TargetArgs},
 };
 
 #[derive(Args, Clone, Debug)]
@@ -19,7 +20,7 @@ pub(crate) struct ConnectionArgs {
     /// FireMQ listener of the broker: HOST:PORT, or a fire://, fires://, ws:// or wss:// URL, which
     /// may hold user, password and virtual host
     /// [env: TANDA_FIREMQ] [default: fire://127.0.0.1:5673]
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", hide_short_help = true)]
     firemq: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
@@ -31,7 +32,12 @@ pub(super) struct Connection {
     pub(super) json: bool,
 }
 
-pub(super) struct Connector {
+pub(super) enum Connector {
+    Upgrade(Box<Target>),
+    Listener(Box<ListenerConnector>),
+}
+
+pub(super) struct ListenerConnector {
     guard: Guard,
     builder: FireClientBuilder,
     /// Tried when the broker refuses `builder`. An unreadable key is an error only then.
@@ -48,9 +54,15 @@ impl ConnectionArgs {
 
     /// Reads the credentials, which may prompt for a password.
     pub(super) fn connector(self, before: TargetArgs) -> Result<Connector, Failure> {
-        let target = self
+        let mut target = self
             .target
             .with_address(before, Protocol::FireMq, self.firemq);
+        let vhost = target.take_vhost();
+        if target.upgrades(Protocol::FireMq) {
+            // Any prompt comes before the command listens for signals.
+            target.http()?;
+            return Ok(Connector::Upgrade(Box::new(target)));
+        }
         let given = target.address(Protocol::FireMq);
         let shown = redact_url(&given);
         let endpoint = Endpoint::parse(&given)
@@ -60,8 +72,6 @@ impl ConnectionArgs {
             None | Some("tcp") => "fire",
             Some(scheme) => scheme,
         };
-        // The guard needs the virtual host too.
-        let vhost = target.clone().take_vhost();
         let builder = |credentials| {
             let url = url(scheme, &endpoint, credentials, vhost.clone());
             let builder = FireClient::builder(&url).reconnect(ReconnectPolicy::never());
@@ -74,18 +84,39 @@ impl ConnectionArgs {
             FireLogin::Given(credentials) => (credentials, None),
             FireLogin::GuestThenKey => (None, target.api_key().transpose()),
         };
-        Ok(Connector {
+        Ok(Connector::Listener(Box::new(ListenerConnector {
             guard: Guard::new(&target, Protocol::FireMq, credentials.clone()),
             builder: builder(credentials)?,
             fallback: key.map(|key| builder(Some(Credentials::Key(key?)))),
             address: shown.into_owned(),
             json: target.json,
-        })
+        })))
     }
 }
 
 impl Connector {
     pub(super) async fn connect(self) -> Result<Connection, Failure> {
+        let mut target = match self {
+            Self::Upgrade(target) => target,
+            Self::Listener(listener) => return listener.connect().await,
+        };
+        // Of this URL, only the virtual host counts.
+        let url = format!(
+            "fire://unused/{}",
+            segment(&target.take_vhost_or_default().await?)
+        );
+        let builder = FireClient::builder(&url).reconnect(ReconnectPolicy::never());
+        let dial = target.upgrade(upgrade::Protocol::FireMq).await?;
+        let connected = builder.connect_through(dial).await;
+        Ok(Connection {
+            fire: connected.map_err(|error| target.handshake_failure(Protocol::FireMq, error))?,
+            json: target.json,
+        })
+    }
+}
+
+impl ListenerConnector {
+    async fn connect(self) -> Result<Connection, Failure> {
         let Self {
             guard,
             builder,

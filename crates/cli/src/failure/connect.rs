@@ -23,8 +23,8 @@ pub(super) fn explain(
         };
         return write!(
             f,
-            "the broker at {addr} refused the connection: {what}; pass one with {HOW_TO_GIVE} \
-             ({rejection})"
+            "the broker at {addr} refused the connection: {what}; pass one with {HOW_TO_GIVE}, \
+             or log in as a user with --url ({rejection})"
         );
     }
     write!(f, "cannot reach the Fila listener at {addr}: ")?;
@@ -40,7 +40,7 @@ pub(super) fn explain(
         Some(remedy) => write!(f, "; {remedy}"),
         None if error.retryable() => write!(
             f,
-            "; {IS_IT_RUNNING} --addr HOST:PORT (or TANDA_ADDR) sets another address"
+            "; {IS_IT_RUNNING} --url URL or --addr HOST:PORT sets another address"
         ),
         None => Ok(()),
     }

@@ -20,9 +20,10 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::Forbidden,
-        "the API key does not allow this: a superadmin can view its grants with `tanda acl get \
-         KEY_ID` and change them with `tanda acl set`; only superadmins can manage API keys and \
-         their grants",
+        "the login does not allow this. An API key needs a grant (`tanda acl get KEY_ID`, `tanda \
+         acl set`), and a user a permission (`tanda permission list`; sending needs write on \
+         amq.default). Scripts and `config` need a user's administrator tag, and only \
+         administrators and superadmins can manage API keys",
     ),
     (
         ErrorCode::AuthStateStale,

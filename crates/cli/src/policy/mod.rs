@@ -101,11 +101,11 @@ pub(crate) async fn run(command: PolicyCommand, before: TargetArgs) -> Result<()
         PolicyCommand::Set(args) => set(*args, before).await,
         PolicyCommand::List(args) => list(args, before).await,
         PolicyCommand::Show(args) => {
-            let policy = Remote::new(args.name, args.scope, before)?;
+            let policy = Remote::new(args.name, args.scope, before).await?;
             policy.print(&policy.status().await?)
         }
         PolicyCommand::Clear(args) => {
-            let policy = Remote::new(args.name, args.scope, before)?;
+            let policy = Remote::new(args.name, args.scope, before).await?;
             if args.dry_run {
                 policy.status().await?;
                 return policy.dry_run("clear", &json!({})).await;
@@ -126,7 +126,7 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
         definition,
         ..Policy::default()
     };
-    let policy = Remote::new(args.name, args.scope, before)?;
+    let policy = Remote::new(args.name, args.scope, before).await?;
     // This request comes first, because its error names a missing virtual host.
     let queues = format!(
         "/api/queues/{}?columns=name,{}",
@@ -227,9 +227,9 @@ struct Remote {
 }
 
 impl Remote {
-    fn new(name: String, scope: ScopeArgs, before: TargetArgs) -> Result<Self, Failure> {
+    async fn new(name: String, scope: ScopeArgs, before: TargetArgs) -> Result<Self, Failure> {
         let mut target = scope.target.or(before);
-        let vhost = target.take_vhost().unwrap_or_else(|| "/".to_owned());
+        let vhost = target.take_vhost_or_default().await?;
         Ok(Self {
             api: target.http()?,
             vhost,

@@ -55,7 +55,7 @@ pub(super) async fn run(args: DeclareArgs, before: TargetArgs) -> Result<(), Fai
         }
     }
     let mut target = args.target.or(before);
-    let vhost = target.take_vhost().unwrap_or_else(|| "/".to_owned());
+    let vhost = target.take_vhost_or_default().await?;
     let path = format!("/api/queues/{}/{}", segment(&vhost), segment(&args.name));
     let queue = json!({
         "name": args.name,

@@ -117,13 +117,13 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
     let (api, vhost) = match api {
         Some(api) => api,
         None if needs_http => {
-            let text = "these flags need the broker's HTTP API; pass its address with --http URL";
+            let text = "these flags need the broker's HTTP API; pass its address with --url URL";
             return Err(Failure::Usage(text.to_owned()));
         }
         None => return over_fila().await,
     };
     // Fila's redrive needs a key's admin grant instead of the grants to consume and produce.
-    let may_use_fila = !needs_http && vhost.is_none() && !target.is_user();
+    let may_use_fila = !needs_http && (vhost.is_none() || target.has_url()) && !target.is_user();
     let redrives = match Redrives::of(api, vhost.as_deref(), &dlq, &name).await? {
         Some(redrives) => redrives,
         None if may_use_fila => return over_fila().await,

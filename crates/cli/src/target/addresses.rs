@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use tanda_text::redact_url;
+use tanda_text::{Endpoint, redact_url};
+
+const URL_FLAG: &str = "--url";
+const URL_ENV: &str = "TANDA_URL";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
@@ -63,6 +66,31 @@ pub(super) struct Address {
     origin: &'static str,
 }
 
+impl Address {
+    fn url(mut text: String, source: Source, origin: &'static str) -> Self {
+        // As in a browser, a URL without a port has that of its scheme.
+        if let Ok(url) = Endpoint::parse(&text)
+            && url.port.is_none()
+            && url.path.is_empty()
+            && let Some(scheme @ ("http" | "https")) = url.scheme.as_deref()
+        {
+            let port = if scheme == "https" { 443 } else { 80 };
+            text = format!("{}:{port}", text.trim().trim_end_matches('/'));
+        }
+        Self {
+            protocol: Protocol::Http,
+            text,
+            source,
+            origin,
+        }
+    }
+
+    /// Whether this is the broker's URL, which serves every protocol.
+    pub(super) fn is_url(&self) -> bool {
+        matches!(self.origin, URL_FLAG | URL_ENV)
+    }
+}
+
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (protocol, text) = (self.protocol.name(), redact_url(&self.text));
@@ -73,6 +101,8 @@ impl fmt::Display for Address {
 /// All addresses that the user gave.
 #[derive(Debug)]
 pub(super) struct Addresses {
+    /// Serves the protocols that `given` lacks.
+    url: Option<Address>,
     /// At most one for each protocol.
     given: Vec<Address>,
     /// `TANDA_FILA` with TLS: no command uses it, but it still names a broker.
@@ -82,6 +112,9 @@ pub(super) struct Addresses {
 
 impl Addresses {
     pub(super) fn from_variables(is_tls: bool, read: impl Fn(&str) -> Option<String>) -> Self {
+        if let Some(text) = read(URL_ENV) {
+            return Self::of_url(Address::url(text, Source::Variable, URL_ENV), is_tls);
+        }
         let find = |protocol: Protocol, is_tls| {
             protocol.fallbacks(is_tls).0.iter().find_map(|&origin| {
                 let (text, source) = (read(origin)?, Source::Variable);
@@ -101,9 +134,26 @@ impl Addresses {
         ];
         let has_fila = find(Protocol::Fila, is_tls).is_some();
         Self {
+            url: None,
             given: all.into_iter().filter_map(|it| find(it, is_tls)).collect(),
             plain_fila: find(Protocol::Fila, false).filter(|_| !has_fila),
             is_tls,
+        }
+    }
+
+    const fn of_url(url: Address, is_tls: bool) -> Self {
+        Self {
+            url: Some(url),
+            given: Vec::new(),
+            plain_fila: None,
+            is_tls,
+        }
+    }
+
+    /// Replaces all addresses with the value of `--url`, if there is one.
+    pub(super) fn apply_url(&mut self, source: Source, text: Option<String>) {
+        if let Some(text) = text {
+            *self = Self::of_url(Address::url(text, source, URL_FLAG), self.is_tls);
         }
     }
 
@@ -122,17 +172,20 @@ impl Addresses {
 
     pub(super) fn of(&self, protocol: Protocol) -> Address {
         let given = self.given.iter().find(|it| it.protocol == protocol);
-        given.cloned().unwrap_or_else(|| Address {
-            protocol,
-            text: protocol.fallbacks(self.is_tls).1.to_owned(),
-            source: Source::Default,
-            origin: "the default",
-        })
+        given
+            .or(self.url.as_ref())
+            .cloned()
+            .unwrap_or_else(|| Address {
+                protocol,
+                text: protocol.fallbacks(self.is_tls).1.to_owned(),
+                source: Source::Default,
+                origin: "the default",
+            })
     }
 
     /// The addresses of the highest precedence, which name the broker, unless `needed` is one.
     pub(super) fn above(&self, needed: &Address) -> Vec<&Address> {
-        let all = || self.given.iter().chain(&self.plain_fila);
+        let all = || self.given.iter().chain(&self.plain_fila).chain(&self.url);
         let highest = all().map(|it| it.source).max();
         let highest = highest.filter(|it| *it > needed.source);
         all().filter(|it| Some(it.source) == highest).collect()
@@ -178,6 +231,24 @@ mod tests {
             above(&with(true, &["TANDA_FILA"]), Protocol::Fila),
             ["TANDA_FILA"]
         );
+    }
+
+    #[test]
+    fn a_url_replaces_earlier_addresses_and_yields_to_later_flags() {
+        let mut addresses = with(false, &["TANDA_URL", "TANDA_ADDR"]);
+        assert_eq!(addresses.of(Protocol::Fila).origin, "TANDA_URL");
+        addresses.apply_flag(Protocol::Fila, Source::FlagBefore, Some("b:1".to_owned()));
+        assert_eq!(addresses.of(Protocol::Fila).origin, "--addr");
+        assert_eq!(above(&addresses, Protocol::Amaquet), ["--addr"]);
+        for (given, complete) in [
+            ("https://u:p@c/", "https://u:p@c:443"),
+            ("http://[::1]", "http://[::1]:80"),
+            ("http://c:1", "http://c:1"),
+        ] {
+            addresses.apply_url(Source::FlagAfter, Some(given.to_owned()));
+            assert_eq!(addresses.of(Protocol::Fila).text, complete);
+            assert!(above(&addresses, Protocol::Amaquet).is_empty());
+        }
     }
 
     #[test]

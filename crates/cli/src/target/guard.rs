@@ -34,7 +34,7 @@ impl Guard {
     ) -> Self {
         Self {
             target: target.clone(),
-            needed: target.addresses.of(protocol),
+            needed: target.address_of(protocol),
             credentials,
             passed: OnceCell::new(),
         }
@@ -52,7 +52,12 @@ impl Guard {
     }
 
     async fn compare_all(&self) -> Result<(), Failure> {
-        let (needed, flag) = (&self.needed, self.needed.protocol.flag());
+        let needed = &self.needed;
+        let flag = if needed.is_url() {
+            "--url"
+        } else {
+            needed.protocol.flag()
+        };
         for named in self.target.addresses.above(needed) {
             let advice = format!("pass that broker's address with {flag} after the command");
             return Err(match self.is_same_broker(named).await {

@@ -8,7 +8,7 @@ use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::frame::PayloadTooLarge;
 
 use crate::shared_error;
-use crate::tls::{self, TlsError};
+use crate::tls::TlsError;
 
 /// An error from the server that rejects a request or ends a subscription or connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -177,7 +177,7 @@ impl ConnectError {
     #[must_use]
     pub fn retryable(&self) -> bool {
         match self {
-            Self::Io(error) => tls::problem(error).is_none(),
+            Self::Io(error) => shared_error::is_retryable(error),
             Self::TimedOut { .. } => true,
             Self::Refused(refusal) => refusal.retryable(),
             Self::Tls(_)

@@ -18,7 +18,8 @@ pub trait Dial: Send + 'static {
     /// The stream it opens.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
 
-    /// Opens a stream. Called for the first connection and for each reconnect.
+    /// Opens a stream. Called for the first connection and for each reconnect. The client stops
+    /// reconnecting after an error from `io::Error::new(ErrorKind::PermissionDenied, ..)`.
     fn dial(&mut self) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 }
 

@@ -9,7 +9,7 @@ use tanda_wire::firemq::frame::FrameTooLarge;
 use tanda_wire::firemq::{ReplyCode, UrlError};
 
 use crate::shared_error;
-use crate::tls::{self, TlsError};
+use crate::tls::TlsError;
 
 /// An error from the server that rejects a request or message, or ends a subscription or
 /// connection.
@@ -215,7 +215,7 @@ impl ConnectError {
     #[must_use]
     pub fn retryable(&self) -> bool {
         match self {
-            Self::Io(error) => tls::problem(error).is_none(),
+            Self::Io(error) => shared_error::is_retryable(error),
             Self::TimedOut { .. } => true,
             // A server whose write-ahead log failed recovers when it restarts.
             Self::Refused(refusal) => {

@@ -1,7 +1,10 @@
-//! Client for the broker's HTTP API, used for operations that Fila lacks.
+//! Client for the broker's HTTP API.
 //!
 //! Each request has its own connection, timeout and size limit. It uses hyper, which the server
 //! already links.
+
+mod address;
+mod upgrade;
 
 use std::{fmt, io, sync::Arc, time::Duration};
 use tanda_api::RabbitError;
@@ -14,6 +17,7 @@ use hyper::{
     body::Incoming,
     client::conn::http1,
     header::{self, HeaderValue},
+    http::request,
 };
 use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -21,7 +25,6 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tanda_api::{ErrorResponse, definitions::ImportReport, partial};
 use tanda_client::Tls;
-use tanda_text::{Endpoint, redact_url};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -36,6 +39,8 @@ use crate::{
     note::note,
     target::Guard,
 };
+pub(crate) use address::HttpAddress;
+pub(crate) use upgrade::UpgradeDial;
 
 /// Covers connecting and the response. The server's own timeout is 10 s.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -49,47 +54,6 @@ pub(crate) struct HttpClient {
     guard: Option<Arc<Guard>>,
     /// Covers connecting and the response.
     pub(crate) timeout: Duration,
-}
-
-/// A parsed HTTP address.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HttpAddress {
-    pub(crate) is_encrypted: bool,
-    /// `host:port`.
-    pub(crate) authority: String,
-}
-
-impl HttpAddress {
-    /// Parses `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`. Also returns any
-    /// `user:password`.
-    pub(crate) fn parse(url: &str) -> Result<(Self, Option<&str>), String> {
-        let wrong = |problem: &str| {
-            let url = redact_url(url);
-            format!("cannot use the HTTP address {url:?}: {problem}; expected http://HOST:PORT")
-        };
-        let endpoint = Endpoint::parse(url).map_err(|error| wrong(&error.to_string()))?;
-        let is_encrypted = match endpoint.scheme.as_deref() {
-            None | Some("http" | "tcp") => false,
-            Some("https") => true,
-            Some(_) => return Err(wrong("the scheme is neither http nor https")),
-        };
-        if !endpoint.path.is_empty() {
-            return Err(wrong("it has a path (a / in a password is written %2F)"));
-        }
-        if endpoint.port.is_none() {
-            return Err(wrong("the port is missing"));
-        }
-        let address = Self {
-            is_encrypted,
-            authority: endpoint.connect_address(),
-        };
-        Ok((address, endpoint.userinfo))
-    }
-
-    fn host(&self) -> &str {
-        let host = self.authority.rsplit_once(':');
-        host.map_or(self.authority.as_str(), |(host, _)| host)
-    }
 }
 
 impl HttpClient {
@@ -187,17 +151,14 @@ impl HttpClient {
         take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), Failure> {
         self.check_broker().await?;
-        let begun = timeout(self.timeout, self.begin(Method::GET, path, None));
+        let begun = timeout(self.timeout, self.begin(Request::get(path), None));
         let (response, connection) = begun
             .await
             .unwrap_or(Err(TransportError::TimedOut(self.timeout)))
             .map_err(|cause| self.unreachable(&cause))?;
         let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
-            let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-            let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-            let value = serde_json::from_slice(&body).unwrap_or_default();
-            return Err(refusal(head.status, &value));
+            return Err(refusal(head.status, &error_body(body).await));
         }
         loop {
             let next = timeout(self.timeout, body.frame()).await;
@@ -288,7 +249,8 @@ impl HttpClient {
         path: &str,
         request_body: Option<&Value>,
     ) -> Result<Response<Bytes>, TransportError> {
-        let (response, connection) = self.begin(method, path, request_body).await?;
+        let request = Request::builder().method(method).uri(path);
+        let (response, connection) = self.begin(request, request_body).await?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, RESPONSE_BYTES_MAX);
         let body = body
@@ -304,13 +266,13 @@ impl HttpClient {
     /// body is read.
     async fn begin(
         &self,
-        method: Method,
-        path: &str,
+        request: request::Builder,
         request_body: Option<&Value>,
     ) -> Result<(Response<Incoming>, JoinHandle<hyper::Result<()>>), TransportError> {
         let stream = TcpStream::connect(&self.address.authority)
             .await
             .map_err(TransportError::Connect)?;
+        stream.set_nodelay(true).map_err(TransportError::Connect)?;
         let (mut sender, connection) = match &self.tls {
             None => start_http(stream).await?,
             Some(tls) => {
@@ -318,10 +280,7 @@ impl HttpClient {
                 start_http(stream.map_err(TransportError::Connect)?).await?
             }
         };
-        let mut request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(header::HOST, &self.address.authority);
+        let mut request = request.header(header::HOST, &self.address.authority);
         if let Some(credentials) = &self.credentials {
             let value = HeaderValue::from_bytes(&authorization(credentials));
             let mut value = value.map_err(TransportError::http)?;
@@ -346,8 +305,8 @@ impl HttpClient {
 
     fn unreachable(&self, cause: &TransportError) -> Failure {
         Failure::Refused(format!(
-            "cannot reach the HTTP API at {}: {cause}; {IS_IT_RUNNING} --http URL (or \
-             TANDA_HTTP) sets another address",
+            "cannot reach the HTTP API at {}: {cause}; {IS_IT_RUNNING} --url URL (or \
+             TANDA_URL) sets another address",
             self.address.authority
         ))
     }
@@ -358,7 +317,7 @@ impl HttpClient {
 pub(crate) fn decode<T: DeserializeOwned>(response: &Value) -> Result<T, Failure> {
     T::deserialize(response).map_err(|error| {
         Failure::Refused(format!(
-            "cannot read the response of the HTTP API: {error}; check that --http names a Tanda \
+            "cannot read the response of the HTTP API: {error}; check that the URL names a Tanda \
              broker of this version"
         ))
     })
@@ -384,7 +343,14 @@ where
     let (sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
         .map_err(TransportError::http)?;
-    Ok((sender, tokio::spawn(connection)))
+    Ok((sender, tokio::spawn(connection.with_upgrades())))
+}
+
+/// Null unless the body is JSON.
+async fn error_body(body: Incoming) -> Value {
+    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+    let body = body.map(|body| body.to_bytes()).unwrap_or_default();
+    serde_json::from_slice(&body).unwrap_or_default()
 }
 
 /// Converts an error body of either format to a failure.
@@ -461,34 +427,6 @@ mod tests {
     };
 
     use super::*;
-
-    #[test]
-    fn an_address_is_a_url_or_host_and_port() {
-        let urls = [
-            ("http://127.0.0.1:15672", false, "127.0.0.1"),
-            ("http://localhost:80/", false, "localhost"),
-            ("0.0.0.0:9", false, "127.0.0.1"),
-            ("[::1]:9", false, "[::1]"),
-            ("https://a.example:443", true, "a.example"),
-        ];
-        for (url, is_encrypted, host) in urls {
-            let (address, _) = HttpAddress::parse(url).unwrap();
-            assert_eq!((address.is_encrypted, address.host()), (is_encrypted, host));
-        }
-        let bad = [
-            "",
-            "ftp://a:1",
-            "http://a",
-            "http://127.0.0.1:b",
-            "http://:1",
-            "http://a b:1",
-            "a/b:1",
-        ];
-        for url in bad {
-            let error = HttpAddress::parse(url).unwrap_err();
-            assert!(error.contains(&format!("{url:?}")), "{error}");
-        }
-    }
 
     #[tokio::test]
     async fn a_stalled_download_times_out() {
