@@ -34,12 +34,13 @@ pub(super) enum Kind {
     Extend,
 }
 
-impl From<Kind> for Forbidden {
-    fn from(kind: Kind) -> Self {
-        match kind {
-            Kind::Ack => Self::Ack,
-            Kind::Nack => Self::Nack,
-            Kind::Extend => Self::Extension,
+impl Kind {
+    /// `ms` is the time of an item of [`Settle::items`].
+    pub(super) fn forbidden(self, ms: Option<u64>) -> Forbidden {
+        match self {
+            Self::Ack => Forbidden::Ack,
+            Self::Nack => Forbidden::Nack,
+            Self::Extend => Forbidden::Extension(ms.unwrap_or(0)),
         }
     }
 }

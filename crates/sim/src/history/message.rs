@@ -186,10 +186,12 @@ impl MessageFacts {
         }
     }
 
-    /// Records the new lease expiry of an extension, or `None` if it had no effect.
-    pub(crate) fn answer_extension(&mut self, sent: Sending, end: Option<Millis>) {
-        let open = |extend: &ExtendSend| {
-            (extend.sent_at, extend.is_main) == (sent.at, sent.is_main) && extend.answer.is_none()
+    /// Records the new lease expiry of an extension, or `None` if it had no effect. Extensions of
+    /// one millisecond may be answered in any order, so their lengths identify them.
+    pub(crate) fn answer_extension(&mut self, sent: Sending, by_ms: u64, end: Option<Millis>) {
+        let open = |it: &ExtendSend| {
+            (it.sent_at, it.is_main, it.by_ms) == (sent.at, sent.is_main, by_ms)
+                && it.answer.is_none()
         };
         let Some(index) = self.extensions.iter().position(open) else {
             return;
@@ -231,4 +233,47 @@ impl MessageFacts {
 /// When a message with this id was stored.
 pub(crate) fn enqueued_at(id: u128) -> Millis {
     Millis(u64::try_from(id >> 80).unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_order_of_responses_does_not_change_the_end_of_a_lease() {
+        let (at, is_main) = (Millis(100), true);
+        let holding = Holding {
+            leased_at: Millis(50),
+            expires_at: Millis(5_000),
+            forgotten_at: None,
+            redrives: 0,
+            is_main,
+        };
+        let responses = [
+            (2_000, Some(Millis(2_110))),
+            (900, Some(Millis(1_020))),
+            (2_200, None),
+        ];
+        for order in [
+            [0, 1, 2],
+            [0, 2, 1],
+            [1, 0, 2],
+            [1, 2, 0],
+            [2, 0, 1],
+            [2, 1, 0],
+        ] {
+            let mut message = MessageFacts::new(0);
+            let sends = responses.map(|(by_ms, _)| ExtendSend {
+                sent_at: at,
+                is_main,
+                by_ms,
+                answer: None,
+            });
+            message.extensions.extend(sends);
+            for (by_ms, end) in order.map(|it| responses[it]) {
+                message.answer_extension(Sending { at, is_main }, by_ms, end);
+            }
+            assert_eq!(message.released_min(&holding), Millis(1_020), "{order:?}");
+        }
+    }
 }

@@ -12,12 +12,12 @@ pub(crate) enum Settled {
     Ack,
     /// A nack with its retry delay in milliseconds.
     Nack(Option<u64>),
-    /// The new end of the lease.
-    Extended(Millis),
+    /// The length of an extension in milliseconds, and the new end of the lease.
+    Extended(u64, Millis),
     /// An ack or nack that had no effect.
     RefusedSettle,
-    /// An extension that had no effect.
-    RefusedExtension,
+    /// An extension of this length that had no effect.
+    RefusedExtension(u64),
 }
 
 /// The kind of a forbidden settlement.
@@ -25,7 +25,7 @@ pub(crate) enum Settled {
 pub(crate) enum Forbidden {
     Ack,
     Nack,
-    Extension,
+    Extension(u64),
 }
 
 impl History {
@@ -98,9 +98,11 @@ impl History {
                     message.retry_floor = Some((now, sent_at.after_ms(ms), settle.redrives));
                 }
             }
-            Settled::Extended(ends_at) => message.answer_extension(sent, Some(ends_at)),
+            Settled::Extended(by_ms, ends_at) => {
+                message.answer_extension(sent, by_ms, Some(ends_at))
+            }
             Settled::RefusedSettle => message.refuse_settle(sent),
-            Settled::RefusedExtension => message.answer_extension(sent, None),
+            Settled::RefusedExtension(by_ms) => message.answer_extension(sent, by_ms, None),
         }
     }
 
@@ -114,7 +116,7 @@ impl History {
     ) {
         self.counts.forbidden += 1;
         let settled = match kind {
-            Forbidden::Extension => Settled::RefusedExtension,
+            Forbidden::Extension(by_ms) => Settled::RefusedExtension(by_ms),
             Forbidden::Ack | Forbidden::Nack => Settled::RefusedSettle,
         };
         self.on_settled(now, sent_at, &held, settled);

@@ -88,7 +88,7 @@ impl Consumer {
             if is_forbidden(cx, right, *code)? {
                 let (at, held) = (settle.sent_at, held.clone());
                 cx.history
-                    .on_settle_forbidden(cx.now, at, held, kind.into());
+                    .on_settle_forbidden(cx.now, at, held, kind.forbidden(*retry_after_ms));
                 continue;
             }
             let settled = match (*code, kind) {
@@ -105,16 +105,17 @@ impl Consumer {
     fn on_extended(&mut self, frame: &Incoming, cx: &mut Cx<'_>) -> Check {
         let answer = ExtendLeaseResult::decode(&frame.body).map_err(bad(frame))?;
         let settle = self.answered(frame, Kind::Extend, answer.results.len())?;
-        for (((held, _), right), result) in settle.each().zip(&answer.results) {
+        for (((held, by_ms), right), result) in settle.each().zip(&answer.results) {
             if is_forbidden(cx, right, result.error_code)? {
                 let (at, held) = (settle.sent_at, held.clone());
-                let kind = Kind::Extend.into();
+                let kind = Kind::Extend.forbidden(*by_ms);
                 cx.history.on_settle_forbidden(cx.now, at, held, kind);
                 continue;
             }
+            let by_ms = by_ms.unwrap_or(0);
             let settled = match (result.error_code, result.lease_expires_at_ms) {
-                (ErrorCode::Ok, end) => Settled::Extended(Millis(end)),
-                (ErrorCode::MessageNotFound, _) => Settled::RefusedExtension,
+                (ErrorCode::Ok, end) => Settled::Extended(by_ms, Millis(end)),
+                (ErrorCode::MessageNotFound, _) => Settled::RefusedExtension(by_ms),
                 (code, _) => return Err(protocol::unexpected("extend", code)),
             };
             on_settled(cx, &settle, held, settled)?;
@@ -158,8 +159,8 @@ impl Consumer {
             return Err(protocol::stray(Opcode::Error, request_id));
         };
         if error.error_code == ErrorCode::Unauthorized {
-            for (held, _) in settle.items {
-                let (at, kind) = (settle.sent_at, settle.kind.into());
+            for (held, ms) in settle.items {
+                let (at, kind) = (settle.sent_at, settle.kind.forbidden(ms));
                 cx.history.on_settle_forbidden(cx.now, at, held, kind);
             }
         }
@@ -186,7 +187,10 @@ impl Consumer {
 
 fn on_settled(cx: &mut Cx<'_>, settle: &Settle, held: &Held, settled: Settled) -> Check {
     late_settlements::on_open(cx.history, settle.conn, settle.sent_at)?;
-    if !matches!(settled, Settled::RefusedSettle | Settled::RefusedExtension) {
+    if !matches!(
+        settled,
+        Settled::RefusedSettle | Settled::RefusedExtension(_)
+    ) {
         late_settlements::on_accepted(cx.history, cx.now, settle.conn, settle.sent_at, held)?;
     }
     cx.trace
