@@ -82,6 +82,9 @@ pub(crate) struct Copy {
     pub(crate) holder: Option<Holder>,
     /// The queue that last delivered the copy.
     pub(crate) place: String,
+    /// The queue of each unsettled delivery, by connection and delivery tag. A delivery that is
+    /// read late changes `place`, but not the queue that another consumer settles in.
+    pub(crate) sources: BTreeMap<(u64, u64), String>,
     /// The queue and dead-letter count of each delivery, with the tag of the next message
     /// published.
     pub(crate) delivered: BTreeMap<(String, u64), usize>,
@@ -95,6 +98,14 @@ pub(crate) struct Copy {
     pub(crate) went: Option<u64>,
     /// The queue that delivered the copy during the final drain.
     pub(crate) drained: Option<String>,
+}
+
+impl Copy {
+    pub(super) fn on_delivered(&mut self, queue: &str, holder: Option<Holder>) {
+        queue.clone_into(&mut self.place);
+        self.sources
+            .extend(holder.map(|it| ((it.conn, it.delivery_tag), queue.to_owned())));
+    }
 }
 
 /// Publishes and acknowledgements that take effect together.

@@ -31,7 +31,7 @@ impl Amqp {
         if is_late {
             let copy = self.copies.entry(id).or_default();
             copy.holder = copy.holder.or(message.holder);
-            copy.place.clone_from(&message.queue);
+            copy.on_delivered(&message.queue, message.holder);
             return Ok(());
         }
         deaths::on_delivery(self, now, message)?;
@@ -55,7 +55,7 @@ impl Amqp {
         copy.delivered.insert(visit, next);
         copy.deaths = copy.deaths.max(message.deaths());
         copy.holder = message.holder;
-        copy.place.clone_from(&message.queue);
+        copy.on_delivered(&message.queue, message.holder);
         copy.may_be_gone |= message.holder.is_none();
         if is_draining {
             copy.drained = Some(message.queue.clone());

@@ -26,13 +26,17 @@ impl Amqp {
         // The delivery may have timed out and gone to another consumer.
         let is_holder = |it: Holder| (it.conn, it.delivery_tag) == held;
         copy.holder = copy.holder.filter(|it| !is_holder(*it));
+        let source = copy
+            .sources
+            .remove(&held)
+            .unwrap_or_else(|| copy.place.clone());
         match settlement {
             Settlement::Ack => copy.may_be_gone = true,
             Settlement::Requeue => self.counts.requeued += 1,
             Settlement::Reject => {
-                let queue = queues.get(&copy.place);
+                let queue = queues.get(&source);
                 let has_dead = queue.is_some_and(|it| it.draw.keeps_dead());
-                copy.rejects += u64::from(copy.place == id.1);
+                copy.rejects += u64::from(source == id.1);
                 copy.may_be_gone |= !has_dead;
             }
         }
@@ -183,5 +187,45 @@ impl Amqp {
     pub(crate) fn outlives(&self, (tag, queue): &CopyId) -> bool {
         let is_persistent = self.sent.get(*tag).is_some_and(|it| it.is_persistent);
         is_persistent && self.queues.get(queue).is_some_and(|it| it.draw.durable)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{AmqpQueue, QueueDraw};
+    use super::*;
+
+    #[test]
+    fn a_rejection_acts_in_the_queue_of_its_own_delivery() {
+        for queues in [["q", "q.dead"], ["q.dead", "q"]] {
+            for (rejecter, source) in (0..).zip(queues) {
+                let (mut history, id) = (Amqp::default(), (0, "q".to_owned()));
+                for (conn, queue) in (0..).zip(queues) {
+                    let dead_key = (queue == "q").then(|| "q.dead".to_owned());
+                    let draw = QueueDraw {
+                        dead_key,
+                        ..QueueDraw::default()
+                    };
+                    history
+                        .queues
+                        .insert(queue.to_owned(), AmqpQueue::new(draw));
+                    let holder = Holder {
+                        conn,
+                        delivery_tag: 1,
+                        since: Millis(0),
+                        is_unsure: false,
+                    };
+                    history
+                        .copies
+                        .entry(id.clone())
+                        .or_default()
+                        .on_delivered(queue, Some(holder));
+                }
+                history.on_settle_sent(&id, (rejecter, 1), Settlement::Reject);
+                let copy = &history.copies[&id];
+                assert_eq!(copy.may_be_gone, source == "q.dead", "{queues:?}");
+                assert_eq!(copy.rejects, u64::from(source == "q"), "{queues:?}");
+            }
+        }
     }
 }
