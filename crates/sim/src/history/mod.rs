@@ -16,7 +16,7 @@ mod settled;
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{Engine, Millis, QueueRequest, Request};
+use tanda_engine::{AdminRequest, Engine, GroupRequest, Millis, QueueRequest, Request};
 use tanda_wire::fila::delivery::DeliveryMessage;
 
 use crate::coverage::CheckCounter;
@@ -171,6 +171,14 @@ impl History {
             return;
         };
         let since = self.placements.on_request(now, reply.conn.0 & CONN_BITS);
+        if let Request::Admin {
+            request: AdminRequest::Group(request),
+            ..
+        } = request
+            && let GroupRequest::Call(call) = &**request
+        {
+            self.amqp.on_call(reply, call);
+        }
         if let Request::Queue(_, QueueRequest::Transaction(batch, _)) = request {
             // A connection divides a transaction by the groups that it remembers.
             self.amqp

@@ -145,6 +145,7 @@ impl World {
             if has_groups {
                 checked = self.cluster.on_committed(self.now, GroupId::META, events);
                 self.history.amqp.on_committed(events);
+                self.history.amqp.on_meta_committed(events);
             }
         });
         checked?;

@@ -75,6 +75,8 @@ pub(crate) struct Copy {
     pub(crate) may_be_deleted: bool,
     /// Its group has committed it as a dead letter, for a target that exists and stays.
     pub(crate) is_relayed: bool,
+    /// The meta group has confirmed that the target has stored the dead letter.
+    pub(crate) has_arrived: bool,
     /// The broker has processed an acknowledgement, and no crash has undone it.
     pub(crate) is_gone: bool,
     /// The acknowledgement is also durable.

@@ -1,6 +1,9 @@
 //! Records what the checks need to know of the traffic between groups.
 
-use tanda_engine::{AdminReply, CallProbe, ConnId, Content, Event, GroupReply, PublishBatch};
+use tanda_engine::call::{Address, Call, CallKind, Fate, Return, ReturnKind};
+use tanda_engine::{
+    AdminReply, CallProbe, ConnId, Content, Event, GroupReply, PublishBatch, ReplyTo,
+};
 
 use super::{Amqp, CopyId, Dead, Presence, Tx, tag_of};
 use crate::history::QueueGroups;
@@ -26,6 +29,41 @@ impl Amqp {
         }
     }
 
+    /// Remembers the dead letters of a call to the meta group until its reply.
+    pub(crate) fn on_call(&mut self, reply: ReplyTo, call: &Call) {
+        let CallKind::Relay(letters) = &call.0 else {
+            return;
+        };
+        let ids = letters.iter().map(|it| {
+            let Address::Exchange { source, .. } = &it.address else {
+                return None;
+            };
+            let tag = tag_in(Content::new(it.message.form, &it.message.content))?;
+            Some((tag, source.clone()))
+        });
+        self.relays
+            .insert((reply.conn.0, reply.token), ids.collect());
+    }
+
+    /// Follows the meta group's replies to those calls.
+    pub(crate) fn on_meta_committed(&mut self, events: &[(ConnId, Event)]) {
+        for (conn, event) in events {
+            if let Event::Admin { token, reply } = event
+                && let AdminReply::Group(reply) = &**reply
+                && let GroupReply::Return(Return(ReturnKind::Relayed(fates))) = &**reply
+                && let Some(ids) = self.relays.remove(&(conn.0, *token))
+            {
+                let stored = ids
+                    .into_iter()
+                    .zip(fates)
+                    .filter(|it| *it.1 == Fate::Stored);
+                for id in stored.filter_map(|it| it.0) {
+                    self.copies.entry(id).or_default().has_arrived = true;
+                }
+            }
+        }
+    }
+
     fn has_lasting_target(&self, queue: &str) -> bool {
         let draw = self.queues.get(queue).map(|it| &it.draw);
         let draw = draw.filter(|it| it.dead == Some(Dead::Stay) && it.keeps_dead() && !it.is_lossy);
@@ -40,10 +78,10 @@ impl Amqp {
             .queues
             .get(&id.1)
             .is_none_or(|it| it.draw.is_ephemeral());
-        self.copies
-            .get(id)
-            .is_some_and(|it| it.is_relayed && !it.may_be_gone)
-            && !(may_be_deleted && self.has_failed_disk)
+        let may_be_dropped = may_be_deleted && self.has_failed_disk;
+        self.copies.get(id).is_some_and(|it| {
+            it.is_relayed && !it.may_be_gone && (it.has_arrived || !may_be_dropped)
+        })
     }
 
     /// Records the groups of the queues when an engine handles a part of a transaction.

@@ -79,6 +79,8 @@ pub(crate) struct Amqp {
     pub(crate) sent: Vec<Published>,
     pub(crate) copies: BTreeMap<CopyId, Copy>,
     pub(crate) txs: Vec<Tx>,
+    /// The dead letters of unanswered calls to the meta group, by connection and token.
+    relays: BTreeMap<(u64, u32), Vec<Option<CopyId>>>,
     /// The newest message confirmed since the last crash that is known to be on disk.
     pub(crate) proven: Option<usize>,
     /// Crashes so far.
