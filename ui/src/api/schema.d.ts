@@ -3235,6 +3235,7 @@ export interface paths {
                         }[];
                         is_superadmin?: boolean;
                         name?: string;
+                        vhost?: string | null;
                     };
                 };
             };
@@ -4676,6 +4677,7 @@ export interface components {
             is_superadmin: boolean;
             key_id: string;
             name: string;
+            vhost?: string | null;
         };
         Backoff: ("none" | "fixed" | "exponential") | string;
         Binding: {
@@ -4865,6 +4867,7 @@ export interface components {
         CreatedKey: {
             key: string;
             key_id: string;
+            vhost?: string | null;
         };
         DeadLetter: {
             error: string | null;

@@ -18,7 +18,7 @@ export function ApiKeys() {
   return (
     <Page
       title="API keys"
-      subtitle={`Grants apply to names in the virtual host ${account().grants_vhost}`}
+      subtitle={`The grants of an unbound key apply in the virtual host ${account().grants_vhost}`}
       actions={<Create />}
     >
       <PagedTable
@@ -38,6 +38,10 @@ export function ApiKeys() {
                 <p class="muted small">{it.key_id}</p>
               </>
             ),
+          },
+          {
+            label: "Virtual host",
+            cell: (it) => it.vhost ?? <span class="muted">not bound</span>,
           },
           { label: "Grants", cell: (it) => <Grants of={it} /> },
           { label: "Created", minor: true, cell: (it) => <Time at={it.created_at_ms} /> },
@@ -118,6 +122,7 @@ function Create() {
       is_superadmin: values.has("superadmin"),
       expires_at_ms: days && Date.now() + days * DAY_MS,
       grants: grantsOf(values),
+      vhost: values.text("vhost") || undefined,
     };
     const { key } = await send("post", "/api/tanda/keys", {}, { body });
     return (
@@ -139,6 +144,7 @@ function Create() {
     <Action label="Create key" submit="Create" title="Create an API key" run={run} primary>
       <div class="fields">
         <Input name="name" label="Name" required />
+        <Input name="vhost" label="Bind to virtual host" placeholder="not bound" />
         <Input name="days" label="Lifetime in days" type="number" placeholder="no limit" />
       </div>
       <GrantFields />

@@ -82,7 +82,7 @@ function Delete({ name }: { name: string }) {
     <Action label="Delete" title={`Delete ${name}?`} run={run} danger>
       <p>
         Deleting a virtual host removes all its queues, messages, exchanges, policies and stored
-        keys, and closes its connections. You cannot undo this.
+        keys, revokes the API keys bound to it, and closes its connections. You cannot undo this.
       </p>
       <Input name="name" label="Type its name to confirm" required />
     </Action>
