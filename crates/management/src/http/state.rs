@@ -67,6 +67,8 @@ pub(super) struct ApiState {
     pub(super) scan_limiter: ScanLimiter,
     /// Scrapes of a cluster hold it in turn, so that they see each counter in order.
     pub(super) counter_history: Arc<Mutex<CounterHistory>>,
+    /// The same for bound keys, whose scrapes must not delay an operator's.
+    pub(super) tenant_counter_history: Arc<Mutex<CounterHistory>>,
     pub(super) connection_lists: ListLimit,
     pub(super) history: History,
 }
@@ -80,6 +82,7 @@ impl ApiState {
             sessions: Sessions::default(),
             scan_limiter: ScanLimiter::default(),
             counter_history: Arc::default(),
+            tenant_counter_history: Arc::default(),
             connection_lists: ListLimit::default(),
             history: History::default(),
         }

@@ -51,7 +51,10 @@ async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
     broker::build(&mut families);
     let view = super::cluster::view(&state);
     // A single node has one engine, whose counters need no history.
-    let history = view.as_ref().map(|_| Arc::clone(&state.counter_history));
+    let history = view.as_ref().map(|_| match sees_broker {
+        true => Arc::clone(&state.counter_history),
+        false => Arc::clone(&state.tenant_counter_history),
+    });
     let mut history = history.unwrap_or_default().lock_owned().await;
     // A failed log or a lost quorum refuses requests, and its alert needs the scrape to succeed.
     let top = match view {
