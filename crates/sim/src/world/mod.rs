@@ -25,6 +25,7 @@ mod restored;
 mod rounds;
 mod scripts;
 mod step;
+mod tenants;
 mod topology;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -179,6 +180,7 @@ struct World {
     purges: bool,
     policies: policies::PolicyOperator,
     quotas: quotas::QuotaOperator,
+    tenants: tenants::TenantOperator,
     /// Whether this run takes backups.
     backups: bool,
     backups_done: u64,
@@ -242,6 +244,7 @@ impl World {
             backups: schedule.one_in(3) && !has_keys,
             policies: policies::PolicyOperator::new(seed, is_small),
             quotas: quotas::QuotaOperator::new(seed),
+            tenants: tenants::TenantOperator::new(seed, is_small),
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),

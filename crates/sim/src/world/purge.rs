@@ -19,6 +19,9 @@ impl World {
     /// Reads the pending response or sends a request. Returns 0 if there was nothing to do.
     pub(super) fn step_http(&mut self) -> Result<usize, Violation> {
         if let Some(answer) = self.hosts.operated_mut().take_http_response() {
+            if let Some(check) = self.tenants.on_answer(&answer) {
+                return check.map(|()| 1);
+            }
             if self.on_browsed(&answer)? {
                 return Ok(1);
             }
@@ -53,6 +56,16 @@ impl World {
             .step(|it| self.hosts.operated_mut().send_http(it))
         {
             self.trace.event(self.now, "quota", 0, &[]);
+            return Ok(1);
+        }
+        if let Some(request) = self
+            .tenants
+            .step(|it| self.hosts.operated_mut().send_http(it))
+        {
+            if let AdminRequest::CreateBoundApiKey { new, .. } = request {
+                self.history.keys.unanswered.insert(new.name.clone());
+            }
+            self.trace.event(self.now, "tenant", 0, &[]);
             return Ok(1);
         }
         if !self.purges || !self.process.one_in(PURGE_OF) {
