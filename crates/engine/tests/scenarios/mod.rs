@@ -54,3 +54,4 @@ pub(crate) mod throttles;
 mod transactions;
 mod undelivered;
 mod users;
+mod vhost_scopes;

@@ -375,7 +375,8 @@ fn amaquet_uses_the_virtual_host_in_both_dialects() {
     own.ask(AUTH, &json!({"api_key": t.key})).result();
 
     let mut published = Amaquet::dial(t.api.server.address("amaquet-native"));
-    published.ask(AUTH, &json!({"api_key": t.key})).result();
+    published.send(AUTH, 1, &json!({"api_key": t.key}));
+    published.answer(1).result();
     let keys = published.ask(COMMAND, &json!({"command": "KEYS", "args": {}}));
     let keys = keys.result().to_string();
     assert!(keys.contains("mine") && !keys.contains("hidden"), "{keys}");

@@ -38,9 +38,9 @@ pub(crate) fn check(
     throttles.check(vhost, specs, 4 * config.limits.throttle_limits_max)
 }
 
-/// The qualified name of the throttle that a request for statistics means. The request has an exact,
-/// qualified or declared name, or `NAME@VHOST`. Of several throttles with a declared name, the one
-/// in Fila's virtual host wins, and then the one in the oldest virtual host.
+/// The qualified name of the throttle that a request for statistics means. The request has an
+/// exact, qualified or declared name, or `NAME@VHOST`. Of several throttles with a declared name,
+/// the one in Fila's virtual host wins, and then the one in the oldest virtual host.
 pub(crate) fn resolve(store: &QueueStore, throttles: &Throttles, requested: &str) -> String {
     if let Some(exact) = requested.strip_suffix(ThrottleName::SEPARATOR) {
         return exact.to_owned();

@@ -1,15 +1,18 @@
 //! A connection to a member of a cluster.
 
+use std::sync::Arc;
+
 use tanda_model::OwnState::{CatchingUp, Current, Stale};
 use tanda_model::{
     AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ClusterStatus, Event, Millis,
     NodeId, Outcome, OwnState, PublishResult, QueueEvent, QueueId, QueueStats, Rebalancing,
-    Request, SubRequest,
+    Request, SubRequest, VhostInfo,
 };
 use tanda_wire::fila::cluster::{
     DrainNode, DrainNodeResult, GetClusterStatus, GetClusterStatusResult, GetRoutes,
     GetRoutesResult, MoveQueueLeader, MoveQueueLeaderResult,
 };
+use tanda_wire::fila::config::GetConfig;
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::{HandshakeOk, Ping, Pong};
 use tanda_wire::fila::enqueue::{EnqueueItem, EnqueueResult};
@@ -24,6 +27,7 @@ use super::cluster::{inspected, queues};
 use super::{Peer, Seen, id, token};
 use crate::Session;
 use crate::test_cluster::view;
+use crate::test_replies::VHOST;
 
 impl Peer {
     fn sees(&mut self, leader: Option<u64>, state: OwnState) {
@@ -317,4 +321,27 @@ fn the_handshake_statistics_and_lists_name_the_nodes() {
     let seen = peer.replied(token, AdminReply::Stats(Ok(stats)));
     let stats: GetStatsResult<'_> = seen.decode();
     assert_eq!((stats.replication_count, stats.leader_node_id), (3, 2));
+}
+
+#[test]
+fn another_virtual_host_has_no_configuration_before_the_upgrade_is_finalized() {
+    let (mut peer, get) = (Peer::led_by(2), GetConfig { key: "k" });
+    peer.session = peer.session.in_vhost(VhostInfo {
+        id: VHOST,
+        name: "shop".to_owned(),
+    });
+    for version in [1, 2] {
+        let mut view = view(Some(2), Current);
+        Arc::make_mut(&mut view).version = version;
+        peer.session.on_cluster(peer.now, &view);
+        peer.call(version.into(), &get);
+    }
+    assert!(peer.frame().error().message.contains("cluster finalize"));
+    assert!(matches!(
+        peer.request(),
+        Request::Admin {
+            request: AdminRequest::VhostConfig(VHOST, _),
+            ..
+        }
+    ));
 }
