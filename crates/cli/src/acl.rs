@@ -8,12 +8,11 @@ use tanda_client::admin::{KeyAcl, Permission, PermissionKind};
 use crate::{
     failure::Failure,
     http_client::{decode, segment},
+    key::KEYS_PATH,
     output::{Output, printable},
     table::Table,
     target::{Target, TargetArgs},
 };
-
-const KEYS: &str = "/api/tanda/keys";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {
@@ -124,7 +123,7 @@ async fn read(args: GetArgs, before: TargetArgs) -> Result<(), Failure> {
 }
 
 async fn read_over_http(target: &Target, id: &str) -> Result<KeyAcl, Failure> {
-    let keys: Vec<ApiKey> = decode(&target.http()?.read(KEYS).await?)?;
+    let keys: Vec<ApiKey> = decode(&target.http()?.read(KEYS_PATH).await?)?;
     let key = keys.into_iter().find(|it| it.key_id == id).ok_or_else(|| {
         Failure::NotFound(format!(
             "no API key has the ID {id:?}; `tanda key list` shows all keys"
@@ -166,7 +165,7 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
     let listed = permissions.iter().map(grant_json).collect::<Value>();
     if target.has_url() {
-        let path = format!("{KEYS}/{}/grants", segment(&id));
+        let path = format!("{KEYS_PATH}/{}/grants", segment(&id));
         target
             .http()?
             .put(&path, &json!({"grants": listed}))

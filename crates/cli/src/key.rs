@@ -21,7 +21,7 @@ use crate::{
     timestamps,
 };
 
-const KEYS_PATH: &str = "/api/tanda/keys";
+pub(crate) const KEYS_PATH: &str = "/api/tanda/keys";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
@@ -38,8 +38,7 @@ pub(crate) enum KeyCommand {
 Only the secret is printed on standard output, so it can be redirected to a file:
   tanda key create worker --grant consume:orders > worker.key
 A key without grants can do nothing; `tanda acl set` replaces a key's grants.
-With --vhost, the key is bound: its connections use that virtual host, and see no other.
-With --user, an administrator creates the key over HTTP and needs no key for that.")]
+With --vhost, the key is bound: its connections use that virtual host, and see no other.")]
 pub(crate) struct CreateArgs {
     #[command(flatten)]
     key: NewKeyArgs,
@@ -97,7 +96,8 @@ async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
     let expiry = expiry(args.key.expires_in, timestamps::now_ms())?;
     // A key in the environment takes precedence over a user there, as for the other key commands.
     let has_key = !target.login.is_given() && target.api_key()?.is_some();
-    let (created, granted) = if vhost.is_some() || target.is_user() && !has_key {
+    let (created, granted) = if vhost.is_some() || target.has_url() || target.is_user() && !has_key
+    {
         let created = create_over_http(&target, &args.key, expiry, vhost.clone());
         (created.await?, Ok(()))
     } else {
@@ -239,7 +239,7 @@ async fn read_keys(target: &mut Target) -> Result<Vec<ApiKey>, Failure> {
     if let Some((api, vhost)) = target.http_if_available().await? {
         let response = api.read(KEYS_PATH).await;
         // HTTP prefers a user in the environment, who may have fewer permissions than the key.
-        if response.is_ok() || vhost.is_some() || target.login.is_given() {
+        if response.is_ok() || vhost.is_some() || target.has_url() || target.login.is_given() {
             let mut keys: Vec<ApiKey> = decode(&response?)?;
             keys.retain(|it| vhost.is_none() || it.vhost == vhost);
             return Ok(keys);
@@ -307,11 +307,15 @@ fn table(keys: &[ApiKey], now_ms: u64) -> Table {
 async fn revoke(args: RevokeArgs, before: TargetArgs) -> Result<(), Failure> {
     let id = args.id;
     let target = args.target.or(before);
-    let admin = target.connect().await?.admin();
-    admin
-        .revoke_api_key(&id)
-        .await
-        .map_err(|error| Failure::request(format!("revoke the key {id:?}"), &error))?;
+    if target.has_url() {
+        target
+            .http()?
+            .delete(&format!("{KEYS_PATH}/{}", segment(&id)))
+            .await?;
+    } else {
+        let revoked = target.connect().await?.admin().revoke_api_key(&id).await;
+        revoked.map_err(|error| Failure::request(format!("revoke the key {id:?}"), &error))?;
+    }
     let mut out = Output::new();
     if target.json {
         out.document(&json!({"key_id": id, "revoked": true}))?;

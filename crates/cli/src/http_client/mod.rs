@@ -369,12 +369,14 @@ fn refusal(status: StatusCode, value: &Value) -> Failure {
     }
     if error.code == "queue_not_found" {
         text.push_str("; `tanda queue list` shows all queues");
-    } else if !error.hint.is_empty() {
+    } else if !error.hint.is_empty() && status != StatusCode::UNAUTHORIZED {
         text.push_str("; ");
         text.push_str(&error.hint);
     }
     if status == StatusCode::UNAUTHORIZED {
-        text.push_str("; pass a valid --user and password, or an API key that the broker knows: ");
+        text.push_str(
+            "; pass a login in --url or with --user, or an API key that the broker knows: ",
+        );
         text.push_str(HOW_TO_GIVE);
     }
     if status == StatusCode::NOT_FOUND {
