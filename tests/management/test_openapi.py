@@ -20,6 +20,8 @@ SEGMENT = quote(NAME, safe="")
 
 # These need no credentials.
 OPEN = {"/api/tanda/health", "/api/tanda/session"}
+# It answers 426 to a plain request; the CLI's tests cover it.
+UPGRADE = "/api/tanda/upgrade"
 # A user without tags may call these, but must learn only about itself.
 OWN = {
     "/api/whoami": lambda body: body == {"name": NAME, "tags": []},
@@ -124,7 +126,8 @@ class Operations(unittest.TestCase):
         def check(method, path):
             if method == "get":
                 response = call(method, self.existing(path))
-                self.assertTrue(response.ok, response.text)
+                is_expected = response.status_code == 426 if path == UPGRADE else response.ok
+                self.assertTrue(is_expected, response.text)
                 self.assert_documented(method, path, response)
 
         self.each(check)
@@ -159,6 +162,7 @@ class Operations(unittest.TestCase):
                     self.assertTrue(is_harmless(response.json()), response.text)
                 else:
                     refusals = [403, 404] if method == "get" else [403]
+                    refusals = [426] if path == UPGRADE else refusals
                     self.assertIn(response.status_code, refusals, response.text)
 
         self.each(check)

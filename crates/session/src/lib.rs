@@ -9,6 +9,7 @@
 //!  socket bytes ◄── output   ◄─ on_event     ◄── engine
 //! ```
 
+mod actor;
 pub mod amaquet;
 pub mod amqp;
 mod amqp_family;
@@ -50,6 +51,7 @@ mod test_random;
 mod test_replies;
 mod unacked;
 
+pub use actor::Actor;
 pub use lease_guard::LeaseGuard;
 pub use lifecycle::Lifecycle;
 pub use permits::Permits;

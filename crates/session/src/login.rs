@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use core::fmt;
 
-use tanda_model::Subject;
+use tanda_model::{Subject, User};
 
 /// Whether clients of a protocol without users must present an API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -156,6 +156,34 @@ pub struct TopicAccess<'a> {
     pub permission: Permission,
 }
 
+/// What a user's tags allow. Each role includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// No management tag.
+    Messaging,
+    /// The tag `management` or `policymaker`.
+    Management,
+    /// The tag `monitoring`.
+    Monitoring,
+    /// The tag `administrator`.
+    Administrator,
+}
+
+impl Role {
+    /// The highest role that the user's tags give.
+    #[must_use]
+    pub fn of(user: &User) -> Self {
+        let roles = [
+            ("administrator", Self::Administrator),
+            ("monitoring", Self::Monitoring),
+            ("policymaker", Self::Management),
+            ("management", Self::Management),
+        ];
+        let found = roles.into_iter().find(|(tag, _)| user.has_tag(tag));
+        found.map_or(Self::Messaging, |(_, role)| role)
+    }
+}
+
 /// An authenticated user and its permissions.
 pub trait Identity: fmt::Debug + Send + Sync {
     /// The user's name, at most 255 bytes.
@@ -164,6 +192,11 @@ pub trait Identity: fmt::Debug + Send + Sync {
     /// The user or API key whose quota applies.
     fn subject(&self) -> Option<Subject> {
         None
+    }
+
+    /// The user's role, which counts only on connections of the HTTP listener.
+    fn role(&self) -> Role {
+        Role::Messaging
     }
 
     /// Whether every permission check below succeeds, so that callers can skip them.

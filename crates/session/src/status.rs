@@ -4,6 +4,8 @@ use bytes::Bytes;
 use tanda_model::Caller;
 use tanda_wire::amqp::{Table, Value};
 
+use crate::Actor;
+
 /// Maximum size of the client properties that a connection keeps, as an encoded field table.
 const CLIENT_PROPERTIES_BYTES_MAX: usize = 2048;
 
@@ -83,12 +85,16 @@ pub struct ChannelStatus {
 
 impl Status {
     /// The status of a connection that authenticates with an API key, if at all.
-    pub(crate) fn of_caller(caller: Option<&Caller>, vhost: &str) -> Self {
-        let key = caller.and_then(Caller::key);
+    pub(crate) fn of_caller(caller: Option<&Actor>, vhost: &str) -> Self {
+        let (user, mechanism) = match caller {
+            Some(Actor::User(identity, _)) => (identity.name().to_owned(), "HTTP"),
+            Some(Actor::Caller(Caller::Key(key))) => (key.id.to_string(), "API key"),
+            Some(Actor::Caller(Caller::Anyone)) | None => ("anonymous".to_owned(), ""),
+        };
         Self {
-            user: key.map_or_else(|| "anonymous".to_owned(), |key| key.id.to_string()),
+            user,
             vhost: vhost.to_owned(),
-            mechanism: if key.is_some() { "API key" } else { "" },
+            mechanism,
             ..Self::default()
         }
     }

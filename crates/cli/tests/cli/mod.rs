@@ -35,5 +35,7 @@ mod secrets;
 mod send;
 mod text_files;
 mod tls;
+pub(crate) mod url;
+mod url_access;
 mod users;
 mod vhosts;

@@ -12,7 +12,8 @@ use tanda_test_support::{TempDir, temp_path};
 
 use super::broker::{Broker, CommandOutput, run, tanda};
 
-const VARIABLES: [&str; 4] = ["TANDA_ADDR", "TANDA_HTTP", "TANDA_FIREMQ", "TANDA_AMAQUET"];
+pub(super) const VARIABLES: [&str; 4] =
+    ["TANDA_ADDR", "TANDA_HTTP", "TANDA_FIREMQ", "TANDA_AMAQUET"];
 const LISTENERS: [&str; 4] = ["fila", "http", "firemq", "amaquet"];
 const KEY: &str = "a-bootstrap-key-of-sufficient-length-0123456789";
 
@@ -52,7 +53,8 @@ fn no_command_uses_an_address_of_another_broker() {
     let (named, other) = (Mock::start(), Mock::start());
     let directory = TempDir::new();
     directory.write("1", "{}");
-    let (lines, mut wrong) = (command_lines(""), Vec::new());
+    let (paths, mut wrong) = (command_paths(""), Vec::new());
+    let lines: Vec<_> = paths.iter().flat_map(|it| command_lines(it)).collect();
     assert!(lines.len() > 60, "{lines:?}");
     for line in lines {
         let address = &named.address;
@@ -135,21 +137,31 @@ fn is_refused(ran: &CommandOutput) -> bool {
     ran.code == 2 && ran.err.contains("names another broker")
 }
 
-/// Every command below `path`, as the help lists them, with `1` for each required value.
-fn command_lines(path: &str) -> Vec<String> {
+/// Every command below `path` that connects, as the help lists them.
+pub(super) fn command_paths(path: &str) -> Vec<String> {
     if OFFLINE.contains(&path) || path.ends_with("help") {
         return Vec::new();
     }
+    let help = help(path);
+    let Some((_, list)) = help.split_once("\nCommands:\n") else {
+        return vec![path.to_owned()];
+    };
+    let entries = list.lines().map_while(|it| it.strip_prefix("  "));
+    let names = entries.filter_map(|it| it.split(' ').next().filter(|it| !it.is_empty()));
+    names
+        .flat_map(|name| command_paths(format!("{path} {name}").trim()))
+        .collect()
+}
+
+pub(super) fn help(line: &str) -> String {
     let mut command = tanda();
-    command.args(path.split_whitespace()).arg("-h");
-    let help = run(command, b"").out;
-    if let Some((_, list)) = help.split_once("\nCommands:\n") {
-        let entries = list.lines().map_while(|it| it.strip_prefix("  "));
-        let names = entries.filter_map(|it| it.split(' ').next().filter(|it| !it.is_empty()));
-        return names
-            .flat_map(|name| command_lines(format!("{path} {name}").trim()))
-            .collect();
-    }
+    command.args(line.split_whitespace()).arg("-h");
+    run(command, b"").out
+}
+
+/// The ways to run a command, with `1` for each required value.
+fn command_lines(path: &str) -> Vec<String> {
+    let help = help(path);
     let yes = if help.contains("--yes") { "--yes" } else { "" };
     if let Some((_, all)) = ARGUMENTS.iter().find(|it| it.0 == path) {
         return all.iter().map(|it| format!("{path} {it} {yes}")).collect();
@@ -161,13 +173,13 @@ fn command_lines(path: &str) -> Vec<String> {
 }
 
 /// Reports an identity for all protocols on one port, and records every other request.
-struct Mock {
-    address: String,
+pub(super) struct Mock {
+    pub(super) address: String,
     requests: Arc<Mutex<Vec<String>>>,
 }
 
 impl Mock {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let requests = Arc::<Mutex<Vec<String>>>::default();
         let recorded = Arc::clone(&requests);
         let address = serve(move |mut client, first| {
@@ -187,7 +199,7 @@ impl Mock {
         Self { address, requests }
     }
 
-    fn take_requests(&self) -> Vec<String> {
+    pub(super) fn take_requests(&self) -> Vec<String> {
         std::mem::take(&mut self.requests.lock().unwrap())
     }
 }
@@ -221,7 +233,9 @@ fn asks_identity(first: &[u8]) -> bool {
 }
 
 /// Passes each connection of a new port, and its first bytes, to `handle`. Returns the address.
-fn serve(handle: impl Fn(TcpStream, &[u8]) -> io::Result<()> + Send + 'static) -> String {
+pub(super) fn serve(
+    handle: impl Fn(TcpStream, &[u8]) -> io::Result<()> + Send + 'static,
+) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     thread::spawn(move || {

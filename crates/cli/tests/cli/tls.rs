@@ -1,8 +1,8 @@
 //! Commands over TLS: server verification, client certificates and error messages.
 
-use tanda_test_support::{TempDir, certificates::Authority, temp_path};
+use tanda_test_support::{BrokerProcess, TempDir, certificates::Authority, temp_path};
 
-use crate::cli::broker::{Broker, CommandOutput, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, run, serve, tanda};
 
 /// A folder with a CA and the broker and client certificates that it signed.
 struct Files {
@@ -61,6 +61,40 @@ fn fila_and_http_commands_use_tls() {
         .env("TANDA_CA", files.dir.join("ca.pem"));
     let ran = run(command, b"");
     assert_eq!(ran.code, 0, "{ran:?}");
+}
+
+#[test]
+fn a_url_cannot_bypass_tls_or_client_certificates() {
+    let files = Files::new();
+    let mut command = serve(&files.dir.join("data"));
+    command
+        .args(&files.serve_flags)
+        .args(["--no-fila", "--no-firemq", "--no-amaquet"]);
+    command.arg("--tls-client-ca").arg(files.dir.join("ca.pem"));
+    let broker = BrokerProcess::start(&mut command).unwrap();
+    let plain = format!("--url http://{}", broker.address("http"));
+    let tls = format!("--url https://{} --ca ca.pem", broker.address("http tls"));
+    for line in ["config list", "exchange declare x", "amaquet server.ping"] {
+        let ran = files.run(&format!("{line} {plain}"));
+        assert!(
+            ran.code == 1 && ran.err.contains("only over TLS"),
+            "{ran:?}"
+        );
+        assert_eq!(files.run(&format!("{line} {tls}")).code, 1);
+        let ran = files.run(&format!("{line} {tls} --cert client.pem --key client.key"));
+        assert_eq!(ran.code, 0, "{line}: {ran:?}");
+    }
+    // These need no upgrade.
+    for line in [
+        "key create k",
+        "key list",
+        "acl set k1 --none",
+        "acl get k1",
+        "key revoke k1",
+    ] {
+        let ran = files.run(&format!("{line} {plain}"));
+        assert_eq!(ran.code, 0, "{line}: {ran:?}");
+    }
 }
 
 #[test]

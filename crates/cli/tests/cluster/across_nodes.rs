@@ -10,6 +10,7 @@ use tanda_wire::amqp::queue;
 use tokio::time::timeout;
 
 use super::harness::Cluster;
+use crate::cli::url::Running;
 
 const DIRECT: &str = "amq.rabbitmq.reply-to";
 
@@ -39,6 +40,34 @@ fn an_exclusive_queue_belongs_to_its_connection_and_ends_with_its_node() {
     assert_eq!(owner.delivery().unwrap().body, "hello");
     cluster.kill(followers[0]);
     wait_for("the queue to be deleted", || other.declare("mine").ok());
+}
+
+#[test]
+fn a_consumer_with_a_url_stays_on_its_node_while_the_leader_changes() {
+    let mut cluster = Cluster::start();
+    cluster.retry(0, "cluster rebalance off");
+    cluster.retry(0, "queue create q");
+    let leader = cluster.leader_of("q");
+    let (own, next) = ((leader + 1) % 3, (leader + 2) % 3);
+    let url = format!("--url {}", cluster.node(own).http);
+    let received = cluster.file("received", "");
+    let mut command = cluster
+        .node(own)
+        .command(&format!("{url} consume q --exec"));
+    command.arg(format!("cat >> {received}"));
+    let _consumer = Running::start(command);
+    let deliver = |cluster: &Cluster, text: &str| {
+        cluster.retry(own, &format!("{url} send q {text}"));
+        wait_for(text, || {
+            std::fs::read_to_string(&received).unwrap().find(text)
+        });
+    };
+    deliver(&cluster, "forwarded");
+    cluster.retry(own, &format!("{url} cluster move q {}", cluster.id(next)));
+    deliver(&cluster, "moved");
+    cluster.kill(next);
+    deliver(&cluster, "elected");
+    cluster.assert_no_bug_logged();
 }
 
 #[tokio::test]

@@ -52,6 +52,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     store::routes,
     throttles::routes,
     routing::routes,
+    super::upgrade::routes,
     users::routes,
     vhosts::routes,
 ];

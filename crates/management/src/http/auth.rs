@@ -378,7 +378,7 @@ fn forbidden(action: &str) -> Problem {
 
 /// The credentials of a request. Both are `None` when the header is malformed.
 #[derive(Default)]
-struct Presented {
+pub(super) struct Presented {
     /// The user name of `Basic`, if any.
     user: Option<String>,
     secret: Option<String>,
@@ -386,13 +386,13 @@ struct Presented {
 
 impl Presented {
     /// Whether this is guest's default login, which any web page can know.
-    fn is_default_login(&self) -> bool {
+    pub(super) fn is_default_login(&self) -> bool {
         self.user.as_deref() == Some(GUEST) && self.secret.as_deref() == Some(GUEST)
     }
 }
 
 /// `None` when the request has no credentials.
-fn presented(headers: &HeaderMap) -> Option<Presented> {
+pub(super) fn presented(headers: &HeaderMap) -> Option<Presented> {
     let value = headers.get(header::AUTHORIZATION);
     let value = value.filter(|value| !value.is_empty())?;
     Some(read(value).unwrap_or_default())

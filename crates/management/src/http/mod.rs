@@ -57,6 +57,7 @@ mod store;
 mod tenant_requests;
 mod throttles;
 mod ui;
+mod upgrade;
 mod users;
 mod vhosts;
 
@@ -65,6 +66,7 @@ pub(crate) use json::config as queue_config;
 pub use problem::Problem;
 pub use serve::{HttpService, UpgradeEndpoint, UpgradedConnection};
 pub use state::{ApiDeps, Listener};
+pub use upgrade::{SessionEndpoint, SessionLogin, SessionUpgrade};
 
 use state::ApiState;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_engine::{ApiKey, Caller, Permission, Subject, User, VhostInfo};
-use tanda_session::login::{Identity, Permission as Wanted};
+use tanda_session::login::{Identity, Role};
 
 use super::{ApiState, credential::SessionCredential};
 
@@ -21,23 +21,15 @@ pub(super) enum Principal {
 }
 
 fn is_administrator(user: &User) -> bool {
-    user.has_tag("administrator")
+    Role::of(user) == Role::Administrator
 }
 
 fn has_monitoring_access(user: &User) -> bool {
-    is_administrator(user) || user.has_tag("monitoring")
+    Role::of(user) >= Role::Monitoring
 }
 
 fn can_use_http_api(user: &User) -> bool {
-    has_monitoring_access(user) || user.has_tag("management") || user.has_tag("policymaker")
-}
-
-const fn wanted(permission: Permission) -> Wanted {
-    match permission {
-        Permission::Produce => Wanted::Write,
-        Permission::Consume => Wanted::Read,
-        Permission::Admin => Wanted::Configure,
-    }
+    Role::of(user) >= Role::Management
 }
 
 impl Principal {
@@ -58,7 +50,7 @@ impl Principal {
                 caller.is_superadmin() || vhost == &**granted && caller.may(permission, queue)
             }
             Self::User { user, identity } => {
-                let may = identity.may(wanted(permission), vhost, queue);
+                let may = identity.may(permission.into(), vhost, queue);
                 is_administrator(user) || can_use_http_api(user) && may
             }
         }
@@ -72,7 +64,7 @@ impl Principal {
             }
             Self::User { user, identity } => {
                 let mut all = Permission::ALL.into_iter();
-                let may = all.any(|it| identity.may(wanted(it), vhost, name));
+                let may = all.any(|it| identity.may(it.into(), vhost, name));
                 has_monitoring_access(user) || can_use_http_api(user) && may
             }
         }

@@ -39,6 +39,7 @@ use super::{
     history, peers,
     problem::Problem,
     starting,
+    upgrade::{SessionEndpoint, SessionUpgrade},
 };
 
 /// Timeout for a request head, including the idle time between requests on a keep-alive connection.
@@ -52,6 +53,7 @@ pub struct HttpService {
     /// Built for the first request, which keeps a broker that gets none smaller.
     router: OnceLock<TowerToHyperService<Router>>,
     web_socket: Option<Box<dyn UpgradeEndpoint>>,
+    sessions: Box<dyn SessionEndpoint>,
 }
 
 /// A path at which a connection switches from HTTP to another protocol.
@@ -88,6 +90,7 @@ impl HttpService {
     pub fn start(
         deps: ApiDeps,
         web_socket: Option<Box<dyn UpgradeEndpoint>>,
+        sessions: Box<dyn SessionEndpoint>,
         tasks: &mut JoinSet<()>,
     ) -> Self {
         let state = Arc::new(ApiState::new(deps));
@@ -97,6 +100,7 @@ impl HttpService {
             state,
             router: OnceLock::new(),
             web_socket,
+            sessions,
         }
     }
 
@@ -145,6 +149,15 @@ impl HttpService {
             is_read: Arc::clone(&is_read),
         });
         let Ok(mut response) = self.router().call(request).await;
+        if let Some(upgrade) = response.extensions_mut().remove::<SessionUpgrade>() {
+            match self
+                .sessions
+                .accept(upgrade, Arc::clone(&conn.slot), self.state.stop.clone())
+            {
+                Ok(upgraded) => *conn.upgraded.lock() = Some(upgraded),
+                Err(problem) => response = problem.into_response(),
+            }
+        }
         // `hyper` may close a connection with an unread body without saying so, and the client's
         // next request on it would then fail.
         if !is_read.load(Ordering::Relaxed) {

@@ -45,7 +45,16 @@ impl fmt::Debug for Authenticated {
 }
 
 impl Authenticated {
-    pub(super) fn by_key(key: &Arc<ApiKey>, authenticator: &Authenticator) -> Self {
+    /// The login of a user whose password was verified. `is_default` marks guest's default one.
+    pub fn by_password(user: Arc<User>, is_default: bool, authenticator: &Authenticator) -> Self {
+        Self {
+            identity: authenticator.identity_of(&user),
+            credential: Credential::Password { user, is_default },
+        }
+    }
+
+    /// The login of an API key whose secret was verified.
+    pub fn by_key(key: &Arc<ApiKey>, authenticator: &Authenticator) -> Self {
         Self {
             identity: Arc::new(KeyIdentity::new(key, authenticator.vhost_of(key))),
             credential: Credential::Key(Arc::clone(key)),

@@ -168,10 +168,7 @@ impl Authenticator {
         if is_default && !self.allows_default_password(&self.newest().keys) {
             return Err(LoginError::Refused);
         }
-        Ok(Authenticated {
-            identity: self.identity_of(&user),
-            credential: Credential::Password { user, is_default },
-        })
+        Ok(Authenticated::by_password(user, is_default, self))
     }
 
     /// Returns the user if the password is correct.

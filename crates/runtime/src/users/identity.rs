@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tanda_engine::{Subject, User};
-use tanda_session::login::{Identity, Permission, TopicAccess};
+use tanda_session::login::{Identity, Permission, Role, TopicAccess};
 
 use super::pattern::{Pattern, topic_variables};
 
@@ -16,6 +16,7 @@ pub(super) struct UserIdentity {
     user: Arc<User>,
     vhosts: BTreeMap<Arc<str>, Allowed>,
     may_impersonate: bool,
+    role: Role,
 }
 
 /// The permissions in one virtual host.
@@ -50,6 +51,7 @@ impl UserIdentity {
         Self {
             vhosts: vhosts.collect(),
             may_impersonate: user.has_tag("impersonator"),
+            role: Role::of(user),
             user: Arc::clone(user),
         }
     }
@@ -71,6 +73,10 @@ impl Identity for UserIdentity {
 
     fn name(&self) -> &str {
         &self.user.name
+    }
+
+    fn role(&self) -> Role {
+        self.role
     }
 
     fn may_impersonate(&self) -> bool {

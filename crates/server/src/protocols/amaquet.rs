@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use tanda_engine::{ConnId, Millis};
+use tanda_management::http::SessionLogin;
 use tanda_runtime::{clock::Clock, connection_limit::ConnectionLimit, platform};
 use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, ServerFacts};
 
-use super::{SessionConfigs, protocol::Protocol, stream::Stream};
+use super::{SessionConfigs, protocol::Protocol, stream::Stream, upgrade::Upgradable};
 
 #[derive(Debug)]
 pub(crate) struct Amaquet {
@@ -20,6 +21,12 @@ impl Protocol for Amaquet {
 
     fn session(&self, conn: ConnId, now: Millis, _stream: &Stream) -> AmaquetSession {
         AmaquetSession::new(conn, self.configs.current(), now)
+    }
+}
+
+impl Upgradable for Amaquet {
+    fn upgraded(session: AmaquetSession, login: SessionLogin) -> AmaquetSession {
+        session.in_vhost(login.vhost).upgraded(login.actor)
     }
 }
 

@@ -70,6 +70,8 @@ pub(super) struct Connection<P: Protocol> {
     admitted: Option<Authenticated>,
     /// Whether authentication was on when the connection was accepted.
     authentication: Authentication,
+    /// The login is that of an HTTP request.
+    is_upgraded: bool,
     share: Share,
     reservation: Reservation,
     woke_at: Instant,
@@ -140,6 +142,7 @@ impl<P: Protocol> Connection<P> {
             login: LoginCheck::default(),
             admitted: None,
             authentication,
+            is_upgraded: false,
             share,
             reservation,
             woke_at: Instant::now(),
@@ -353,10 +356,7 @@ impl<P: Protocol> Connection<P> {
                 self.service.audit.note(self.stream.peer_addr(), &event);
             }
             if let Some(login) = self.session.take_login() {
-                let peer = self.stream.trusted_addr();
-                let authenticator = Arc::clone(&self.service.authenticator);
-                self.login
-                    .begin(authenticator, self.broadcasts.cluster.clone(), login, peer);
+                self.check_login(login);
             }
             let sent = self.send_requests();
             self.presence.follow(&self.session, self.now);

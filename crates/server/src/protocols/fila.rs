@@ -1,9 +1,10 @@
 //! The Fila protocol adapter.
 
 use tanda_engine::{ConnId, Millis};
+use tanda_management::http::SessionLogin;
 use tanda_session::fila::{FilaSession, SessionConfig};
 
-use super::{SessionConfigs, protocol::Protocol, stream::Stream};
+use super::{SessionConfigs, protocol::Protocol, stream::Stream, upgrade::Upgradable};
 
 #[derive(Debug)]
 pub(crate) struct Fila {
@@ -18,5 +19,11 @@ impl Protocol for Fila {
     fn session(&self, conn: ConnId, now: Millis, stream: &Stream) -> FilaSession {
         let listener = if stream.is_tls() { "fila tls" } else { "fila" };
         FilaSession::new(conn, self.configs.current(), now).at_listener(listener)
+    }
+}
+
+impl Upgradable for Fila {
+    fn upgraded(session: FilaSession, login: SessionLogin) -> FilaSession {
+        session.in_vhost(login.vhost).upgraded(login.actor)
     }
 }

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use tanda_engine::{ConnId, Millis};
+use tanda_management::http::SessionLogin;
 use tanda_session::firemq::{FireConfig, FireSession};
 
-use super::{protocol::Protocol, stream::Stream};
+use super::{protocol::Protocol, stream::Stream, upgrade::Upgradable};
 use crate::tls::CertificateUsers;
 
 #[derive(Debug)]
@@ -24,6 +25,12 @@ impl Protocol for Fire {
         let name = certificate.and_then(|it| self.certificate_users.name_of(it));
         FireSession::new(conn, Arc::clone(&self.config), true, name, now)
             .with_name(connection_name(stream))
+    }
+}
+
+impl Upgradable for Fire {
+    fn upgraded(session: FireSession, login: SessionLogin) -> FireSession {
+        session.with_vhost(Some(login.vhost.name))
     }
 }
 

@@ -11,25 +11,22 @@
 use std::{net::IpAddr, sync::Arc};
 
 use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
-use hyper::{
-    body::Incoming,
-    upgrade::{OnUpgrade, Upgraded},
-};
-use hyper_util::rt::TokioIo;
+use hyper::body::Incoming;
 use tanda_management::http::{
     Problem, UpgradeEndpoint, UpgradedConnection, check_host, without_port,
 };
-use tanda_runtime::{
-    connection_limit::ConnectionLimit,
-    listen::{ConnectionSlot, Socket},
-};
+use tanda_runtime::{connection_limit::ConnectionLimit, listen::ConnectionSlot};
 use tanda_session::firemq::FireConfig;
 use tanda_wire::firemq::url::websocket_vhost;
 use tokio::sync::watch;
 use tungstenite::handshake::server::create_response_with_body;
 
 use super::{
-    MessageLimits, SharedContext, fire::FireOverWeb, stream::Stream, web_socket::WebSocket,
+    MessageLimits, SharedContext,
+    fire::FireOverWeb,
+    stream::Stream,
+    upgrade::{reclaim, transfer},
+    web_socket::WebSocket,
 };
 
 /// The WebSocket subprotocol of FireMQ. A browser that offers it fails unless it is selected.
@@ -79,16 +76,7 @@ impl UpgradeEndpoint for FireEndpoint {
             let hint = "the virtual host is given as ?vhost=NAME, percent-encoded";
             Problem::new(StatusCode::BAD_REQUEST, "bad_query", message, hint)
         })?;
-        let Some(permit) = self.connection_limit.try_acquire() else {
-            return Err(Problem::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "connections_max",
-                "the broker has reached its connection limit",
-                "try again later, or raise limits.connections_max",
-            ));
-        };
-        // The connection now counts against the messaging limit instead.
-        drop(slot.take_permit());
+        let permit = transfer(&slot, &self.connection_limit)?;
         let trusted = is_trusted(request.headers(), &self.origins);
         let (config, limits) = (Arc::clone(&self.config), self.limits);
         let service = Arc::new(self.context.service(FireOverWeb { config, vhost }));
@@ -102,19 +90,6 @@ impl UpgradeEndpoint for FireEndpoint {
         };
         Ok((response, Box::pin(connection)))
     }
-}
-
-/// Recovers the socket, and any bytes read after the request.
-async fn reclaim(upgrade: OnUpgrade) -> Option<(Socket, Vec<u8>)> {
-    match upgrade.await.map(Upgraded::downcast::<TokioIo<Socket>>) {
-        Ok(Ok(parts)) => return Some((parts.io.into_inner(), parts.read_buf.to_vec())),
-        Ok(Err(upgraded)) => tracing::error!(
-            ?upgraded,
-            "bug: an upgraded connection has an unexpected socket type"
-        ),
-        Err(error) => tracing::debug!(%error, "a connection closed during the WebSocket upgrade"),
-    }
-    None
 }
 
 /// The offer is a list, which may span several header lines (RFC 6455, section 11.3.4).

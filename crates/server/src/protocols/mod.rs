@@ -1,6 +1,7 @@
 //! The messaging protocols' connections: one task per connection, with the same code for every
 //! protocol.
 
+mod administrator;
 mod admission;
 mod amaquet;
 mod amqp;
@@ -17,6 +18,7 @@ mod protocol;
 mod registration;
 mod session_configs;
 mod stream;
+mod upgrade;
 mod web_socket;
 
 pub(crate) use amaquet::{Amaquet, ServerStatistics};
@@ -25,6 +27,7 @@ pub(crate) use fila::Fila;
 pub(crate) use fire::Fire;
 pub(crate) use fire_endpoint::FireEndpoint;
 pub(crate) use memory::ConnectionMemory;
-pub(crate) use protocol::{Protocol, SharedContext};
+pub(crate) use protocol::{Protocol, ProtocolService, SharedContext};
 pub(crate) use session_configs::SessionConfigs;
+pub(crate) use upgrade::Upgrades;
 pub(crate) use web_socket::MessageLimits;

@@ -23,7 +23,10 @@ use tokio::{sync::watch, task::JoinSet};
 
 use super::sockets::{self, BoundSocket, SocketPair, Sockets};
 use crate::{
-    protocols::{self, FireEndpoint, MessageLimits, Protocol, SessionConfigs, SharedContext},
+    protocols::{
+        self, FireEndpoint, MessageLimits, Protocol, ProtocolService, SessionConfigs,
+        SharedContext, Upgrades,
+    },
     tls::CertificateUsers,
 };
 
@@ -72,15 +75,12 @@ impl Listeners<'_> {
             .quotas()
             .set_connections_max(messaging.limit.max());
         let [fila, amqp, firemq, amaquet, native, http] = sockets.clients;
-        self.listen_all(fila, &messaging, |addr| {
-            let (config, authenticator) =
-                (Arc::clone(&deps.config), Arc::clone(&deps.authenticator));
-            move |vhost| {
-                let session = |mode| settings::session(&config, addr.to_string(), mode, vhost);
-                let configs = SessionConfigs::new(&authenticator, session);
-                protocols::Fila { configs }
-            }
-        });
+        let advertised = fila
+            .iter()
+            .flatten()
+            .next()
+            .map_or(config.fila, |it| it.addr);
+        self.listen_all(fila, &messaging, |addr| deps.fila(addr));
         let certificate_users = CertificateUsers::new(config, deps.shard.principals());
         self.listen_all(amqp, &messaging, |_| {
             any_vhost(protocols::Amqp {
@@ -89,13 +89,19 @@ impl Listeners<'_> {
             })
         });
         let fire = Arc::new(settings::fire(config));
-        self.listen_all(firemq, &messaging, |_| {
-            any_vhost(protocols::Fire {
-                config: Arc::clone(&fire),
-                certificate_users: certificate_users.clone(),
-            })
-        });
-        self.open_amaquet(amaquet, native, &messaging);
+        let new_fire = || protocols::Fire {
+            config: Arc::clone(&fire),
+            certificate_users: certificate_users.clone(),
+        };
+        self.listen_all(firemq, &messaging, |_| any_vhost(new_fire()));
+        let (new_fila, context) = (deps.fila(advertised), messaging.context.clone());
+        let upgrades = Upgrades {
+            fire: Arc::new(context.service(new_fire())),
+            fila: Arc::new(move |vhost| context.service(new_fila(vhost))),
+            amaquet: Arc::new(self.open_amaquet(amaquet, native, &messaging)),
+            gate: deps.gate.clone(),
+            connection_limit: Arc::clone(&messaging.limit),
+        };
         let over_web = (!config.no_firemq_ws).then(|| FireEndpoint {
             // Each WebSocket message is one FireMQ frame.
             limits: MessageLimits {
@@ -108,11 +114,16 @@ impl Listeners<'_> {
             context: messaging.context.clone(),
             connection_limit: Arc::clone(&messaging.limit),
         });
-        self.open_http(http, &messaging, over_web);
+        self.open_http(http, &messaging, over_web, upgrades);
     }
 
-    /// Both dialects count against the same limits.
-    fn open_amaquet(&mut self, own: SocketPair, native: SocketPair, messaging: &Messaging) {
+    /// Both dialects count against the same limits. Returns a service of Tanda's dialect.
+    fn open_amaquet(
+        &mut self,
+        own: SocketPair,
+        native: SocketPair,
+        messaging: &Messaging,
+    ) -> ProtocolService<protocols::Amaquet> {
         let deps = self.deps;
         let facts = Arc::new(protocols::ServerStatistics::new(
             deps.clock.clone(),
@@ -121,14 +132,7 @@ impl Listeners<'_> {
         let shared = Arc::default();
         let mut patient = messaging.clone();
         patient.context.frame_timeout = settings::amaquet_frame_timeout(&deps.config);
-        for (sockets, dialect, node) in [
-            (own, Dialect::Tanda, Arc::clone(&deps.node_key)),
-            (
-                native,
-                Dialect::Published,
-                Arc::new(deps.node_key.for_published_dialect()),
-            ),
-        ] {
+        let mut open = |sockets, dialect, node: Arc<NodeKey>| {
             let configs =
                 SessionConfigs::new(&deps.authenticator, |authentication| AmaquetConfig {
                     dialect,
@@ -144,7 +148,15 @@ impl Listeners<'_> {
                 let configs = Arc::clone(&configs);
                 any_vhost(protocols::Amaquet { configs })
             });
-        }
+            configs
+        };
+        open(
+            native,
+            Dialect::Published,
+            Arc::new(deps.node_key.for_published_dialect()),
+        );
+        let configs = open(own, Dialect::Tanda, Arc::clone(&deps.node_key));
+        patient.context.service(protocols::Amaquet { configs })
     }
 
     /// HTTP accepts at once, for health checks, and holds other requests itself.
@@ -153,6 +165,7 @@ impl Listeners<'_> {
         sockets: SocketPair,
         messaging: &Messaging,
         fire: Option<FireEndpoint>,
+        upgrades: Upgrades,
     ) {
         let count = sockets.iter().flatten().count();
         // A node of a cluster answers the other nodes even without an HTTP listener.
@@ -164,7 +177,12 @@ impl Listeners<'_> {
         let limits: Vec<_> = (0..count).map(|_| ConnectionLimit::new(share)).collect();
         let deps = self.deps.api_deps(messaging, limits.clone());
         let fire = fire.map(|it| Box::new(it) as _);
-        let service = Arc::new(http::HttpService::start(deps, fire, self.helpers));
+        let service = Arc::new(http::HttpService::start(
+            deps,
+            fire,
+            Box::new(upgrades),
+            self.helpers,
+        ));
         for (socket, limit) in sockets.into_iter().flatten().zip(limits) {
             let config = (self.deps).listener(&socket, limit, "the limit of HTTP connections");
             let accepting = AcceptLoop::new(config, Arc::clone(&service), socket.listener);
@@ -205,6 +223,15 @@ fn any_vhost<P>(protocol: P) -> impl FnOnce(VhostId) -> P {
 }
 
 impl ListenerDeps {
+    fn fila(&self, addr: SocketAddr) -> impl Fn(VhostId) -> protocols::Fila + use<> {
+        let (config, authenticator) = (Arc::clone(&self.config), Arc::clone(&self.authenticator));
+        move |vhost| {
+            let session = |mode| settings::session(&config, addr.to_string(), mode, vhost);
+            let configs = SessionConfigs::new(&authenticator, session);
+            protocols::Fila { configs }
+        }
+    }
+
     fn shared_context(&self) -> SharedContext {
         SharedContext {
             shard: self.shard.clone(),

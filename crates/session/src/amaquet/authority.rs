@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::{ApiKey, Caller, Permission, Subject};
+use tanda_model::{Caller, Permission, Subject};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
 use tanda_wire::amaquet::envelope::Failure;
@@ -15,14 +15,15 @@ use super::active::CancelReason;
 use super::fields::PayloadFields;
 use super::link::{Amaquet, Link};
 use super::outbound::CallOrigin;
-use crate::audit::{AuditEvent, AuditOutcome};
-use crate::login::STALE_NODE;
+use crate::Actor;
+use crate::audit::AuditOutcome;
+use crate::login::{Identity, Role, STALE_NODE};
 
 impl Amaquet {
     /// The role of the published dialect that is closest to the caller's grants.
     fn role(&self) -> &'static str {
         match (
-            self.caller.as_ref().is_some_and(Caller::is_superadmin),
+            self.caller.as_ref().is_some_and(Actor::is_superadmin),
             self.may_write_any(),
         ) {
             (true, _) => "admin",
@@ -41,12 +42,12 @@ impl Amaquet {
 
     /// Whether the caller is a bound key, which gets no statistics of the whole broker.
     pub(super) fn is_bound(&self) -> bool {
-        self.caller.as_ref().and_then(Caller::bound_vhost).is_some()
+        self.caller.as_ref().and_then(Actor::bound_vhost).is_some()
     }
 
     pub(super) fn may(&self, permission: Permission, name: &str) -> bool {
         let caller = self.caller.as_ref();
-        caller.is_some_and(|caller| caller.may(permission, name))
+        caller.is_some_and(|caller| caller.may_use(permission, name))
     }
 }
 
@@ -58,10 +59,11 @@ impl Link {
     /// not admitted.
     pub(super) fn on_auth(&mut self, asked: CallOrigin, payload: &[u8]) -> Result<(), Failure> {
         let secret = PayloadFields::read(payload)?.text("api_key")?;
-        if matches!(self.protocol.caller, Some(Caller::Anyone))
-            && !self.access.is_bound(Some(&secret))
+        if self.protocol.is_upgraded
+            || matches!(self.protocol.caller, Some(Actor::Caller(Caller::Anyone)))
+                && !self.access.is_bound(Some(&secret))
         {
-            self.reply_login(asked, None);
+            self.reply_login(asked);
             return Ok(());
         }
         if self.protocol.is_stale {
@@ -74,23 +76,27 @@ impl Link {
             false => &key.vhost,
         };
         self.admit(vhost.clone(), Some(Subject::Key(key.id)))?;
-        self.protocol.caller = Some(Caller::Key(Arc::clone(&key)));
-        self.access.watched = Some(Arc::clone(&key));
-        self.reply_login(asked, Some(&key));
+        self.protocol.caller = Some(Actor::of_key(Arc::clone(&key)));
+        self.access.watched = Some(key);
+        self.reply_login(asked);
         self.enforce_permissions();
         Ok(())
     }
 
-    fn reply_login(&mut self, asked: CallOrigin, key: Option<&ApiKey>) {
+    fn reply_login(&mut self, asked: CallOrigin) {
+        let caller = self.protocol.caller.clone().unwrap_or(Actor::ANYONE);
+        let (key, user) = (
+            caller.key(),
+            caller.user().map_or("anonymous", Identity::name),
+        );
         let role = self.is_published().then(|| self.protocol.role());
         self.reply_object(asked, |out| {
             match key {
                 Some(key) => out.key("key_id").str(&key.id.to_string()),
                 None => out.key("key_id").null(),
             }
-            out.key("name").str(key.map_or("anonymous", |it| &it.name));
-            out.key("superadmin")
-                .bool(key.is_none_or(|it| it.is_superadmin));
+            out.key("name").str(key.map_or(user, |it| &it.name));
+            out.key("superadmin").bool(caller.is_superadmin());
             if let Some(role) = role {
                 out.key("authenticated").bool(true);
                 out.key("role").str(role);
@@ -127,6 +133,17 @@ impl Link {
         if caller.is_superadmin() {
             return Ok(());
         }
+        if let Some(user) = caller.user() {
+            // A key's grant for these commands allows more than the user's matching permission.
+            if let Command::QueuePush(it) = command {
+                let may = user.role() >= Role::Management && caller.may(permission, &it.queue.0);
+                return may
+                    .then_some(())
+                    .ok_or_else(|| self.forbid(spec.name, permission, "amq.default"));
+            } else if matches!(command, Command::QueueRedrive(_)) {
+                return Err(self.forbid(spec.name, permission, "*"));
+            }
+        }
         let mut refused = None;
         if spec.on.is_empty() {
             let is_scan = permission == Permission::Consume;
@@ -135,7 +152,7 @@ impl Link {
             }
         } else {
             command.for_each_name(&mut |name| {
-                if refused.is_none() && !caller.may(permission, name) {
+                if refused.is_none() && !caller.may_use(permission, name) {
                     refused = Some(name.to_owned());
                 }
             });
@@ -148,8 +165,8 @@ impl Link {
 
     /// Audits a denied action and returns its error.
     pub(super) fn forbid(&mut self, action: &str, permission: Permission, name: &str) -> Failure {
-        let by = self.protocol.caller.as_ref().and_then(Caller::key);
-        let event = AuditEvent::new(by, action, name, AuditOutcome::Forbidden);
+        let by = self.protocol.caller.as_ref().unwrap_or(&Actor::ANYONE);
+        let event = by.audit_event(action, name, AuditOutcome::Forbidden);
         self.audit(event);
         let permission = match permission {
             Permission::Produce => "produce",

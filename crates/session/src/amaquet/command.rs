@@ -14,6 +14,7 @@ use super::link::Link;
 use super::outbound::CallOrigin;
 use super::published::Suspended;
 use super::queue_replies::GivenId;
+use crate::Actor;
 
 /// How to handle the engine's reply to a command. Strings are queue names.
 #[derive(Debug)]
@@ -159,7 +160,9 @@ impl Link {
     /// Starts a key-value command.
     fn on_keys(&mut self, admitted: Admitted, command: &Command<'_>) -> Result<(), Failure> {
         let vhost = self.vhost()?;
-        let caller = self.protocol.caller.as_ref().unwrap_or(&Caller::Anyone);
+        // The engine knows no user's permissions, so `reply_keys` filters a user's scan.
+        let caller = self.protocol.caller.as_ref().and_then(Actor::as_caller);
+        let caller = caller.unwrap_or(&Caller::Anyone);
         // Other commands were dispatched earlier.
         let Some(op) = key_op(command, caller) else {
             return Ok(());

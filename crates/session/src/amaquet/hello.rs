@@ -12,7 +12,6 @@ use super::config::AmaquetConfig;
 use super::fields::{PayloadFields, mistyped, out_of_limits};
 use super::link::Link;
 use super::outbound::CallOrigin;
-use crate::login::Authentication;
 
 /// The prefix that is signed together with the nonce.
 const SIGNED: &[u8] = b"amaquet-hello-v1";
@@ -24,23 +23,27 @@ impl Link {
     /// The payload is malformed.
     pub(super) fn on_hello(&mut self, asked: CallOrigin, payload: &[u8]) -> Result<(), Failure> {
         let nonce = nonce_of(payload)?;
-        let config = &*self.config;
+        let (config, needs_auth) = (&*self.config, self.needs_auth());
         let signature = nonce.map(|nonce| config.node.sign(&[SIGNED, &nonce].concat()));
         self.outbound.result(asked, |out| {
-            out.object(|out| write_hello(out, config, signature));
+            out.object(|out| write_hello(out, config, needs_auth, signature));
         });
         Ok(())
     }
 }
 
-fn write_hello(out: &mut Writer<'_>, config: &AmaquetConfig, signature: Option<[u8; 64]>) {
+fn write_hello(
+    out: &mut Writer<'_>,
+    config: &AmaquetConfig,
+    needs_auth: bool,
+    signature: Option<[u8; 64]>,
+) {
     let max_payload = config.limits.max_payload;
     out.key("server").str("tanda");
     out.key("version").str(config.facts.version());
     out.key("protocol").u64(PROTOCOL_VERSION.into());
     out.key("node_id").str(config.node.node_id());
-    out.key("auth_required")
-        .bool(config.authentication == Authentication::On);
+    out.key("auth_required").bool(needs_auth);
     out.key("max_payload").u64(max_payload.into());
     out.key("features").array(|out| {
         let mut last = "";

@@ -12,8 +12,8 @@ use super::claims::{Declarer, Reserved};
 use super::link::{Amaquet, Link, VhostLookup};
 use super::outbound::CallOrigin;
 use super::published;
+use crate::Actor;
 use crate::lifecycle::{CloseReason, PeerTimer, Protocol};
-use crate::login::Authentication;
 
 /// Each this many bytes received extend a frame's deadline by one second.
 const BYTES_PER_SECOND: u64 = 64 << 10;
@@ -27,6 +27,17 @@ pub(crate) struct PartialFrame {
     since: Option<Millis>,
     /// Bytes received so far.
     have_bytes: usize,
+}
+
+impl PartialFrame {
+    /// A frame whose timeout starts before its first byte.
+    pub(super) const fn expected(now: Millis) -> Self {
+        Self {
+            declared: None,
+            since: Some(now),
+            have_bytes: 0,
+        }
+    }
 }
 
 /// The timeout of the partial frame, if there is one.
@@ -100,9 +111,10 @@ fn on_frame(
         opcode: header.opcode,
         request_id: header.request_id,
     };
-    if link.config.authentication == Authentication::Off
-        && !link.is_connected
-        && let Err(failure) = link.admit(link.protocol.selected_vhost.clone(), None)
+    if !link.is_connected
+        && !link.needs_auth()
+        && let subject = link.protocol.caller.as_ref().and_then(Actor::subject)
+        && let Err(failure) = link.admit(link.protocol.selected_vhost.clone(), subject)
     {
         link.outbound.failure(asked, &failure);
         return Break(());

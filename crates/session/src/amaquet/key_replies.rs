@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use tanda_model::{Datum, DatumForm, KeyType, KvError, KvReply, VersionedDatum, VhostId};
+use tanda_model::{
+    Datum, DatumForm, KeyType, KvError, KvReply, Permission, VersionedDatum, VhostId,
+};
 use tanda_wire::amaquet::command::Spec;
 use tanda_wire::amaquet::envelope::{Failure, write_result};
 use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
@@ -13,6 +15,7 @@ use super::active::{CancelReason, PendingCommand};
 use super::link::Link;
 use super::outbound::{CallOrigin, too_large};
 use super::undelivered::Undelivered;
+use crate::Actor;
 
 impl Link {
     pub(super) fn reply_keys(
@@ -24,7 +27,7 @@ impl Link {
         result: Result<KvReply, KvError>,
     ) {
         let asked = CallOrigin::command(entry.request_id);
-        let answer = match result {
+        let mut answer = match result {
             Ok(answer) => answer,
             Err(KvError::Cancelled) => return self.reply_stopped(entry),
             Err(error) => {
@@ -32,6 +35,11 @@ impl Link {
                 return self.outbound.failure(asked, &failure);
             }
         };
+        if let KvReply::Scanned { keys, .. } = &mut answer
+            && let Some(user @ Actor::User(..)) = &self.protocol.caller
+        {
+            keys.retain(|name| user.may_use(Permission::Consume, name));
+        }
         if !answer.is_taken() {
             return self
                 .outbound

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use tanda_model::{
-    AdminReply, AdminRequest, Caller, ConnRequest, Event, Outcome, PublishItem, Request, Subject,
-    VhostId, VhostInfo,
+    AdminReply, AdminRequest, ConnRequest, Event, Outcome, PublishItem, Request, Subject, VhostId,
+    VhostInfo,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
@@ -19,6 +19,8 @@ use super::outbound::CallOrigin;
 use super::published;
 use super::subs::Subs;
 use super::undelivered::Undelivered;
+use crate::Actor;
+use crate::login::Authentication;
 use crate::pending::CONSUMER_BIT;
 use crate::quota::RateRefusal;
 use crate::reasons::PendingReasons;
@@ -34,7 +36,9 @@ pub(super) type Link = crate::lifecycle::Link<Amaquet>;
 #[derive(Debug, Default)]
 pub struct Amaquet {
     /// `None` until authenticated.
-    pub(super) caller: Option<Caller>,
+    pub(super) caller: Option<Actor>,
+    /// The connection began as an HTTP request, which chose the caller and the virtual host.
+    pub(super) is_upgraded: bool,
     /// The cluster node cannot confirm that its API keys are current.
     pub(super) is_stale: bool,
     pub(super) vhost: VhostLookup,
@@ -72,6 +76,11 @@ pub(super) enum VhostLookup {
 }
 
 impl Link {
+    /// Whether the client must send AUTH.
+    pub(super) fn needs_auth(&self) -> bool {
+        self.config.authentication == Authentication::On && !self.protocol.is_upgraded
+    }
+
     pub(super) fn is_published(&self) -> bool {
         self.config.dialect == Dialect::Published
     }

@@ -76,7 +76,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use tanda_model::{Caller, ConnId, Millis, VhostInfo};
+use tanda_model::{ConnId, Millis, VhostInfo};
 
 use crate::lifecycle::{Lifecycle, Limits};
 use crate::login::Authentication;
@@ -84,6 +84,8 @@ pub use claims::AmaquetShared;
 pub use config::{AmaquetConfig, AmaquetLimits, Dialect, NodeIdentity, ServerFacts};
 pub use link::Amaquet;
 use link::Link;
+
+use crate::Actor;
 
 /// The state of one connection. It uses no I/O, clock or threads.
 pub type AmaquetSession = Lifecycle<Amaquet>;
@@ -99,11 +101,22 @@ impl AmaquetSession {
             ..Limits::NONE
         };
         let amaquet = Amaquet {
-            caller: (config.authentication == Authentication::Off).then_some(Caller::Anyone),
+            caller: (config.authentication == Authentication::Off).then_some(Actor::ANYONE),
             ..Amaquet::default()
         };
         let link = Link::new(amaquet, config.dialect, conn, config, limits, now);
         Self::start(link, None)
+    }
+
+    /// Continues an HTTP connection of `actor`, and ignores any API key in AUTH.
+    #[must_use]
+    pub fn upgraded(mut self, actor: Actor) -> Self {
+        self.link.access.watched = actor.key().cloned();
+        self.link.protocol.caller = Some(actor);
+        self.link.protocol.is_upgraded = true;
+        // Until its first frame, the connection counts against no quota, and cannot be evicted.
+        self.link.timer = Some(input::PartialFrame::expected(self.link.now));
+        self
     }
 
     /// Replaces the listener's virtual host. An API key in AUTH overrides this, unless it is a

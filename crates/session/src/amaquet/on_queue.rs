@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use tanda_model::{
-    AdminRequest, Caller, FrameLimit, GetSpec, MessageId, Permission, PublishBatch, PublishError,
+    AdminRequest, FrameLimit, GetSpec, MessageId, Permission, PublishBatch, PublishError,
     PublishItem, PublishTarget, QueueRequest, Reclassify, Request, SettleBatch, SettleItem,
     SettleQueue, Settlement, Span, Take,
 };
@@ -20,6 +20,7 @@ use super::link::Link;
 use super::message::{Address, append, write_message};
 use super::queue_replies::{GivenId, no_queue};
 use super::queue_settings;
+use crate::Actor;
 
 impl Link {
     /// Starts a queue command.
@@ -38,7 +39,7 @@ impl Link {
         match command {
             Command::QueueCreate(it) => {
                 let mut spec = queue_settings::spec(self.vhost()?, it)?;
-                spec.creator = self.protocol.caller.as_ref().and_then(Caller::subject);
+                spec.creator = self.protocol.caller.as_ref().and_then(Actor::subject);
                 let request = AdminRequest::CreateQueue(Box::new(spec));
                 self.ask(admitted, Call::Create(text(&it.queue.0)), request)
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use tanda_model::{
-    ApiKey, Caller, ClusterView, CredentialError, Event, Millis, OwnState, Request, VhostId,
+    ApiKey, ClusterView, CredentialError, Event, Millis, OwnState, Request, VhostId,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::HEADER_BYTES;
@@ -19,7 +19,9 @@ use super::outbound::CallOrigin;
 use super::subs::Subs;
 use super::undelivered::Undelivered;
 use super::{AmaquetConfig, Dialect, long_work, published};
+use crate::Actor;
 use crate::lifecycle::{CloseReason, ClosingState, KeyAccess, OpenState, Protocol, Transition};
+use crate::login::Identity;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::Status;
 use crate::{Buffers, Work};
@@ -86,12 +88,19 @@ impl Protocol for Amaquet {
     }
 
     fn on_key_changed(link: &mut Link, key: Result<Arc<ApiKey>, CredentialError>) {
-        link.protocol.caller = key.ok().map(Caller::Key);
+        link.protocol.caller = key.ok().map(Actor::of_key);
         if link.protocol.caller.is_some() {
             return link.enforce_permissions();
         }
         link.stop_all(CancelReason::KeyLost);
         link.end_forbidden_subscriptions();
+    }
+
+    fn on_user_changed(link: &mut Link, identity: &Arc<dyn Identity>) {
+        if let Some(caller) = &mut link.protocol.caller {
+            caller.renew(identity);
+            link.enforce_permissions();
+        }
     }
 
     fn on_cluster(link: &mut Link, view: &Arc<ClusterView>) {

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use tanda_model::{
-    Caller, CredentialError, Millis, Permission, PublishError, PublishItem, PublishTarget,
-    SettleError, SettleItem, SettleQueue, Settlement,
+    CredentialError, Millis, Permission, PublishError, PublishItem, PublishTarget, SettleError,
+    SettleItem, SettleQueue, Settlement,
 };
 use tanda_wire::fila::ErrorCode;
 
@@ -15,7 +15,8 @@ use super::cluster::Cluster;
 use super::config::Authentication;
 use super::link::{Link, RawRequest};
 use super::unsent::Undelivered;
-use crate::audit::{AuditEvent, AuditOutcome};
+use crate::Actor;
+use crate::audit::AuditOutcome;
 
 /// How long a connection with an invalidated key waits for a request before closing.
 const LOST_KEY_MS: u64 = 2_000;
@@ -31,6 +32,9 @@ pub(super) struct LostKey {
 impl Link {
     /// Authenticates a handshake. Returns false after sending the error.
     pub(super) fn authenticate(&mut self, secret: Option<&str>) -> bool {
+        if self.protocol.is_upgraded {
+            return true;
+        }
         if self.config.authentication == Authentication::Off && !self.access.is_bound(secret) {
             return true;
         }
@@ -43,7 +47,7 @@ impl Link {
                     let bound = key.vhost.clone();
                     self.protocol.vhost = bound.unwrap_or_else(|| self.config.default_vhost());
                 }
-                self.protocol.caller = Caller::Key(Arc::clone(&key));
+                self.protocol.caller = Actor::of_key(Arc::clone(&key));
                 self.access.watched = Some(key);
                 true
             }
@@ -79,7 +83,7 @@ impl Link {
             }
             let queue = queue.to_owned();
             self.note_denial("subscription", &queue);
-            let text = format!("this key may no longer consume from {queue:?}");
+            let text = format!("this login may no longer consume from {queue:?}");
             self.end_subscription(request_id, ErrorCode::Forbidden, &text);
         }
         let caller = &self.protocol.caller;
@@ -97,8 +101,7 @@ impl Link {
 
     /// Audits an API key operation.
     pub(super) fn note_outcome(&mut self, action: &str, object: &str, outcome: AuditOutcome) {
-        let by = self.protocol.caller.key();
-        let event = AuditEvent::new(by, action, object, outcome);
+        let event = self.protocol.caller.audit_event(action, object, outcome);
         self.audit(event);
     }
 
@@ -154,7 +157,7 @@ impl Link {
 
 /// Checks one permission for many queue names, caching the last result.
 struct PermissionCheck<'caller, 'name> {
-    caller: &'caller Caller,
+    caller: &'caller Actor,
     permission: Permission,
     last: Option<(&'name str, bool)>,
     /// The first rejected name.
@@ -162,7 +165,7 @@ struct PermissionCheck<'caller, 'name> {
 }
 
 impl<'caller, 'name> PermissionCheck<'caller, 'name> {
-    const fn new(caller: &'caller Caller, permission: Permission) -> Self {
+    const fn new(caller: &'caller Actor, permission: Permission) -> Self {
         Self {
             caller,
             permission,

@@ -18,6 +18,8 @@ pub(super) struct Cluster {
     /// The listener's name. A client is sent only to listeners of the same name, so that it keeps
     /// using TLS or plaintext.
     pub(super) listener: &'static str,
+    /// Whether consumers are sent to the leader. A client of the HTTP port may reach no other node.
+    pub(super) redirects: bool,
 }
 
 /// Why this node does not serve a request.
@@ -81,7 +83,8 @@ impl Cluster {
             _ if !self.view.groups.is_empty() && self.view.own_state == OwnState::Current => None,
             None => Some(ClusterRefusal::Unavailable(Outcome::NotExecuted)),
             Some(_) if self.view.is_leader() => None,
-            Some(id) => Some(self.not_leader(id)),
+            Some(id) if self.redirects => Some(self.not_leader(id)),
+            Some(_) => self.key_refusal(),
         }
     }
 

@@ -194,7 +194,7 @@ fn subscribed(link: &mut Link, token: u32, consumer: u64) {
     {
         let request_id = entry.request_id;
         link.pending.remove(token);
-        let text = "this key may no longer consume from this queue";
+        let text = "this login may no longer consume from this queue";
         return link.outbound.error(request_id, code, text, &[]);
     }
     if let Some(request_id) = link.pending.on_subscribed(token) {
@@ -296,14 +296,14 @@ fn shared_delivery(link: &mut Link, request_id: u32, batch: &DeliveryBatch, item
     let shared = batch.shared(item, rest).unwrap_or_default();
     link.outbound
         .shared_delivery(request_id, &start, shared, item.budget_bytes());
-    if link.protocol.caller.key().is_some() {
+    if link.protocol.caller.has_credentials() {
         link.outbound
             .set_undelivered(Undelivered::of(batch, core::slice::from_ref(item)));
     }
 }
 
 fn copied_deliveries(link: &mut Link, request_id: u32, batch: &DeliveryBatch, all: &[Item]) {
-    let may_lose_key = link.protocol.caller.key().is_some();
+    let may_lose_key = link.protocol.caller.has_credentials();
     let body_bytes_max = DELIVERY_BYTES_MAX.min(link.outbound.frame_bytes_max() - HEADER_BYTES);
     let mut rest = all;
     let is_foreign = all.iter().any(|item| item.form != Form::Fila);

@@ -1,7 +1,7 @@
 //! The Fila part of the state that all phases of a connection use.
 
 use bytes::Bytes;
-use tanda_model::{AdminRequest, Caller, GroupId, Held, Request, VHOST_SCOPE_VERSION, VhostInfo};
+use tanda_model::{AdminRequest, GroupId, Held, Request, VHOST_SCOPE_VERSION, VhostInfo};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::frame::FrameHeader;
@@ -10,6 +10,7 @@ use tanda_wire::fila::{Body, ErrorCode, Opcode};
 use super::authority::LostKey;
 use super::cluster::{Cluster, ClusterRefusal};
 use super::slots::RequestKind;
+use crate::Actor;
 use crate::reasons::PendingReasons;
 
 /// A complete, undecoded request.
@@ -38,7 +39,9 @@ pub struct Fila {
     /// The name of the connection's listener.
     pub(super) listener: &'static str,
     /// `Anyone` before the handshake, when no request is accepted yet.
-    pub(super) caller: Caller,
+    pub(super) caller: Actor,
+    /// The connection began as an HTTP request, which chose the caller and the virtual host.
+    pub(super) is_upgraded: bool,
     /// The virtual host of all requests. It does not change after the handshake.
     pub(super) vhost: VhostInfo,
     /// Set once the key is revoked or expired.

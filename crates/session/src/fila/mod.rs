@@ -43,7 +43,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use tanda_model::{Caller, ConnId, Millis, VhostInfo};
+use tanda_model::{ConnId, Millis, VhostInfo};
 
 use crate::lifecycle::{Lifecycle, Limits};
 use crate::reasons::PendingReasons;
@@ -53,6 +53,8 @@ use handshake::AwaitHandshake;
 pub use link::Fila;
 use link::Link;
 use outbound::Encoder;
+
+use crate::Actor;
 
 /// Maximum handshake size. The API key has at most 65,535 bytes; the rest allows for future fields.
 const HANDSHAKE_BYTES_MAX: u32 = 128 << 10;
@@ -75,7 +77,8 @@ impl FilaSession {
         };
         let fila = Fila {
             listener: "fila",
-            caller: Caller::Anyone,
+            caller: Actor::ANYONE,
+            is_upgraded: false,
             vhost: config.default_vhost(),
             lost: None,
             cluster: None,
@@ -92,6 +95,15 @@ impl FilaSession {
     #[must_use]
     pub fn in_vhost(mut self, vhost: VhostInfo) -> Self {
         self.link.protocol.vhost = vhost;
+        self
+    }
+
+    /// Continues an HTTP connection of `actor`, and ignores any API key in the handshake.
+    #[must_use]
+    pub fn upgraded(mut self, actor: Actor) -> Self {
+        self.link.access.watched = actor.key().cloned();
+        self.link.protocol.caller = actor;
+        self.link.protocol.is_upgraded = true;
         self
     }
 

@@ -31,14 +31,14 @@ pub(super) fn on_consume(link: &mut Link, call: &RawRequest, has_credit: bool) {
         queue: consume.queue.to_owned(),
         credit: Some(consume.credit).filter(|credit| has_credit && *credit > 0),
         lease: LeaseMode::Timed,
-        needs_leader: true,
+        needs_leader: !link.protocol.is_upgraded,
         throttles,
         ..SubscribeSpec::default()
     };
     let Some(token) = link.slot(call.request_id, RequestKind::Subscribing) else {
         return;
     };
-    if link.protocol.caller.key().is_some() {
+    if link.protocol.caller.has_credentials() {
         link.pending.set_queue(token, &spec.queue);
     }
     let sub = link.sub_id(token);

@@ -106,7 +106,7 @@ impl Open {
     )]
     fn on_call(link: &mut Link, call: RawRequest) -> FrameEffect {
         if link.protocol.cluster.is_some()
-            && link.protocol.caller.key().is_some()
+            && link.protocol.caller.has_credentials()
             && needs_current_keys(call.opcode)
             && link.refuses(call.request_id, Cluster::key_refusal)
         {

@@ -12,13 +12,16 @@ use tanda_wire::fila::config::{GetConfigResult, ListConfigResult, SetConfigResul
 use tanda_wire::fila::keys::{
     CreateApiKeyResult, GetAclResult, ListApiKeysResult, RevokeApiKeyResult, SetAclResult,
 };
-use tanda_wire::fila::queue_admin::{CreateQueueResult, DeleteQueueResult, UpdateQueueResult};
+use tanda_wire::fila::queue_admin::{
+    CreateQueue, CreateQueueResult, DeleteQueueResult, ScriptChange, UpdateQueue, UpdateQueueResult,
+};
 use tanda_wire::fila::redrive::RedriveResult;
 use tanda_wire::fila::stats::GetStatsResult;
 use tanda_wire::fila::throttle::{GetThrottleBucketResult, GetThrottleStatsResult};
-use tanda_wire::fila::{ErrorCode, Opcode};
+use tanda_wire::fila::{Body, ErrorCode, Opcode};
 
 use super::link::{Link, RawRequest};
+use crate::login::Role;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RequiredPermission {
@@ -49,12 +52,42 @@ pub(super) fn refuses(link: &mut Link, call: &RawRequest) -> bool {
         RequiredPermission::WholeBroker => (caller.may_administer_broker(), ""),
         RequiredPermission::Superadmin => (caller.is_superadmin(), ""),
     };
-    if is_allowed {
+    if caller
+        .user()
+        .map_or(is_allowed, |it| role_allows(it.role(), call, is_allowed))
+    {
         return false;
     }
     link.note_denial(call.opcode.name(), object);
     answer(link, call);
     true
+}
+
+/// Adds the rules of a user's tags to the verdict of the user's permissions.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "other requests are for administrators"
+)]
+fn role_allows(role: Role, call: &RawRequest, is_permitted: bool) -> bool {
+    let has_script = |it: CreateQueue<'_>| it.on_enqueue_script.or(it.on_failure_script).is_some();
+    let changes_script = |it: UpdateQueue<'_>| {
+        let changes = [it.on_enqueue_change, it.on_failure_change].map(ScriptChange::from_wire);
+        changes != [Some(ScriptChange::Unchanged); 2]
+    };
+    let needed = match call.opcode {
+        Opcode::GetThrottleStats | Opcode::GetThrottleBucket => return role >= Role::Monitoring,
+        Opcode::CreateQueue if body_is(call, has_script) => Role::Administrator,
+        Opcode::UpdateQueue if body_is(call, changes_script) => Role::Administrator,
+        Opcode::Consume | Opcode::CreateQueue | Opcode::DeleteQueue => Role::Messaging,
+        Opcode::UpdateQueue | Opcode::GetStats | Opcode::ListQueues => Role::Management,
+        _ => Role::Administrator,
+    };
+    is_permitted && role >= needed
+}
+
+/// False for a malformed body, which its handler refuses.
+fn body_is<'a, B: Body<'a>>(call: &'a RawRequest, test: impl FnOnce(B) -> bool) -> bool {
+    B::read(&mut Reader::new(&call.body)).is_ok_and(test)
 }
 
 /// Unlisted opcodes require a superadmin.
@@ -136,7 +169,7 @@ fn answer(link: &mut Link, call: &RawRequest) {
         Opcode::SetAcl => result!(SetAclResult),
         Opcode::GetAcl => result!(GetAclResult, ..),
         _ => {
-            let text = format!("this key may not do that ({})", call.opcode);
+            let text = format!("this login may not do that ({})", call.opcode);
             out.error(id, error_code, &text, &[]);
         }
     }

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use tanda_model::{ApiKey, Caller, ClusterView, CredentialError, Event, Outcome, Request, VhostId};
+use tanda_model::{ApiKey, ClusterView, CredentialError, Event, Outcome, Request, VhostId};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::control::Disconnect;
 use tanda_wire::fila::frame::LENGTH_BYTES;
@@ -17,8 +17,10 @@ use super::outbound::Encoder;
 use super::slots::Slots;
 use super::unsent::Undelivered;
 use super::{SessionConfig, events, input};
+use crate::Actor;
 use crate::Buffers;
 use crate::lifecycle::{CloseReason, ClosingState, KeyAccess, Protocol};
+use crate::login::Identity;
 use crate::status::Status;
 
 impl Protocol for Fila {
@@ -66,16 +68,25 @@ impl Protocol for Fila {
     fn on_key_changed(link: &mut Link, key: Result<Arc<ApiKey>, CredentialError>) {
         match key {
             Ok(key) => {
-                link.protocol.caller = Caller::Key(key);
+                link.protocol.caller = Actor::of_key(key);
                 link.end_forbidden_subscriptions();
             }
             Err(error) => link.lose_key(error),
         }
     }
 
+    fn on_user_changed(link: &mut Link, identity: &Arc<dyn Identity>) {
+        link.protocol.caller.renew(identity);
+        link.end_forbidden_subscriptions();
+    }
+
     fn on_cluster(link: &mut Link, view: &Arc<ClusterView>) {
         let (view, listener) = (Arc::clone(view), link.protocol.listener);
-        link.protocol.cluster = Some(Cluster { view, listener });
+        link.protocol.cluster = Some(Cluster {
+            view,
+            listener,
+            redirects: !link.protocol.is_upgraded,
+        });
         link.check_leadership();
     }
 

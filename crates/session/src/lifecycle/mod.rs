@@ -293,6 +293,10 @@ impl<P: Protocol> Session for Lifecycle<P> {
         if let Some(user) = self.link.access.user() {
             user.identity = identity;
             self.link.set_now(now);
+        } else {
+            self.link.set_now(now);
+            P::on_user_changed(&mut self.link, &identity);
+            self.after_output();
         }
         if let State::Open(open) = &mut self.state {
             open.forget_permissions();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tanda_model::{ApiKey, ClusterView, CredentialError, Event, Millis, Request, VhostId};
 
 use super::{Access, CloseReason, ClosingState, HandshakeState, Link, OpenState};
+use crate::login::Identity;
 use crate::status::Status;
 use crate::{Buffers, Work};
 
@@ -58,6 +59,9 @@ pub(crate) trait Protocol: Debug + Sized {
 
     /// The connection's API key has new permissions, or is no longer valid.
     fn on_key_changed(_link: &mut Link<Self>, _key: Result<Arc<ApiKey>, CredentialError>) {}
+
+    /// The user of an upgraded HTTP connection has new permissions.
+    fn on_user_changed(_link: &mut Link<Self>, _identity: &Arc<dyn Identity>) {}
 
     fn on_cluster(_link: &mut Link<Self>, _view: &Arc<ClusterView>) {}
 

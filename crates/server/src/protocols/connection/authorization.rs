@@ -1,16 +1,66 @@
-//! Re-checks a connection's authorization when users, API keys, virtual hosts or the cluster
+//! Checks a connection's login, and again when users, API keys, virtual hosts or the cluster
 //! change.
 
 use std::{io, mem, sync::Arc};
 
 use tanda_engine::Millis;
+use tanda_management::http::SessionLogin;
 use tanda_runtime::users::{Authenticated, Renewal};
-use tanda_session::Session;
+use tanda_session::{
+    Session,
+    login::{Authentication, Identity, Login, LoginError, Unrestricted},
+};
 
 use super::Connection;
-use crate::protocols::protocol::Protocol;
+use crate::protocols::{administrator::Administrator, protocol::Protocol, upgrade::Upgradable};
 
 impl<P: Protocol> Connection<P> {
+    /// Continues an HTTP connection, whose request was followed by `read`.
+    pub(in crate::protocols) fn upgraded(mut self, mut login: SessionLogin, read: &[u8]) -> Self
+    where
+        P: Upgradable,
+    {
+        (self.is_upgraded, self.admitted) = (true, login.admitted.take());
+        match &self.admitted {
+            Some(admitted) => self.presence.is_user = admitted.user().is_some(),
+            None => self.authentication = Authentication::Off,
+        }
+        // Pick up changes made since the request was checked.
+        self.broadcasts.principals.mark_changed();
+        self.session = P::upgraded(self.session, login);
+        self.input.bytes().extend_from_slice(read);
+        (self.undecoded, self.presence.received_bytes) = (!read.is_empty(), read.len() as u64);
+        self
+    }
+
+    /// Starts to verify a login. An upgraded connection keeps that of its request instead.
+    pub(super) fn check_login(&mut self, login: Login) {
+        if self.is_upgraded {
+            let identity = match (&self.admitted, self.authentication) {
+                (Some(admitted), _) => Ok(self.identity_of(admitted)),
+                (None, Authentication::Off) => Ok(Arc::new(Unrestricted::new("anonymous")) as _),
+                (None, Authentication::On) => Err(LoginError::Refused),
+            };
+            return self.session.on_login(self.now, identity);
+        }
+        let (peer, cluster) = (self.stream.trusted_addr(), self.broadcasts.cluster.clone());
+        self.login.begin(
+            Arc::clone(&self.service.authenticator),
+            cluster,
+            login,
+            peer,
+        );
+    }
+
+    fn identity_of(&self, admitted: &Authenticated) -> Arc<dyn Identity> {
+        let identity = Arc::clone(&admitted.identity);
+        if self.is_upgraded {
+            Administrator::widen(identity)
+        } else {
+            identity
+        }
+    }
+
     /// Applies the changes that are broadcast to all connections.
     pub(super) fn check_broadcasts(&mut self, now: Millis) {
         self.check_principals(now);
@@ -89,7 +139,7 @@ impl<P: Protocol> Connection<P> {
         match admitted.renew(&self.service.authenticator, &newest) {
             Renewal::Same => {}
             Renewal::Changed(admitted) => {
-                let identity = Arc::clone(&admitted.identity);
+                let identity = self.identity_of(&admitted);
                 self.admitted = Some(admitted);
                 self.session.on_identity(now, identity);
             }

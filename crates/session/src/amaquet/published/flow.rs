@@ -7,6 +7,7 @@ use tanda_model::{
 };
 
 use super::refusal::{Code, Refusal};
+use crate::Actor;
 use crate::amaquet::active::Wait;
 use crate::amaquet::link::Link;
 
@@ -71,7 +72,12 @@ impl StepContext<'_> {
 
     pub(super) fn caller(&self) -> Result<&Caller, Refusal> {
         let text = "the API key of this connection was revoked or has expired";
-        let caller = self.link.protocol.caller.as_ref();
+        let caller = self
+            .link
+            .protocol
+            .caller
+            .as_ref()
+            .and_then(Actor::as_caller);
         caller.ok_or_else(|| Refusal::new(Code::Unauthorized, text))
     }
 

@@ -16,6 +16,7 @@ mod refusals;
 mod revocation;
 mod subscriptions;
 mod throttles;
+mod upgraded;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,0 +1,150 @@
+//! The principal of a Fila or Amaquet connection.
+//!
+//! These protocols have no login for users. A user reaches them by upgrading an HTTP connection,
+//! and gets the access that the HTTP API and AMQP give that user (docs/security.md).
+
+use std::sync::Arc;
+
+use tanda_model::{ApiKey, Caller, Permission, Subject, VhostInfo};
+
+use crate::Permits;
+use crate::audit::{AuditEvent, AuditOutcome};
+use crate::login::{self, Identity, Role};
+
+/// An anonymous client, an API key or a user.
+#[derive(Clone, Debug)]
+pub enum Actor {
+    /// An anonymous client or an API key.
+    Caller(Caller),
+    /// A user, and the name of the connection's virtual host.
+    User(Arc<dyn Identity>, Arc<str>),
+}
+
+impl Actor {
+    pub(crate) const ANYONE: Self = Self::Caller(Caller::Anyone);
+
+    pub(crate) const fn of_key(key: Arc<ApiKey>) -> Self {
+        Self::Caller(Caller::Key(key))
+    }
+
+    /// Replaces a user's permissions. Those of a key come from the table of keys.
+    pub(crate) fn renew(&mut self, newest: &Arc<dyn Identity>) {
+        if let Self::User(identity, _) = self {
+            *identity = Arc::clone(newest);
+        }
+    }
+
+    /// Whether the actor has `permission` on a queue.
+    pub(crate) fn may(&self, permission: Permission, queue: &str) -> bool {
+        match self {
+            Self::Caller(caller) => caller.may(permission, queue),
+            Self::User(..) if self.is_superadmin() => true,
+            // Write on a queue allows only bindings; a user sends through the default exchange.
+            Self::User(identity, vhost) if permission == Permission::Produce => {
+                let identity = &**identity;
+                let permits = Permits { identity, vhost };
+                permits
+                    .authorize_publish(&mut None, b"", queue.as_bytes())
+                    .is_ok()
+            }
+            Self::User(identity, vhost) => identity.may(permission.into(), vhost, queue),
+        }
+    }
+
+    /// Whether the actor has `permission` on a name in Amaquet. Pub/sub checks no routing keys, so
+    /// topic permissions close an exchange altogether.
+    pub(crate) fn may_use(&self, permission: Permission, name: &str) -> bool {
+        match self {
+            Self::Caller(caller) => caller.may(permission, name),
+            Self::User(..) if self.is_superadmin() => true,
+            Self::User(identity, vhost) => {
+                identity.role() >= Role::Management
+                    && identity.may(permission.into(), vhost, name)
+                    && !identity.restricts_keys(vhost, name)
+            }
+        }
+    }
+
+    /// Whether lists show the queue.
+    pub(crate) fn may_touch(&self, queue: &str) -> bool {
+        match self {
+            Self::Caller(caller) => caller.may_touch(queue),
+            Self::User(identity, vhost) => {
+                let may = |it: Permission| identity.may(it.into(), vhost, queue);
+                identity.role() >= Role::Monitoring || Permission::ALL.into_iter().any(may)
+            }
+        }
+    }
+
+    pub(crate) fn may_administer_all(&self) -> bool {
+        self.is_superadmin() || self.as_caller().is_some_and(Caller::may_administer_all)
+    }
+
+    pub(crate) fn may_administer_broker(&self) -> bool {
+        self.is_superadmin() || self.as_caller().is_some_and(Caller::may_administer_broker)
+    }
+
+    #[inline]
+    pub(crate) fn is_superadmin(&self) -> bool {
+        match self {
+            Self::Caller(caller) => caller.is_superadmin(),
+            Self::User(identity, _) => identity.role() == Role::Administrator,
+        }
+    }
+
+    /// Whether the actor can lose its permissions while it is connected.
+    #[inline]
+    pub(crate) const fn has_credentials(&self) -> bool {
+        !matches!(self, Self::Caller(Caller::Anyone))
+    }
+
+    /// The user or API key whose quota applies.
+    pub(crate) fn subject(&self) -> Option<Subject> {
+        match self {
+            Self::Caller(caller) => caller.subject(),
+            Self::User(identity, _) => identity.subject(),
+        }
+    }
+
+    pub(crate) const fn as_caller(&self) -> Option<&Caller> {
+        match self {
+            Self::Caller(caller) => Some(caller),
+            Self::User(..) => None,
+        }
+    }
+
+    pub(crate) fn user(&self) -> Option<&dyn Identity> {
+        match self {
+            Self::Caller(_) => None,
+            Self::User(identity, _) => Some(&**identity),
+        }
+    }
+
+    pub(crate) fn key(&self) -> Option<&Arc<ApiKey>> {
+        self.as_caller()?.key()
+    }
+
+    pub(crate) fn bound_vhost(&self) -> Option<&VhostInfo> {
+        self.as_caller()?.bound_vhost()
+    }
+
+    pub(crate) fn audit_event(
+        &self,
+        action: &str,
+        object: &str,
+        outcome: AuditOutcome,
+    ) -> AuditEvent {
+        AuditEvent::new(self.key(), action, object, outcome)
+            .by_user(self.user().map(Identity::name))
+    }
+}
+
+impl From<Permission> for login::Permission {
+    fn from(grant: Permission) -> Self {
+        match grant {
+            Permission::Produce => Self::Write,
+            Permission::Consume => Self::Read,
+            Permission::Admin => Self::Configure,
+        }
+    }
+}
