@@ -56,6 +56,6 @@ cat <<END
 The data and logs are in $dir. Ctrl-C stops all nodes. Try:
 
   $tanda cluster status
-  $tanda queue create orders --addr 127.0.0.1:5565
+  $tanda queue create orders --url http://127.0.0.1:15682
 END
 wait
