@@ -512,7 +512,7 @@ pub enum CreateQueueError {
 pub enum UpdateQueueError {
     /// The queue does not exist.
     NotFound,
-    /// A dead-letter queue has no policies of its own.
+    /// Release 0.1.1 refuses to update a dead-letter queue.
     ReservedName,
     /// A setting has an invalid value.
     InvalidSetting {

@@ -40,6 +40,15 @@ pub(crate) fn normal(table: Table<'_>) -> Box<[u8]> {
     out.into()
 }
 
+/// The items of an array in normal form.
+pub(crate) fn normal_items(array: tanda_wire::amqp::Array<'_>) -> Vec<u8> {
+    let mut out = Vec::new();
+    for item in array.iter().map_while(Result::ok) {
+        write_normal_value(&mut out, &item.value);
+    }
+    out
+}
+
 /// Appends an entry of a table in normal form.
 pub fn write_normal_entry(out: &mut Vec<u8>, key: &[u8], value: &Value<'_>) {
     out.push(u8::try_from(key.len()).unwrap_or(u8::MAX));
@@ -106,6 +115,15 @@ pub fn display_value(value: &Value<'_>) -> String {
             let number = value.as_i64();
             number.map_or_else(String::new, |number| number.to_string())
         }
+    }
+}
+
+/// Like [`display_value`], with a string in quotes.
+pub(crate) fn quoted(value: &Value<'_>) -> String {
+    let shown = display_value(value);
+    match value.as_long_string() {
+        Some(_) => format!("{shown:?}"),
+        None => shown,
     }
 }
 

@@ -37,6 +37,8 @@ pub enum CallKind {
     Relay(Vec<Letter>),
     /// To the meta group.
     Tokens(TokenRequest),
+    /// To the meta group: the queue has these settings now. Needs cluster version 2.
+    Updated(QueueId, Box<crate::settings::QueueDefinition>),
 }
 
 /// A command from the meta group to a data group.
@@ -326,6 +328,7 @@ impl Call {
             CallKind::Relay(all) => all.iter().map(|it| of(&it.message)).sum(),
             CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
             CallKind::Deleted(_) => 0,
+            CallKind::Updated(_, definition) => definition.memory_bytes(),
         }
     }
 

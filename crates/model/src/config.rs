@@ -93,6 +93,11 @@ impl Default for EngineConfig {
 }
 
 impl EngineConfig {
+    /// Whether every node can store any setting of a queue.
+    pub const fn has_all_settings(&self) -> bool {
+        self.cluster_version >= crate::settings::SETTINGS_VERSION
+    }
+
     /// The hasher of all tables, seeded so that runs repeat and clients cannot predict it.
     pub const fn hasher(&self) -> RandomState {
         let [a, b, c, d] = self.seed;

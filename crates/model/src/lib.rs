@@ -37,6 +37,7 @@ pub mod quota;
 pub mod request;
 pub mod runtime_config;
 pub mod script;
+pub mod settings;
 pub mod settle;
 pub mod share;
 pub mod stats;

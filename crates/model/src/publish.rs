@@ -207,7 +207,7 @@ impl Reasons {
 pub enum PublishError {
     /// The queue does not exist.
     QueueNotFound,
-    /// Clients cannot publish to a dead-letter queue.
+    /// An automatic dead-letter queue takes publishes only through its bindings.
     ReservedQueueName,
     /// The client lacks permission.
     Forbidden,
@@ -238,4 +238,12 @@ pub enum PublishError {
     Limited(Limit),
     /// The disk is full or the log failed: try again later.
     Storage,
+    /// The header that the queue reads as the priority or the TTL is not a number in range.
+    InvalidHeader,
+}
+
+impl PublishError {
+    /// The text for [`Self::InvalidHeader`].
+    pub const INVALID_HEADER: &str = "the queue's priority-header needs an integer of 0 to 255, \
+        and its ttl-header an integer of milliseconds; correct the message's header";
 }

@@ -1,4 +1,5 @@
-//! Queue policies: creation settings, updates and defaults.
+//! Queue settings as Fila's requests and the packets of release 0.1.1 hold them. The engine uses
+//! [`crate::settings`].
 
 use std::sync::Arc;
 
@@ -109,63 +110,7 @@ pub struct QueueChanges {
     pub park_dead_letter_after: Option<u32>,
 }
 
-impl QueueChanges {
-    /// Total size of the new scripts.
-    pub fn script_bytes(&self) -> usize {
-        let given = [&self.on_enqueue, &self.on_failure];
-        let texts = given
-            .into_iter()
-            .filter_map(|change| change.as_ref()?.as_ref());
-        texts.map(String::len).sum()
-    }
-
-    /// `config` with these changes.
-    #[must_use]
-    pub fn apply(&self, config: &QueueConfig, defaults: &Defaults) -> QueueConfig {
-        let mut next = config.clone();
-        if let Some(ms) = self.lease_ms {
-            next.lease_ms = non_zero(ms, defaults.lease_ms);
-        }
-        if let Some(ms) = self.dedup_window_ms {
-            next.dedup_window_ms = non_zero(ms, defaults.dedup_window_ms);
-        }
-        if let Some(n) = self.max_attempts {
-            next.retry.max_attempts = if n == 0 {
-                defaults.retry.max_attempts
-            } else {
-                n
-            };
-        }
-        if let Some(backoff) = self.backoff {
-            next.retry.backoff = backoff.unwrap_or(defaults.retry.backoff);
-        }
-        if let Some(ms) = self.backoff_initial_ms {
-            next.retry.initial_ms = non_zero(ms, defaults.retry.initial_ms);
-        }
-        if let Some(ms) = self.backoff_max_ms {
-            next.retry.max_ms = non_zero(ms, defaults.retry.max_ms);
-        }
-        if let Some(durability) = self.durability {
-            next.durability = durability;
-        }
-        if let Some(ms) = self.reclaim_grace_ms {
-            next.reclaim_grace_ms = non_zero(ms, defaults.reclaim_grace_ms);
-        }
-        if let Some(n) = self.park_dead_letter_after {
-            next.park_dead_letter_after = n;
-        }
-        if let Some(script) = &self.on_enqueue {
-            next.on_enqueue = script.as_deref().map(Arc::from);
-            next.script_version = next.script_version.saturating_add(1);
-        }
-        if let Some(script) = &self.on_failure {
-            next.on_failure = script.as_deref().map(Arc::from);
-        }
-        next
-    }
-}
-
-/// A queue's effective policies, with defaults filled in.
+/// The settings that release 0.1.1 knows, with defaults filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueConfig {
     /// Lease duration.
@@ -197,28 +142,6 @@ pub struct QueueConfig {
     pub script_version: u64,
     /// The AMQP or FireMQ declaration; `None` for a Fila queue.
     pub amqp: Option<Box<AmqpPolicy>>,
-}
-
-impl QueueConfig {
-    /// Approximate memory of a configuration in an `Arc`, without its scripts.
-    pub fn memory_bytes(&self) -> usize {
-        let amqp = self.amqp.as_ref();
-        let amqp = amqp.map_or(0, |it| size_of::<AmqpPolicy>() + it.args.len());
-        2 * size_of::<usize>() + size_of::<Self>() + amqp
-    }
-
-    /// Whether the deduplication key depends on the result of `on_enqueue`.
-    #[must_use]
-    pub fn dedup_needs_script(&self) -> bool {
-        let from_script = |part: &KeyPart| match part.kind {
-            KeyKind::FairnessKey | KeyKind::Attribute => true,
-            KeyKind::Header | KeyKind::IdempotencyKey | KeyKind::Payload | KeyKind::AllHeaders => {
-                false
-            }
-        };
-        let parts = self.dedup_key.as_deref().unwrap_or_default();
-        self.on_enqueue.is_some() && parts.iter().any(from_script)
-    }
 }
 
 /// How failed deliveries are retried.
@@ -260,6 +183,23 @@ pub enum Backoff {
     Fixed,
     /// Doubling from the initial delay up to the maximum.
     Exponential,
+}
+
+impl Backoff {
+    /// The value of `retry-backoff`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::None => "none",
+            Self::Fixed => "fixed",
+            Self::Exponential => "exponential",
+        }
+    }
+
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        [Self::None, Self::Fixed, Self::Exponential]
+            .into_iter()
+            .find(|it| it.name() == name)
+    }
 }
 
 /// Which messages are delivered one at a time, in order.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::settings::QueueType;
 use crate::{QueueCounts, QueueKind, ThrottleSummary};
 
 /// A queue's statistics.
@@ -73,6 +74,17 @@ pub struct QueueInfo {
     pub kind: QueueKind,
     /// Its counters.
     pub counts: QueueCounts,
+}
+
+impl QueueInfo {
+    /// The queue's set of defaults.
+    pub const fn queue_type(&self) -> QueueType {
+        match (self.origin, self.kind) {
+            (QueueOrigin::Created | QueueOrigin::DeadLetters, _) => QueueType::Fila,
+            (QueueOrigin::Declared, QueueKind::Classic) => QueueType::Classic,
+            (QueueOrigin::Declared, QueueKind::Quorum) => QueueType::Quorum,
+        }
+    }
 }
 
 /// How a queue was created.

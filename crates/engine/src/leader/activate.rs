@@ -71,6 +71,11 @@ impl Activator<'_> {
             config,
             is_hot,
         );
+        let queue = self.store.state.queues.at_mut(index);
+        // Messages that moved here, or that preceded an update, have no logged body length.
+        if queue.limits_bytes() && !queue.definition().is_legacy && queue.messages() > 0 {
+            self.store.agenda.measure_later(queue);
+        }
         if self.store.config.is_replicated {
             self.graces().await_clients(serves_at, index);
         }
@@ -93,7 +98,10 @@ impl Activator<'_> {
 
     /// Starts to serve an empty queue that the meta group has placed here.
     pub(crate) fn start_created(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        self.reconfigurer().match_queue(cx, index);
+        for index in self.store.lookup().with_dead_letters(index) {
+            self.reconfigurer().match_queue(cx, index);
+            self.store.touch(index);
+        }
         self.script_jobs().set_scripts(index);
         self.store.note_use(index, cx.now);
     }
@@ -162,10 +170,10 @@ fn inherited_lease(
     (now, serves_at): (Millis, Millis),
     engine: &EngineConfig,
 ) -> Option<Lease> {
-    let config = queue.config();
-    // On a single node, AMQP and FireMQ deliveries have ended with their connection. A message at
+    let config = queue.settings();
+    // Without a reclaim grace, the deliveries of a fast queue have ended. A message at
     // or behind an unclassified one was never delivered.
-    if config.amqp.is_some() && !engine.is_replicated
+    if queue.is_fast() && config.reclaim_grace_ms == 0
         || queue.needs_script(slot)
         || queue.is_stopped(queue.entries.at(slot).position)
     {

@@ -1,18 +1,19 @@
-//! Applies policies to queues and exchanges ([ADR 11](../../../../docs/adr/0011-policies.md)).
+//! Applies changed settings and policies to queues and exchanges
+//! ([ADR 11](../../../../docs/adr/0011-policies.md)).
 
 use std::sync::Arc;
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::settings::QueueSettings;
 
 use crate::leader::consumers::Consumers;
 use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
 use crate::leader::policy::agenda::PolicyWalk;
-use crate::leader::policy::overlay::{Overlay, wanted_ordering};
+use crate::leader::policy::overlay::Overlay;
 use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
-use crate::leader::queue::Queue;
-use crate::leader::queue::policy::throttles_of;
+
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::namespace;
@@ -39,67 +40,115 @@ pub(crate) struct Reconfigurer<'a> {
 impl Reconfigurer<'_> {
     /// Creates or updates a queue, with its dead-letter queue if it has one.
     pub(crate) fn put_queue(&mut self, cx: &mut Cx<'_>, record: QueueRecord) -> QueueIndex {
+        let before = [record.dead_letters, record.id].map(|id| {
+            (
+                id,
+                self.store
+                    .index_of(id)
+                    .map(|it| self.store.queue(it).settings().clone()),
+            )
+        });
         let index = self.store.write_queue(cx, record);
-        self.match_queue(cx, index);
+        for (id, before) in before {
+            if let Some(index) = self.store.index_of(id) {
+                let matched = self.find_policies(index, &mut 0);
+                self.set_policies(cx, index, matched, before);
+            }
+        }
+        self.set_ordering(cx, index);
         index
     }
 
-    /// Gives a queue these policies. The caller touches it.
-    fn set_policies(&mut self, cx: &mut Cx<'_>, index: QueueIndex, matched: Option<Arc<Matched>>) {
-        let is_reordered = self.set_ordering(cx, index, matched.as_deref());
+    /// Gives a queue these policies. `before` has its effective settings if its own have just changed.
+    fn set_policies(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        matched: Option<Arc<Matched>>,
+        before: Option<QueueSettings>,
+    ) {
         let queue = self.store.state.queues.at_mut(index);
-        let own = queue.state.config();
-        let overlay = matched.map(|it| Overlay::new(own, it, &self.store.config.defaults));
-        if is_reordered || queue.policy.overlay.as_deref() != overlay.as_ref() {
-            let timeout_ms = |queue: &Queue| queue.config().amqp.as_ref()?.consumer_timeout_ms;
-            let (was_listed, timeout_before) = (queue.policy.is_catching_up(), timeout_ms(queue));
-            queue.set_overlay(overlay, cx.now);
-            if queue.policy.is_catching_up() && !was_listed {
-                self.store
-                    .agenda
-                    .policies
-                    .backlogs
-                    .push_back(queue.identity().id);
+        let overlay =
+            matched.map(|it| Overlay::new(queue.definition(), it, &self.store.config.defaults));
+        let was_fast = before.is_none() && queue.is_fast();
+        if before.is_some() || queue.policy.overlay.as_deref() != overlay.as_ref() {
+            let before = before.unwrap_or_else(|| queue.settings().clone());
+            queue.policy.overlay = overlay.map(Box::new);
+            if was_fast && !queue.is_fast() {
+                self.store.lease_log().write_leases_now_committed(cx, index);
             }
-            if timeout_before != timeout_ms(queue) {
-                FlowControl::new(self.store, self.consumers).reset_ack_timeouts(cx.now, index);
-            }
+            self.follow_settings(cx.now, index, &before);
         }
         if self.store.placement(index).is_here() {
             self.set_throttles(cx.now, index);
         }
     }
 
+    fn follow_settings(&mut self, now: Millis, index: QueueIndex, before: &QueueSettings) {
+        let (queue, agenda) = (
+            self.store.state.queues.at_mut(index),
+            &mut self.store.agenda.policies,
+        );
+        let (id, was_listed) = (queue.identity().id, queue.policy.is_catching_up());
+        queue.follow_settings(before, now);
+        if queue.policy.is_catching_up() && !was_listed {
+            agenda.backlogs.push_back(id);
+        }
+        let after = queue.settings().clone();
+        if (&before.on_enqueue, &before.on_failure) != (&after.on_enqueue, &after.on_failure) {
+            agenda.new_scripts.insert(id);
+        }
+        if queue.consumers.is_empty() && queue.cancelled.is_empty() {
+            return;
+        }
+        self.store.note_clients(index);
+        let mut flow = FlowControl::new(self.store, self.consumers);
+        if before.consumer_timeout_ms != after.consumer_timeout_ms {
+            flow.reset_ack_timeouts(now, index);
+        }
+        if before.single_active_consumer != after.single_active_consumer {
+            flow.reset_turns(index);
+        }
+    }
+
     /// Call before a queue is deleted.
     pub(crate) fn withdraw_policy_throttles(&mut self, now: Millis, index: QueueIndex) {
         let old = self.store.queue_mut(index).policy.throttled_by.take();
-        self.gate().withdraw(now, index, throttles_of(old.as_ref()));
+        self.gate()
+            .withdraw(now, index, old.as_deref().map_or(&[], Vec::as_slice));
     }
 
-    /// Changes the ordering if the queue is empty, and returns whether it did. The change is
-    /// logged, because a replica cannot tell when the queue was empty.
-    fn set_ordering(&mut self, cx: &mut Cx<'_>, index: QueueIndex, new: Option<&Matched>) -> bool {
-        let queue = self.store.queue_mut(index);
-        let own = queue.state.config();
-        let wanted = wanted_ordering(own, new).filter(|it| *it != own.ordering);
-        queue.awaits_empty = wanted.is_some() && queue.messages() > 0;
-        let Some(ordering) = wanted.filter(|_| queue.messages() == 0) else {
-            return false;
-        };
-        let mut record: QueueRecord = self.store.state.queues.record(index);
-        record.config.ordering = ordering;
-        self.store.write_queue(cx, record);
-        true
+    /// Changes the ordering once no message has a key of the old one. The change is logged, because
+    /// a replica cannot tell when that was.
+    fn set_ordering(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let queue = self.store.queue(index);
+        let wanted = queue.resolver(&self.store.config.defaults).ordering();
+        let (differs, mut is_empty) = (wanted != queue.definition().ordering, true);
+        for index in self.store.lookup().with_dead_letters(index) {
+            let queue = self.store.queue_mut(index);
+            queue.awaits_empty = differs;
+            is_empty &= queue.messages() == 0;
+        }
+        if differs && is_empty {
+            let mut record = self.store.state.queues.record(index);
+            record.definition.ordering = wanted;
+            // The older layout would turn a policy's ordering into the queue's own.
+            record.definition.is_legacy &= !record.definition.is_paired;
+            self.put_queue(cx, record);
+            if let Some(partner) = self.store.dead_letters_of(index) {
+                self.store.touch(partner);
+            }
+        }
     }
 
-    /// Declares the policy's throttles as a subscriber that never leaves.
+    /// Declares the queue's throttles as a subscriber that never leaves.
     fn set_throttles(&mut self, now: Millis, index: QueueIndex) {
         let queue = self.store.queue(index);
-        if !queue.policy.lacks_throttles() {
+        if !queue.lacks_throttles() {
             return;
         }
-        let (vhost, new) = (queue.identity().vhost, queue.policy.matched().cloned());
-        let specs = throttles_of(new.as_ref());
+        let (vhost, new) = (queue.identity().vhost, queue.settings().throttles.clone());
+        let specs = new.as_deref().map_or(&[][..], Vec::as_slice);
         // The old declarations stay until the new ones exist, so that the buckets keep their
         // history. They go first only if they are in the way.
         if namespace::check(self.store, self.throttles, index, specs).is_err() {
@@ -127,17 +176,29 @@ impl Reconfigurer<'_> {
 
     /// Gives a queue the policies that match it, and returns the work. The caller touches it.
     pub(crate) fn match_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
-        let (queue, mut work) = (self.store.queue(index), OBJECT_WORK);
-        if queue.is_dead_letter() || queue.placement().is_frozen() {
+        if self.store.placement(index).is_frozen() {
             return 1;
         }
-        let (identity, declared) = (queue.identity(), queue.config().amqp.as_ref());
-        let object = Object::Queue(declared.map(|it| it.kind).unwrap_or_default());
-        let set = self.policies.by_vhost.get_mut(&identity.vhost);
-        let vhost = self.store.state.topology.vhost_name(identity.vhost);
-        let matched = set.and_then(|set| set.find(vhost?, object, &identity.name, &mut work));
-        self.set_policies(cx, index, matched);
+        let mut work = OBJECT_WORK;
+        let matched = self.find_policies(index, &mut work);
+        self.set_policies(cx, index, matched, None);
+        if !self.store.queue(index).is_dead_letter() {
+            self.set_ordering(cx, index);
+        }
         work
+    }
+
+    fn find_policies(&mut self, index: QueueIndex, work: &mut usize) -> Option<Arc<Matched>> {
+        let queue = self.store.queue(index);
+        let (identity, object) = (
+            queue.identity(),
+            Object::queue(queue.definition().queue_type, queue.is_dead_letter()),
+        );
+        let vhost = self.store.state.topology.vhost_name(identity.vhost)?;
+        self.policies
+            .by_vhost
+            .get_mut(&identity.vhost)?
+            .find(vhost, object, &identity.name, work)
     }
 
     /// At startup, matches all exchanges.

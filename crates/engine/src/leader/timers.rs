@@ -16,6 +16,9 @@ const TIMER_STEPS: usize = 1024;
 /// Queues served per pass.
 const TIMER_QUEUES: usize = 64;
 
+/// An unused queue that stays for its dead letters is not checked more often.
+const RECHECK_MS: u64 = 1_000;
+
 /// Runs what is due in a queue.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Timers<'a> {
@@ -49,12 +52,18 @@ impl Timers<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Option<QueueIndex> {
+        // The dead-letter queue would be deleted too.
+        let partner = self
+            .store
+            .dead_letters_of(index)
+            .map(|it| self.store.queue(it));
+        let is_needed = partner.is_some_and(|it| it.messages() > 0 || it.has_consumers());
         let queue = self.store.queue_mut(index);
         if queue.unused_until().is_some_and(|at| at <= cx.now) {
-            if !*self.is_preparing {
+            if !*self.is_preparing && !is_needed {
                 return Some(index);
             }
-            queue.used_at = cx.now;
+            queue.used_at = cx.now.after_ms(if is_needed { RECHECK_MS } else { 0 });
         }
         let instant = self.store.pager().release_due(cx, index, TIMER_STEPS);
         let queue = self.store.queue_mut(index);

@@ -223,14 +223,7 @@ impl Transaction<'_> {
             PublishTarget::Route | PublishTarget::Topic => {
                 Router::new(&self.store.state, self.watches, self.routes)
                     .find_route(batch, item, route);
-                let queues = route.queues()?.to_vec();
-                if queues
-                    .iter()
-                    .any(|it| self.store.queue(*it).is_dead_letter())
-                {
-                    return Err(PublishError::ReservedQueueName);
-                }
-                queues
+                route.queues()?.to_vec()
             }
             PublishTarget::Name(name) => vec![last.find(self.store, name, batch)?],
             PublishTarget::Queues(routes) => {
@@ -239,12 +232,7 @@ impl Transaction<'_> {
                     if let Some(as_of) = batch.as_of {
                         return self.store.lookup().placed(*id, as_of);
                     }
-                    let index = self.store.index_of(*id);
-                    let index = index.ok_or(PublishError::QueueNotFound)?;
-                    if self.store.queue(index).is_dead_letter() {
-                        return Err(PublishError::ReservedQueueName);
-                    }
-                    Ok(index)
+                    self.store.index_of(*id).ok_or(PublishError::QueueNotFound)
                 });
                 found.collect::<Result<Vec<_>, _>>()?
             }
@@ -351,8 +339,8 @@ impl Transaction<'_> {
             }
             self.outcomes().finish_settle(cx, *index, &mut scratch);
             self.store.atomic.note_touched(*index);
-            let is_declared = self.store.queue(*index).config().amqp.is_some();
-            if core::mem::take(&mut scratch.any_requeued) && is_declared {
+            let trims = self.store.queue(*index).settings().always_checks_overflow;
+            if core::mem::take(&mut scratch.any_requeued) && trims {
                 // Requeued messages count against the maximum length again.
                 self.store.atomic.note_stored(*index);
             }

@@ -8,11 +8,11 @@ pub(crate) mod atomic;
 pub(crate) mod catalog;
 pub(crate) mod classified;
 pub(crate) mod clients;
+pub(crate) mod definition;
 pub(crate) mod image;
 pub(crate) mod orphan;
 pub(crate) mod page;
 pub(crate) mod parameter;
-pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod reader;
 mod runtime_config;
@@ -161,8 +161,8 @@ pub(crate) enum MoveReason {
     DeadLetter = 1,
     /// Back to the source queue: attempts are reset and `redrives` is incremented.
     Redrive = 2,
-    /// To the dead-letter queue, undelivered, because classification kept failing.
-    Unclassified = 3,
+    /// To the dead-letter queue, without counting a failure.
+    Undelivered = 3,
 }
 
 /// Starts a record in `out`.

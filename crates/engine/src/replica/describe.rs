@@ -10,8 +10,9 @@ use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::parameters::Parameters;
-use crate::{DeliveryDurability, Lsn, Millis, QueueConfig, ReplayError};
+use crate::{DeliveryDurability, Lsn, Millis, ReplayError};
 use tanda_model::parameter::definition::Definition;
+use tanda_model::settings::{QueueSettings, Setting};
 
 /// Describes a snapshot whose pages have been [expanded](crate::expand_state). Two nodes that
 /// applied the same log give the same lines, since these leave out:
@@ -35,7 +36,11 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
         }
         if header.kind == Kind::Queue {
             let queue = QueueRecord::decode(header.queue, reader)?;
-            configs.extend([queue.id, queue.dead_letters].map(|id| (id, queue.config.clone())));
+            let both = [
+                (queue.dead_letters, queue.definition.of_dead_letter_queue()),
+                (queue.id, queue.definition),
+            ];
+            configs.extend(both.map(|(id, it)| (id, it.resolve(&crate::Defaults::default()))));
         }
     }
     let policy_window_ms = shortest_dedup_window_ms(&parameters);
@@ -90,9 +95,14 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
 
 fn shortest_dedup_window_ms(parameters: &Parameters) -> u64 {
     let windows = parameters.policies().filter_map(|(_, it)| {
-        Definition::parse(&it.policy.definition, it.kind)
+        let values = Definition::parse(&it.policy.definition, it.kind)
             .ok()?
-            .dedup_window_ms
+            .values;
+        values
+            .get(Setting::DedupWindow)?
+            .as_integer()?
+            .try_into()
+            .ok()
     });
     windows.min().unwrap_or(u64::MAX)
 }
@@ -100,21 +110,16 @@ fn shortest_dedup_window_ms(parameters: &Parameters) -> u64 {
 /// The first byte of the `Vhost` record that holds the next ids.
 const VHOST_COUNTERS: u8 = 3;
 
-fn logged_part<'a>(image: Image<'a>, config: &QueueConfig, now: Millis) -> Image<'a> {
+fn logged_part<'a>(image: Image<'a>, config: &QueueSettings, now: Millis) -> Image<'a> {
     let logs_deliveries =
-        config.durability == DeliveryDurability::Committed || config.amqp.is_some();
+        config.durability == DeliveryDurability::Committed || config.reclaim_grace_ms == 0;
     Image {
         content: ImageContent::At {
             at: Lsn::ZERO,
             len: image.content.len(),
         },
         key_weight: 0,
-        body_len: image.body_len.filter(|_| {
-            config
-                .amqp
-                .as_ref()
-                .is_some_and(|it| it.max_bytes.is_some())
-        }),
+        body_len: image.body_len.filter(|_| config.max_bytes.is_some()),
         deliveries: if logs_deliveries { image.deliveries } else { 0 },
         due: image
             .due

@@ -145,7 +145,7 @@ impl Replica {
             }
             if let Some(queue) = self.state.queues.get_mut(it.next_queue) {
                 let (state, index) = (&mut queue.state, &mut queue.by_position);
-                let window_ms = state.config().dedup_window_ms;
+                let window_ms = state.own_settings().dedup_window_ms;
                 if state
                     .dedup
                     .next_end(window_ms)

@@ -209,10 +209,11 @@ impl MessageReplay<'_> {
         let reason = match reader.u8()? {
             1 => MoveReason::DeadLetter,
             2 => MoveReason::Redrive,
-            3 => MoveReason::Unclassified,
+            3 => MoveReason::Undelivered,
             n => return Err(reader.problem(&format!("move reason {n} is unknown"))),
         };
         let (old, new) = (reader.positions()?, reader.positions()?);
+        let expires = reader.has_more().then(|| reader.millis()).transpose()?;
         if old.len() != new.len() {
             return Err(reader.problem("a move has unequal lists of positions"));
         }
@@ -232,6 +233,7 @@ impl MessageReplay<'_> {
                     to,
                     position,
                     reason,
+                    expires,
                 },
             );
             self.state

@@ -127,7 +127,9 @@ impl Replica {
                 name: name.clone(),
                 next_position: 1,
                 dead_letters_next_position: 1,
-                config: QueueSpec::default().resolve(&self.config.defaults),
+                definition: crate::settings::QueueDefinition::of_fila(
+                    &QueueSpec::default().resolve(&self.config.defaults),
+                ),
                 creator: None,
                 clients: None,
             })));

@@ -34,6 +34,8 @@ pub(crate) enum MessageChange<'a> {
         to: QueueIndex,
         position: u64,
         reason: MoveReason,
+        /// The end of its TTL in the new queue.
+        expires: Option<Millis>,
     },
     /// A page was read back. The slots of its messages are appended to `slots`.
     PageLoaded {
@@ -93,16 +95,26 @@ impl MessageChange<'_> {
                 position,
                 message,
                 is_transient,
-            } => return queue.store(id, position, message, is_transient),
+            } => {
+                let slot = queue.store(id, position, message, is_transient);
+                if let Some(key) = message.dedup
+                    && queue.entries.at(slot).flags.has(Flags::DEDUP)
+                {
+                    let (owner, key) = queues.dedup_entry(index, key);
+                    queues.at_mut(owner).state_mut().dedup.insert(key, id);
+                }
+                return slot;
+            }
             Self::Image(image) => return queue.restore(image),
             Self::Moved {
                 slot,
                 to,
                 position,
                 reason,
+                expires,
             } => {
                 let message = Moving::take(queue, slot);
-                return message.put(queues.at_mut(to).state_mut(), position, reason);
+                return message.put(queues.at_mut(to).state_mut(), position, reason, expires);
             }
             Self::Lease(slot, change) => queue.change_lease(slot, change),
             Self::Classified(slot, Classified::Failed(failed)) => queue.count_try(slot, *failed),

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
+use tanda_model::settings::QueueDefinition;
 use tanda_routing::{ScopedName, ScopedNameRef};
 
 use super::queue::QueueState;
+use super::queue::own_settings::OwnSettings;
 use super::queue::snapshot::Generation;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, QueueRecord, Role};
-use crate::{EngineConfig, QueueConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
+use crate::{EngineConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
 use tanda_model::ids::QueueIndex;
 
 /// ScopedName prefix of a queue whose record has not been replayed yet; clients cannot use it.
@@ -39,7 +41,7 @@ pub(crate) struct Queues<Q> {
     /// Deleted queues that [`Self::take_deleted`] has not returned yet.
     deleted: Vec<(QueueIndex, Box<Q>)>,
     /// Queues that are created together usually have equal settings, and then share them.
-    last_config: Option<Arc<QueueConfig>>,
+    last_settings: Option<Arc<OwnSettings>>,
     pub(super) generation: Generation,
     config: EngineConfig,
 }
@@ -54,7 +56,7 @@ impl<Q: QueueRole> Queues<Q> {
             next_id: 1,
             sources: UsageByVhost::default(),
             deleted: Vec::new(),
-            last_config: None,
+            last_settings: None,
             generation: Generation::default(),
             config: config.clone(),
         }
@@ -156,10 +158,17 @@ impl<Q: QueueRole> Queues<Q> {
         self.source_of(index).unwrap_or(index)
     }
 
+    /// The queue that remembers the key of a message published to `index`, and the key there. A
+    /// message that is routed to a queue and to its dead-letter queue is a duplicate in neither.
+    pub(crate) fn dedup_entry(&self, index: QueueIndex, key: u128) -> (QueueIndex, u128) {
+        self.source_of(index)
+            .map_or((index, key), |source| (source, !key))
+    }
+
     /// Whether an exchange of `vhost` may route to this queue.
     pub(super) fn can_be_bound(&self, id: QueueId, vhost: VhostId) -> bool {
         let queue = self.index_of(id).map(|index| self.at(index).state());
-        queue.is_some_and(|it| it.identity().vhost == vhost && !it.is_dead_letter())
+        queue.is_some_and(|it| it.identity().vhost == vhost)
     }
 
     /// Whether this id or name belongs to a different queue. An identity never changes.
@@ -188,7 +197,7 @@ impl<Q: QueueRole> Queues<Q> {
             name: queue.identity().name.to_string(),
             next_position: queue.next_position(),
             dead_letters_next_position: dead_letters.map_or(1, QueueState::next_position),
-            config: queue.config().clone(),
+            definition: queue.definition().clone(),
             creator: queue.identity().creator.clone(),
             clients: queue.clients().boxed(),
         }
@@ -207,7 +216,8 @@ impl<Q: QueueRole> Queues<Q> {
                 creator: None,
             };
             let config = QueueSpec::default().resolve(&self.config.defaults);
-            self.insert(identity, Arc::new(config), 1)
+            let own = OwnSettings::new(QueueDefinition::of_fila(&config), &self.config.defaults);
+            self.insert(identity, own, 1)
         })
     }
 
@@ -237,21 +247,29 @@ impl<Q: QueueRole> Queues<Q> {
             .partner()
             .map(|it| (it, record.dead_letters_next_position));
         let source = (record.identity(), record.next_position);
-        let shared = self.last_config.take().filter(|it| **it == record.config);
-        let shared = shared.unwrap_or_else(|| Arc::new(record.config.clone()));
-        self.last_config = Some(Arc::clone(&shared));
+        let shared = self
+            .last_settings
+            .take()
+            .filter(|it| it.definition == record.definition);
+        let is_shared = shared.is_some();
+        let shared = shared
+            .unwrap_or_else(|| OwnSettings::new(record.definition.clone(), &self.config.defaults));
+        self.last_settings = Some(Arc::clone(&shared));
         for (identity, next_position) in partner.into_iter().chain([source]) {
-            let config = Arc::clone(&shared);
-            match self.index_of(identity.id) {
+            let of_partner = shared.partner.as_ref().filter(|_| identity.id != record.id);
+            let config = Arc::clone(of_partner.unwrap_or(&shared));
+            let index = match self.index_of(identity.id) {
                 Some(index) => {
                     self.unlist(index);
                     self.at_mut(index)
                         .state_mut()
                         .describe(identity, config, next_position);
                     self.list(index);
+                    index
                 }
-                None => _ = self.insert(identity, config, next_position.max(1)),
-            }
+                None => self.insert(identity, config, next_position.max(1)),
+            };
+            self.at_mut(index).state_mut().shares_settings = is_shared;
         }
         if let Some(index) = self.index_of(record.id) {
             (self.at_mut(index).state_mut()).set_clients(record.clients.clone());
@@ -287,13 +305,13 @@ impl<Q: QueueRole> Queues<Q> {
             next_id: self.next_id,
             sources: self.sources,
             deleted: Vec::new(),
-            last_config: self.last_config,
+            last_settings: self.last_settings,
             generation: self.generation,
             config: self.config,
         }
     }
 
-    fn insert(&mut self, identity: Identity, config: Arc<QueueConfig>, next: u64) -> QueueIndex {
+    fn insert(&mut self, identity: Identity, config: Arc<OwnSettings>, next: u64) -> QueueIndex {
         let id = identity.id;
         let state = QueueState::new(identity, config, next, &self.config, &self.generation);
         let index = self.free.pop().unwrap_or_else(|| {

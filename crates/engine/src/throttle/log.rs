@@ -9,7 +9,7 @@ use super::buckets::BucketKey;
 use super::permits::Released;
 use super::registry::Throttles;
 use super::rules::Rules;
-use crate::record::queue::encode_key;
+use crate::record::definition::encode_key;
 use crate::record::{Kind, RecordWriter, begin, put_len, put_long, put_short, put_varint};
 use crate::{Lsn, Millis, QueueId};
 

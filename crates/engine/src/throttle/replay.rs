@@ -7,7 +7,7 @@ use ahash::RandomState;
 use super::buckets::BucketKey;
 use super::permits::Released;
 use super::registry::Throttles;
-use crate::record::queue::decode_key;
+use crate::record::definition::decode_key;
 use crate::record::reader::{Header, Reader};
 use crate::throttle::values;
 use crate::{KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};

@@ -19,6 +19,7 @@ mod reference;
 mod requests;
 mod schedule;
 mod throttled;
+mod update;
 mod world;
 
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};

@@ -42,7 +42,11 @@ impl Model {
     pub(crate) fn update(&mut self, name: &str, changes: &QueueChanges) {
         for name in [name.to_owned(), format!("{name}.dlq")] {
             if let Some(queue) = self.queue(&name) {
-                queue.config = changes.apply(&queue.config, &tanda_engine::Defaults::default());
+                queue.config = super::update::changed(
+                    changes,
+                    &queue.config,
+                    &tanda_engine::Defaults::default(),
+                );
             }
         }
         self.forget_keys();

@@ -649,7 +649,7 @@ fn a_full_broker_creates_no_queues() {
 }
 
 #[test]
-fn fila_can_update_applicable_settings_of_a_declared_queue() {
+fn fila_can_update_and_delete_a_declared_queue() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, durable("jobs"));
@@ -663,14 +663,7 @@ fn fila_can_update_applicable_settings_of_a_declared_queue() {
         max_attempts: Some(2),
         ..tanda_engine::QueueChanges::default()
     };
-    let refused = b.admin(update(attempts));
-    let AdminReply::Updated(Err(tanda_engine::UpdateQueueError::InvalidSetting {
-        setting, ..
-    })) = refused
-    else {
-        panic!("{refused:?}");
-    };
-    assert_eq!(setting, "max_attempts");
+    assert_eq!(b.admin(update(attempts)), AdminReply::Updated(Ok(())));
     b.restart(0);
     assert!(b.exists(crate::scenarios::broker::CLIENT, "jobs"));
     let deleted = b.admin(build::delete_queue("jobs"));

@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, CreateQueueError, DeleteQueueError, Millis, Overflow,
-    QueueChanges, QueueSpec, RedriveError, Settlement, UpdateQueueError,
+    QueueChanges, QueueSpec, RedriveError, Settlement,
 };
 
 use crate::harness::{Msg, build};
@@ -215,10 +215,7 @@ fn dead_letter_queues_are_created_and_deleted_with_their_queue() {
         AdminReply::Deleted(Err(DeleteQueueError::ReservedName))
     );
     let reply = b.admin(build::update_queue("jobs.dlq", QueueChanges::default()));
-    assert_eq!(
-        reply,
-        AdminReply::Updated(Err(UpdateQueueError::ReservedName))
-    );
+    assert_eq!(reply, AdminReply::Updated(Ok(())));
     b.worker("w", "jobs", None);
     b.worker("dead", "jobs.dlq", None);
     b.got();

@@ -261,15 +261,18 @@ fn an_invalid_x_match_is_rejected() {
 }
 
 #[test]
-fn a_dead_letter_queue_of_fila_cannot_be_bound_or_published_to() {
+fn an_automatic_dead_letter_queue_takes_publishes_only_through_a_binding() {
     let mut w = World::new();
-    assert_eq!(
-        w.try_bind("amq.direct", "q1.dlq", "k", &[]),
-        refused(
-            TopologyCode::AccessRefused,
-            "queue 'q1.dlq' in vhost '/' takes the dead letters of one queue only"
-        )
-    );
+    assert_eq!(w.try_bind("amq.direct", "q1.dlq", "k", &[]), Ok(()));
+    let routed = crate::topology::world::Msg {
+        exchange: "amq.direct",
+        key: "k",
+        ..Default::default()
+    };
+    assert!(matches!(
+        w.publish(&routed).0,
+        tanda_engine::PublishResult::Stored(_)
+    ));
     let msg = crate::topology::world::Msg {
         key: "q1.dlq",
         ..Default::default()

@@ -194,7 +194,9 @@ const fn is_read(request: &manage::Request) -> bool {
                 | policy::Request::ListParameters(_)
         ),
         manage::Request::Quotas(request) => matches!(request, quotas::Request::ListQuotas(_)),
+        manage::Request::DefineQueue(_) | manage::Request::ChangeSettings(_) => false,
         manage::Request::Consumers(_)
+        | manage::Request::Settings(_)
         | manage::Request::Monitor(_)
         | manage::Request::Routing(_)
         | manage::Request::Throttles(_) => true,

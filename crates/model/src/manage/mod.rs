@@ -59,6 +59,7 @@ pub mod monitor;
 pub mod policy;
 pub mod quotas;
 pub mod routing;
+pub mod settings;
 pub mod throttles;
 
 /// A management request.
@@ -78,6 +79,12 @@ pub enum Request {
     Routing(routing::Request),
     /// Lists throttles.
     Throttles(throttles::Request),
+    /// Describes a queue's settings.
+    Settings(settings::Request),
+    /// The reply is [`crate::AdminReply::Created`].
+    DefineQueue(settings::DefineQueue),
+    /// The reply is [`crate::AdminReply::Updated`].
+    ChangeSettings(settings::ChangeSettings),
 }
 
 /// The reply to a [`Request`] of the same family.
@@ -97,6 +104,8 @@ pub enum Reply {
     Routing(routing::Reply),
     /// See [`Request::Throttles`].
     Throttles(throttles::Reply),
+    /// See [`Request::Settings`].
+    Settings(settings::Reply),
 }
 
 impl Reply {
@@ -111,6 +120,7 @@ impl Reply {
             Self::Quotas(reply) => reply.weight_bytes(),
             Self::Routing(reply) => reply.weight_bytes(),
             Self::Throttles(reply) => reply.weight_bytes(),
+            Self::Settings(reply) => reply.weight_bytes(),
         }
     }
 }

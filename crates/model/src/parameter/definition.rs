@@ -4,133 +4,51 @@ use bytes::Bytes;
 use tanda_wire::amqp::table::Entry;
 use tanda_wire::amqp::{Table, Value};
 
-use crate::args::{self, display_value};
-use crate::policy::delayed_retry::DelayedRetry;
-use crate::throttle::check_declarations;
-use crate::throttle_args::{check_throttle_fields, parse_throttles};
-use crate::{AmqpOverflow, Backoff, Limits, PolicyKind, SubscribeError, ThrottleSpec};
+use crate::PolicyKind;
+use crate::args::{self, quoted};
+use crate::settings::{Reach, Setting, SettingValue, ValueType, Values};
 
 const DEFINITION_BYTES_MAX: usize = 16 << 10;
-/// About 317 years, far from overflowing a timestamp.
-const DURATION_MS_MAX: u64 = 10_000_000_000_000;
 
-/// The objects on which a key has an effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// All queues.
-    Queues,
-    /// Queues declared over AMQP or FireMQ.
-    DeclaredQueues,
-    /// Queues of the type `quorum`.
-    QuorumQueues,
-    /// All exchanges.
-    Exchanges,
-    /// The key is accepted and ignored.
-    None,
-}
+/// The only key for exchanges.
+pub const ALTERNATE_EXCHANGE: &str = "alternate-exchange";
 
-const KEYS: [(Effect, &[&str]); 5] = [
-    (
-        Effect::Queues,
-        &[
-            "max-length",
-            "max-length-per-key",
-            "overflow",
-            "fairness-key",
-            "dedup-window",
-            "throttles",
-            "retry-backoff",
-            "retry-initial-ms",
-            "retry-max-ms",
-        ],
-    ),
-    (
-        Effect::DeclaredQueues,
-        &[
-            "message-ttl",
-            "expires",
-            "max-length-bytes",
-            "dead-letter-exchange",
-            "dead-letter-routing-key",
-            "dead-letter-strategy",
-            "delivery-limit",
-            "consumer-timeout",
-            "ordering-key",
-        ],
-    ),
-    (Effect::QuorumQueues, &DelayedRetry::KEYS),
-    (Effect::Exchanges, &["alternate-exchange"]),
-    (
-        Effect::None,
-        &[
-            "queue-mode",
-            "queue-version",
-            "max-in-memory-length",
-            "max-in-memory-bytes",
-            "ha-mode",
-            "ha-params",
-            "ha-sync-mode",
-            "ha-sync-batch-size",
-            "ha-promote-on-shutdown",
-            "ha-promote-on-failure",
-            "queue-master-locator",
-            "queue-leader-locator",
-            "initial-cluster-size",
-            "target-group-size",
-            "consumer-disconnected-timeout",
-            "max-age",
-            "stream-max-segment-size-bytes",
-            "stream-filter-size-bytes",
-            "federation-upstream",
-            "federation-upstream-set",
-            "federation-upstream-pattern",
-        ],
-    ),
-];
-
-/// The keys that an operator policy may have, besides those without effect.
-const OPERATOR_KEYS: [&str; 10] = [
-    "message-ttl",
-    "expires",
-    "max-length",
-    "max-length-bytes",
-    "max-length-per-key",
-    "overflow",
-    "delivery-limit",
-    "delayed-retry-type",
-    "delayed-retry-min",
-    "delayed-retry-max",
+/// RabbitMQ's keys that are accepted and ignored.
+const UNUSED_KEYS: &[&str] = &[
+    "queue-mode",
+    "queue-version",
+    "max-in-memory-length",
+    "max-in-memory-bytes",
+    "ha-mode",
+    "ha-params",
+    "ha-sync-mode",
+    "ha-sync-batch-size",
+    "ha-promote-on-shutdown",
+    "ha-promote-on-failure",
+    "queue-master-locator",
+    "queue-leader-locator",
+    "initial-cluster-size",
+    "target-group-size",
+    "consumer-disconnected-timeout",
+    "max-age",
+    "stream-max-segment-size-bytes",
+    "stream-filter-size-bytes",
+    "federation-upstream",
+    "federation-upstream-set",
+    "federation-upstream-pattern",
 ];
 
 /// A validated definition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[expect(missing_docs, reason = "a field holds the policy key of that name")]
 pub struct Definition {
     /// The field table.
     pub table: Bytes,
-    /// The keys in the table, each with the objects that it affects.
-    pub keys: Vec<(&'static str, Effect)>,
-    pub message_ttl_ms: Option<u64>,
-    pub expires_ms: Option<u64>,
-    pub max_messages: Option<u64>,
-    pub max_bytes: Option<u64>,
-    pub max_key_messages: Option<u64>,
-    pub overflow: Option<AmqpOverflow>,
-    pub dead_letter_exchange: Option<String>,
-    pub dead_letter_routing_key: Option<String>,
-    pub dead_letters_at_least_once: Option<bool>,
-    /// Negative = unlimited.
-    pub delivery_limit: Option<i64>,
-    pub consumer_timeout_ms: Option<u64>,
+    /// The keys in the table.
+    pub keys: Vec<&'static str>,
+    /// The values of the keys that are queue settings.
+    pub values: Values,
+    /// The value of [`ALTERNATE_EXCHANGE`].
     pub alternate_exchange: Option<String>,
-    pub fairness_key: Option<String>,
-    pub ordering_key: Option<String>,
-    pub dedup_window_ms: Option<u64>,
-    pub throttles: Vec<ThrottleSpec>,
-    pub backoff: Option<Backoff>,
-    pub retry_initial_ms: Option<u64>,
-    pub retry_max_ms: Option<u64>,
-    pub delayed_retry: DelayedRetry,
 }
 
 impl Definition {
@@ -154,21 +72,11 @@ impl Definition {
             ..Self::default()
         };
         for entry in table.iter().map_while(Result::ok) {
-            let (key, effect) = find_key(entry.key.as_bytes(), kind)?;
-            if definition.has(key) {
+            let key = find_key(entry.key.as_bytes(), kind)?;
+            if definition.keys.contains(&key) {
                 return Err(format!("the key '{key}' appears twice"));
             }
-            definition.keys.push((key, effect));
-            definition
-                .set(key, &entry.value)
-                .map_err(|problem| invalid(key, &entry.value, &problem))?;
-        }
-        if let (Some(initial), Some(max)) = (definition.retry_initial_ms, definition.retry_max_ms)
-            && initial > max
-        {
-            return Err(format!(
-                "'retry-max-ms' is {max}, but must be at least 'retry-initial-ms', {initial}"
-            ));
+            definition.set(key, &entry.value)?;
         }
         Ok(definition)
     }
@@ -178,205 +86,131 @@ impl Definition {
     /// # Errors
     /// If a value is not allowed in a new policy.
     pub fn check_new(&self) -> Result<(), String> {
-        let mut retry = DelayedRetry::default();
-        for ((key, _), entry) in self.keys.iter().zip(self.entries()) {
-            retry
-                .set(key, &entry.value)
-                .map_err(|problem| invalid(key, &entry.value, &problem))?;
+        for (key, entry) in self.keys.iter().zip(self.entries()) {
+            Setting::from_name(key)
+                .map(|it| it.parse(&entry.value))
+                .transpose()?;
         }
-        retry.check("")
+        self.values.check_as_policy().map_err(|it| it.problem)
     }
 
-    /// This policy under an operator policy. Of two limits the stricter applies, and of two other
-    /// values the operator's.
-    pub fn capped_by(&self, operator: &Self) -> Self {
-        let (own, caps) = (self.entries(), operator.entries());
-        let is_stricter = |it: &Entry<'_>, cap: &Entry<'_>| {
-            let both = it.value.as_i64().zip(cap.value.as_i64());
-            if it.key.as_bytes() == DelayedRetry::MIN.as_bytes() {
-                return both.is_some_and(|(it, cap)| it > cap);
-            }
-            it.key.as_bytes() != b"queue-version"
-                && both.is_some_and(|(it, cap)| lower_limit(it, cap) == it)
-        };
-        let mut merged = Self::default();
-        let mut table = Vec::new();
-        let winners = own.iter().filter(|it| {
-            let cap = caps.iter().find(|cap| cap.key == it.key);
-            cap.is_none_or(|cap| is_stricter(it, cap))
+    /// The table and the keys of this policy under an operator policy.
+    pub fn capped_by(&self, operator: &Self) -> (Bytes, Vec<&'static str>) {
+        let caps: Vec<_> = operator.keys.iter().zip(operator.entries()).collect();
+        let winners = self.keys.iter().zip(self.entries()).filter(|(key, it)| {
+            let cap = caps.iter().find(|cap| cap.0 == *key);
+            cap.is_none_or(|cap| is_within_cap(key, &it.value, &cap.1.value))
         });
-        for entry in winners.chain(&caps) {
-            if let Ok((key, effect)) = find_key(entry.key.as_bytes(), PolicyKind::Regular)
-                && !merged.has(key)
-                && merged.set(key, &entry.value).is_ok()
-            {
-                merged.keys.push((key, effect));
+        let (mut table, mut keys) = (Vec::new(), Vec::new());
+        for (key, entry) in winners.chain(caps.iter().copied()) {
+            if !keys.contains(key) {
+                keys.push(*key);
                 table.extend_from_slice(entry.raw);
             }
         }
-        merged.table = table.into();
-        merged
-    }
-
-    /// Whether the definition sets this key.
-    pub fn has(&self, key: &str) -> bool {
-        self.keys.iter().any(|(it, _)| *it == key)
+        (table.into(), keys)
     }
 
     pub(crate) fn unused_keys(&self) -> Vec<&'static str> {
-        self.keys_except(&[
-            Effect::Queues,
-            Effect::DeclaredQueues,
-            Effect::QuorumQueues,
-            Effect::Exchanges,
-        ])
+        self.keys
+            .iter()
+            .copied()
+            .filter(|it| UNUSED_KEYS.contains(it))
+            .collect()
     }
 
-    /// The keys that have none of these effects.
-    pub fn keys_except(&self, effects: &[Effect]) -> Vec<&'static str> {
-        let others = self.keys.iter().filter(|(_, it)| !effects.contains(it));
-        others.map(|(key, _)| *key).collect()
+    /// Whether release 0.1.1 can read the definition.
+    pub(crate) fn is_legacy(&self) -> bool {
+        use Setting::{
+            MaxPriority, RetryBackoff, RetryInitial, RetryMax, SingleActiveConsumer, Throttles,
+        };
+        self.values.iter().all(|(setting, value)| {
+            matches!(setting, Throttles | RetryBackoff | RetryInitial | RetryMax)
+                || setting.spec().is_legacy_argument
+                    && !matches!(setting, MaxPriority | SingleActiveConsumer)
+                    && !matches!(value, SettingValue::List(_))
+        })
     }
 
-    fn entries(&self) -> Vec<Entry<'_>> {
-        let table = Table::new(&self.table).unwrap_or_default();
-        table.iter().map_while(Result::ok).collect()
+    fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+        Table::new(&self.table)
+            .unwrap_or_default()
+            .iter()
+            .map_while(Result::ok)
     }
 
-    fn set(&mut self, key: &str, value: &Value<'_>) -> Result<(), String> {
-        use AmqpOverflow::{DropHead, Reject, RejectDeadLetter};
-        match key {
-            "message-ttl" => self.message_ttl_ms = Some(duration(value, 0)?),
-            "expires" => self.expires_ms = Some(duration(value, 1)?),
-            "max-length" => self.max_messages = Some(count(value)?),
-            "max-length-bytes" => self.max_bytes = Some(count(value)?),
-            "max-length-per-key" => {
-                let max = count(value).ok().filter(|max| *max > 0);
-                self.max_key_messages = Some(max.ok_or("use an integer of 1 or more")?);
-            }
-            "overflow" => {
-                let choices = [
-                    ("drop-head", DropHead),
-                    ("reject-publish", Reject),
-                    ("reject-publish-dlx", RejectDeadLetter),
-                ];
-                self.overflow = Some(choice(value, &choices)?);
-            }
-            "dead-letter-exchange" => self.dead_letter_exchange = Some(text(value, 0)?),
-            "dead-letter-routing-key" => self.dead_letter_routing_key = Some(text(value, 0)?),
-            "dead-letter-strategy" => {
-                let choices = [("at-most-once", false), ("at-least-once", true)];
-                self.dead_letters_at_least_once = Some(choice(value, &choices)?);
-            }
-            "delivery-limit" => {
-                let limit = value.as_i64().ok_or("use an integer, or -1 for no limit")?;
-                self.delivery_limit = Some(limit);
-            }
-            "consumer-timeout" => self.consumer_timeout_ms = Some(duration(value, 1)?),
-            "alternate-exchange" => self.alternate_exchange = Some(text(value, 0)?),
-            "fairness-key" => self.fairness_key = Some(text(value, 1)?),
-            "ordering-key" => self.ordering_key = Some(text(value, 1)?),
-            "dedup-window" => self.dedup_window_ms = Some(duration(value, 1)?),
-            "throttles" => self.throttles = throttles(value)?,
-            "retry-backoff" => {
-                let choices = [
-                    ("none", Backoff::None),
-                    ("fixed", Backoff::Fixed),
-                    ("exponential", Backoff::Exponential),
-                ];
-                self.backoff = Some(choice(value, &choices)?);
-            }
-            "retry-initial-ms" => self.retry_initial_ms = Some(duration(value, 1)?),
-            "retry-max-ms" => self.retry_max_ms = Some(duration(value, 1)?),
-            "queue-mode" => choice(value, &[("default", ()), ("lazy", ())])?,
-            "queue-version" if !matches!(value.as_i64(), Some(1 | 2)) => {
-                return Err("use 1 or 2".to_owned());
-            }
-            "max-in-memory-length" | "max-in-memory-bytes" => _ = count(value)?,
+    fn set(&mut self, key: &'static str, value: &Value<'_>) -> Result<(), String> {
+        self.keys.push(key);
+        let invalid = |advice| format!("{} is not a valid '{key}': {advice}", quoted(value));
+        let parse = |value_type: ValueType| value_type.parse(value).map_err(invalid);
+        match (Setting::from_name(key), key) {
             // Earlier releases stored `delayed-retry-*` unchecked.
-            _ => drop(self.delayed_retry.set(key, value)),
+            (Some(it), _) if it.spec().reach == Reach::Quorum => {
+                _ = self.values.set(it, it.parse(value).ok())
+            }
+            (Some(it), _) => _ = self.values.set(it, Some(it.parse(value)?)),
+            (_, ALTERNATE_EXCHANGE) => {
+                let name = parse(ValueType::Text { bytes_min: 0 })?;
+                self.alternate_exchange = name.as_text().map(str::to_owned);
+            }
+            (_, "queue-mode") => _ = parse(ValueType::Choice(&["default", "lazy"]))?,
+            (_, "queue-version") if !matches!(value.as_i64(), Some(1 | 2)) => {
+                return Err(invalid("use 1 or 2".to_owned()));
+            }
+            (_, "max-in-memory-length" | "max-in-memory-bytes") => _ = parse(ValueType::Bytes)?,
+            _ => {}
         }
         Ok(())
     }
 }
 
+/// Whether a policy's value applies despite an operator policy's: only a stricter limit does.
+pub fn is_within_cap(key: &str, value: &Value<'_>, cap: &Value<'_>) -> bool {
+    value
+        .as_i64()
+        .zip(cap.as_i64())
+        .is_some_and(|(it, cap)| match key {
+            "delayed-retry-min" => it > cap,
+            "queue-version" => false,
+            _ => lower_limit(it, cap) == it,
+        })
+}
+
 /// The stricter of two limits, where a negative one is unlimited.
-pub fn lower_limit(a: i64, b: i64) -> i64 {
+pub(crate) fn lower_limit(a: i64, b: i64) -> i64 {
     if a < 0 || b < 0 { a.max(b) } else { a.min(b) }
 }
 
-fn find_key(name: &[u8], kind: PolicyKind) -> Result<(&'static str, Effect), String> {
-    let all = || {
-        KEYS.into_iter()
-            .flat_map(|(effect, keys)| keys.iter().map(move |key| (*key, effect)))
+fn find_key(name: &[u8], kind: PolicyKind) -> Result<&'static str, String> {
+    let specs = || {
+        Setting::ALL
+            .iter()
+            .map(|it| it.spec())
+            .filter(|it| !it.is_fixed)
     };
-    let Some((key, effect)) = all().find(|(key, _)| key.as_bytes() == name) else {
-        let name = String::from_utf8_lossy(name);
-        let bare = name.strip_prefix("x-");
-        if let Some((key, _)) = all().find(|(key, _)| Some(*key) == bare) {
+    let used = || specs().map(|it| it.name).chain([ALTERNATE_EXCHANGE]);
+    let find = |name: &str| {
+        used()
+            .chain(UNUSED_KEYS.iter().copied())
+            .find(|key| *key == name)
+    };
+    let name = String::from_utf8_lossy(name);
+    let Some(key) = find(&name) else {
+        if let Some(key) = name.strip_prefix("x-").and_then(find) {
             return Err(format!("'{name}' is the name of an argument; use '{key}'"));
         }
-        let known = all().filter(|(_, effect)| *effect != Effect::None);
-        let known = known.map(|(key, _)| key).collect::<Vec<_>>().join(", ");
+        let known = used().collect::<Vec<_>>().join(", ");
         return Err(format!("'{name}' is not a policy key; use one of {known}"));
     };
-    if kind == PolicyKind::Operator && effect != Effect::None && !OPERATOR_KEYS.contains(&key) {
+    let caps: Vec<_> = specs()
+        .filter(|it| it.is_operator_key)
+        .map(|it| it.name)
+        .collect();
+    if kind == PolicyKind::Operator && !UNUSED_KEYS.contains(&key) && !caps.contains(&key) {
         return Err(format!(
             "'{key}' needs a policy; an operator policy can set {}",
-            OPERATOR_KEYS.join(", ")
+            caps.join(", ")
         ));
     }
-    Ok((key, effect))
-}
-
-fn invalid(key: &str, value: &Value<'_>, problem: &str) -> String {
-    format!("{} is not a valid '{key}': {problem}", quoted(value))
-}
-
-pub(crate) fn quoted(value: &Value<'_>) -> String {
-    let shown = display_value(value);
-    match value.as_long_string() {
-        Some(_) => format!("{shown:?}"),
-        None => shown,
-    }
-}
-
-fn count(value: &Value<'_>) -> Result<u64, String> {
-    let number = value.as_i64().and_then(|it| u64::try_from(it).ok());
-    number.ok_or_else(|| "use an integer of 0 or more".to_owned())
-}
-
-pub(crate) fn duration(value: &Value<'_>, min: u64) -> Result<u64, String> {
-    let ms = count(value).ok();
-    ms.filter(|ms| (min..=DURATION_MS_MAX).contains(ms))
-        .ok_or_else(|| format!("use an integer of {min} to {DURATION_MS_MAX} milliseconds"))
-}
-
-fn text(value: &Value<'_>, bytes_min: usize) -> Result<String, String> {
-    let bytes = value.as_long_string();
-    let bytes = bytes.filter(|it| (bytes_min..=255).contains(&it.len()));
-    let text = bytes.and_then(|it| core::str::from_utf8(it).ok());
-    text.map(str::to_owned)
-        .ok_or_else(|| format!("use a string of {bytes_min} to 255 bytes"))
-}
-
-pub(crate) fn choice<T: Copy>(value: &Value<'_>, choices: &[(&str, T)]) -> Result<T, String> {
-    let given = value.as_long_string();
-    let found = choices.iter().find(|it| Some(it.0.as_bytes()) == given);
-    found.map(|(_, it)| *it).ok_or_else(|| {
-        let names: Vec<_> = choices.iter().map(|(name, _)| *name).collect();
-        format!("use one of {}", names.join(", "))
-    })
-}
-
-fn throttles(value: &Value<'_>) -> Result<Vec<ThrottleSpec>, String> {
-    check_throttle_fields(value)?;
-    let specs = parse_throttles(*value).map_err(|error| error.to_string())?;
-    // The default limits, so that a stored policy stays valid when the configuration changes.
-    match check_declarations(&specs, &Limits::default()) {
-        Err(SubscribeError::InvalidThrottle { name, problem }) => {
-            Err(format!("throttle '{name}': {problem}"))
-        }
-        _ => Ok(specs),
-    }
+    Ok(key)
 }

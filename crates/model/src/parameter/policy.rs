@@ -60,6 +60,13 @@ impl Policy {
         definition.map(|it| it.unused_keys()).unwrap_or_default()
     }
 
+    /// Whether a cluster needs [`crate::settings::SETTINGS_VERSION`] to store the policy.
+    #[must_use]
+    pub fn needs_settings_version(&self) -> bool {
+        let definition = Definition::parse(&self.definition, PolicyKind::Regular);
+        self.apply_to == ApplyTo::FilaQueues || definition.is_ok_and(|it| !it.is_legacy())
+    }
+
     /// Whether the definition has one of these keys.
     #[must_use]
     pub fn has_any(&self, keys: &[&str]) -> bool {
@@ -139,7 +146,7 @@ impl PolicyEntry {
 /// A set of queue types.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueTypes {
-    /// Classic queues, and queues created through Fila.
+    /// Classic queues, and those of the type `fila`.
     pub classic: bool,
     /// Quorum queues.
     pub quorum: bool,
@@ -218,23 +225,26 @@ pub enum ApplyTo {
     Exchanges,
     /// Queues of every type.
     Queues,
-    /// Classic queues, and queues created through Fila.
+    /// Classic queues, and those of the type `fila`.
     ClassicQueues,
     /// Quorum queues.
     QuorumQueues,
     /// Streams, which Tanda does not have.
     Streams,
+    /// Queues of the type `fila` and automatic dead-letter queues, with every key in effect.
+    FilaQueues,
 }
 
 impl ApplyTo {
     /// All values.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::All,
         Self::Exchanges,
         Self::Queues,
         Self::ClassicQueues,
         Self::QuorumQueues,
         Self::Streams,
+        Self::FilaQueues,
     ];
 
     /// The value of `apply-to`.
@@ -247,6 +257,7 @@ impl ApplyTo {
             Self::ClassicQueues => "classic_queues",
             Self::QuorumQueues => "quorum_queues",
             Self::Streams => "streams",
+            Self::FilaQueues => "fila_queues",
         }
     }
 
@@ -254,7 +265,10 @@ impl ApplyTo {
     #[must_use]
     pub const fn queue_types(self) -> QueueTypes {
         QueueTypes {
-            classic: matches!(self, Self::All | Self::Queues | Self::ClassicQueues),
+            classic: matches!(
+                self,
+                Self::All | Self::Queues | Self::ClassicQueues | Self::FilaQueues
+            ),
             quorum: matches!(self, Self::All | Self::Queues | Self::QuorumQueues),
         }
     }

@@ -1,24 +1,39 @@
-//! Parses and validates queue declaration arguments.
+//! Reads a queue's settings from the arguments of its declaration.
 //!
-//! Error texts and the order of checks follow RabbitMQ 4.x (`rabbit_amqqueue`). Classic and quorum
-//! arguments are accepted for both types, since they share one implementation. Unknown arguments
-//! are kept.
+//! Errors about RabbitMQ's arguments have the wording of RabbitMQ 4.x (`rabbit_amqqueue`). Unknown
+//! arguments are kept.
 
 use core::fmt;
 
 use tanda_wire::amqp::{Table, Value};
 
-use super::delayed_retry::DelayedRetry;
-use super::{AmqpOverflow, AmqpPolicy, QueueKind};
-use crate::parameter::definition::quoted;
-use crate::{
-    Backoff, DeclareQueue, Defaults, DeliveryDurability, KeyKind, KeyPart, MaxLength,
-    MissingOrderingKey, Ordering, Overflow, QueueConfig, QueueSpec, RetryPolicy, TopologyCode,
-    TopologyError,
+use crate::args::{display_value, quoted};
+use crate::settings::{
+    QueueDefinition, QueueType, Reach, Setting, SettingValue, ValueType, Values,
 };
+use crate::{DeclareQueue, Defaults, TopologyCode, TopologyError};
 
-/// The default `x-delivery-limit` of a quorum queue.
-const QUORUM_DELIVERY_LIMIT: u32 = 20;
+/// RabbitMQ's arguments that are checked, but have no effect.
+const UNUSED: [(&str, ValueType); 6] = [
+    ("x-max-in-memory-length", ValueType::Bytes),
+    ("x-max-in-memory-bytes", ValueType::Bytes),
+    ("x-queue-mode", ValueType::Choice(&["default", "lazy"])),
+    ("x-queue-version", ValueType::Integer { min: 1, max: 2 }),
+    (
+        "x-quorum-initial-group-size",
+        ValueType::Integer {
+            min: 1,
+            max: i64::MAX,
+        },
+    ),
+    (
+        "x-initial-cluster-size",
+        ValueType::Integer {
+            min: 1,
+            max: i64::MAX,
+        },
+    ),
+];
 
 /// Displays as "queue 'q' in vhost '/'".
 pub struct QueueText<'a> {
@@ -39,161 +54,48 @@ impl fmt::Display for QueueText<'_> {
     }
 }
 
-/// A validated queue declaration.
-#[derive(Clone, Debug)]
-pub struct Declared {
-    /// The settings that only declared queues have.
-    pub policy: AmqpPolicy,
-    /// How the queue orders its messages.
-    pub ordering: Ordering,
-    /// How long the queue remembers deduplication keys.
-    pub dedup_window_ms: u64,
-}
-
-/// Why an argument was rejected, in RabbitMQ's wording.
-enum ArgError {
-    /// Printed verbatim, like an Erlang atom or tuple.
-    Term(String),
-    /// A string, printed in quotes.
-    Text(String),
-}
-
-impl fmt::Display for ArgError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Term(term) => f.write_str(term),
-            Self::Text(text) => write!(f, "\"{text}\""),
-        }
-    }
-}
-
-impl Declared {
-    /// Validates the arguments of a new queue.
+impl DeclareQueue {
+    /// The definition of the new queue that `text` names.
     ///
     /// # Errors
-    /// The same errors as RabbitMQ; `text` names the queue.
-    pub fn check(spec: &DeclareQueue, text: &QueueText<'_>) -> Result<Self, TopologyError> {
-        let declared = Self::read(spec, text)?;
-        let args = Args::read(&spec.args, text)?;
-        args.checked("x-consumer-timeout", positive)?;
-        args.checked("x-max-length-per-key", positive)?;
-        let retry = args.delayed_retry()?.check("x-");
-        retry.map_err(|problem| refused(format!("invalid args for {text}: {problem}")))?;
-        Ok(declared)
-    }
-
-    /// Parses the arguments of a new or stored queue. This must accept everything that any release
-    /// has stored, so new checks belong in [`Self::check`].
-    ///
-    /// # Errors
-    /// If an argument is invalid.
-    pub fn read(spec: &DeclareQueue, text: &QueueText<'_>) -> Result<Self, TopologyError> {
-        let args = Args::read(&spec.args, text)?;
-        if let Some(value) = args.find("x-dead-letter-exchange")?
-            && value.as_long_string().is_none()
+    /// An argument is invalid, or two contradict each other.
+    pub fn definition(
+        &self,
+        text: &QueueText<'_>,
+        defaults: &Defaults,
+    ) -> Result<QueueDefinition, TopologyError> {
+        let args = Args::read(&self.args, text)?;
+        let (queue_type, values) = args.checked()?;
+        let temporary = [
+            (self.auto_delete, "auto-delete"),
+            (self.exclusive, "exclusive-owner"),
+            (!self.durable, "non-durable"),
+        ];
+        if queue_type == QueueType::Quorum
+            && let Some((_, property)) = temporary.into_iter().find(|it| it.0)
         {
-            let (kind, arg) = (value.type_name(), "x-dead-letter-exchange");
-            let problem = format!("invalid type '{kind}' for arg '{arg}' in {text}");
-            return Err(refused(problem));
+            return Err(refused(format!("invalid property '{property}' for {text}")));
         }
-        let kind = args.kind()?;
-        let mut policy = AmqpPolicy {
-            durable: spec.durable && !spec.exclusive,
-            exclusive: spec.exclusive,
-            auto_delete: spec.auto_delete,
-            // A copy, so that the queue does not retain the connection's read buffer.
-            args: bytes::Bytes::copy_from_slice(&spec.args),
-            kind,
-            expires_ms: args.checked("x-expires", positive)?,
-            message_ttl_ms: args.checked("x-message-ttl", not_negative)?,
-            dead_letter_exchange: args.checked("x-dead-letter-exchange", short_string)?,
-            ..AmqpPolicy::default()
+        let is_legacy = |(setting, value): (Setting, &SettingValue)| {
+            setting.spec().is_legacy_argument && !matches!(value, SettingValue::List(_))
         };
-        policy.dead_letter_routing_key = args.checked("x-dead-letter-routing-key", |value| {
-            let key = short_string(value)?;
-            let has_exchange = policy.dead_letter_exchange.is_some();
-            has_exchange
-                .then_some(key)
-                .ok_or_else(|| term("routing_key_but_no_dlx_defined"))
-        })?;
-        policy.dead_letters_at_least_once = args.is_at_least_once()?;
-        policy.max_messages = args.checked("x-max-length", not_negative)?;
-        policy.max_bytes = args.checked("x-max-length-bytes", not_negative)?;
-        args.checked("x-max-in-memory-length", not_negative)?;
-        args.checked("x-max-in-memory-bytes", not_negative)?;
-        policy.max_priority = args.checked("x-max-priority", max_priority)?;
-        policy.overflow = args.checked("x-overflow", overflow)?.unwrap_or_default();
-        args.checked("x-queue-mode", queue_mode)?;
-        args.checked("x-queue-version", queue_version)?;
-        let single = args.checked("x-single-active-consumer", boolean)?;
-        policy.single_active_consumer = single.unwrap_or(false);
-        args.checked("x-quorum-initial-group-size", positive)?;
-        args.checked("x-initial-cluster-size", positive)?;
-        policy.delivery_limit = args.delivery_limit(kind)?;
-        let timeout = args
-            .find("x-consumer-timeout")?
-            .and_then(|value| value.as_i64());
-        policy.consumer_timeout_ms = timeout
-            .and_then(|ms| u64::try_from(ms).ok())
-            .filter(|ms| *ms > 0);
-        check_quorum(&policy, spec, text)?;
-        let (ordering, dedup_window_ms) = args.extensions(&mut policy)?;
-        Ok(Self {
-            policy,
-            ordering,
-            dedup_window_ms,
+        let queue = QueueDefinition {
+            queue_type,
+            durable: self.durable && !self.exclusive,
+            exclusive: self.exclusive,
+            auto_delete: self.auto_delete,
+            is_legacy: queue_type != QueueType::Fila && values.iter().all(is_legacy),
+            // A copy, so that the queue does not retain the connection's read buffer.
+            args: bytes::Bytes::copy_from_slice(&self.args),
+            ..QueueDefinition::default()
+        };
+        queue.with_first_values(&values, defaults).map_err(|it| {
+            refused(format!(
+                "invalid args for {text}: {}",
+                it.with_argument_names()
+            ))
         })
     }
-
-    /// The effective queue configuration.
-    pub fn resolve(self, defaults: &Defaults) -> QueueConfig {
-        let policy = self.policy;
-        let max_length = policy.max_messages.map(|messages| MaxLength {
-            messages,
-            overflow: match policy.overflow {
-                AmqpOverflow::DropHead => Overflow::DropHead,
-                AmqpOverflow::Reject | AmqpOverflow::RejectDeadLetter => Overflow::Reject,
-            },
-        });
-        let spec = QueueSpec {
-            ordering: self.ordering,
-            dedup_window_ms: self.dedup_window_ms,
-            durability: DeliveryDurability::Fast,
-            max_length,
-            ..QueueSpec::default()
-        };
-        QueueConfig {
-            retry: RetryPolicy {
-                max_attempts: u32::MAX,
-                backoff: Backoff::None,
-                initial_ms: 0,
-                max_ms: 0,
-            },
-            reclaim_grace_ms: 0,
-            amqp: Some(Box::new(policy)),
-            ..spec.resolve(defaults)
-        }
-    }
-}
-
-/// As in RabbitMQ, quorum queues must be durable, non-exclusive and not auto-delete.
-fn check_quorum(
-    policy: &AmqpPolicy,
-    spec: &DeclareQueue,
-    text: &QueueText<'_>,
-) -> Result<(), TopologyError> {
-    if policy.kind != QueueKind::Quorum {
-        return Ok(());
-    }
-    let refusals = [
-        (spec.auto_delete, "auto-delete"),
-        (spec.exclusive, "exclusive-owner"),
-        (!policy.durable, "non-durable"),
-    ];
-    let refusal = refusals.into_iter().find(|(is_asked, _)| *is_asked);
-    refusal.map_or(Ok(()), |(_, property)| {
-        Err(refused(format!("invalid property '{property}' for {text}")))
-    })
 }
 
 /// A declaration's arguments, with the queue name for error messages.
@@ -214,90 +116,116 @@ impl<'a> Args<'a> {
         found.map_err(|error| refused(format!("arguments of {}: {error}", self.text)))
     }
 
-    fn checked<T>(
-        &self,
-        key: &str,
-        check: impl FnOnce(&Value<'a>) -> Result<T, ArgError>,
-    ) -> Result<Option<T>, TopologyError> {
-        let Some(value) = self.find(key)? else {
-            return Ok(None);
-        };
-        let checked = check(&value);
-        checked
-            .map(Some)
-            .map_err(|wrong| refused(format!("invalid arg '{key}' for {}: {wrong}", self.text)))
+    /// The first value of each argument that is a setting, except for the type.
+    pub(crate) fn settings(&self) -> Vec<(Setting, Value<'a>)> {
+        let entries = self.table.iter().map_while(Result::ok);
+        let known =
+            entries.filter_map(|it| Some((Setting::from_argument(it.key.as_bytes())?, it.value)));
+        let mut all: Vec<_> = known.filter(|it| it.0 != Setting::QueueType).collect();
+        all.sort_by_key(|it| it.0);
+        all.dedup_by_key(|it| it.0);
+        all
     }
 
-    /// Parses `x-queue-type`.
-    pub(crate) fn kind(&self) -> Result<QueueKind, TopologyError> {
-        let kind = self.checked("x-queue-type", |value| match string(value)?.as_str() {
+    pub(crate) fn queue_type(&self) -> Result<QueueType, TopologyError> {
+        const KEY: &str = "x-queue-type";
+        let Some(value) = self.find(KEY)? else {
+            return Ok(QueueType::Classic);
+        };
+        match value.as_long_string() {
             // Definitions exported by RabbitMQ use "undefined" for the default.
-            "classic" | "undefined" => Ok(Some(QueueKind::Classic)),
-            "quorum" => Ok(Some(QueueKind::Quorum)),
-            "stream" => Ok(None),
-            other => Err(ArgError::Text(format!("unsupported queue type '{other}'"))),
-        })?;
-        match kind {
-            None => Ok(QueueKind::Classic),
-            Some(Some(kind)) => Ok(kind),
-            Some(None) => {
+            Some(b"undefined") => Ok(QueueType::Classic),
+            Some(b"stream") => {
                 let text = format!(
                     "{} cannot be a stream: streams are not supported",
                     self.text
                 );
                 Err(TopologyError::new(TopologyCode::NotImplemented, text))
             }
+            _ => {
+                let name = self.parse(KEY, Setting::QueueType.spec().value_type, &value)?;
+                Ok(name
+                    .as_text()
+                    .and_then(QueueType::from_name)
+                    .unwrap_or_default())
+            }
         }
     }
 
-    pub(crate) fn is_at_least_once(&self) -> Result<bool, TopologyError> {
-        let strategy = self.checked("x-dead-letter-strategy", |value| {
-            let known = ["at-most-once", "at-least-once"];
-            one_of(value, &known, "invalid_dlx_strategy")
-        })?;
-        Ok(strategy.as_deref() == Some("at-least-once"))
+    /// The values of a queue that release 0.1.1 could have stored.
+    pub(crate) fn stored_values(&self) -> Result<Values, TopologyError> {
+        let (mut values, mut has_invalid_retry) = (Values::default(), false);
+        let is_retry = |it: Setting| it.spec().reach == Reach::Quorum;
+        for (setting, value) in self.settings() {
+            match self.value(setting, &value) {
+                _ if !setting.spec().is_legacy_argument => {}
+                Ok(value) => _ = values.set(setting, Some(value)),
+                // Earlier releases stored these arguments unchecked.
+                Err(_) if is_retry(setting) => has_invalid_retry = true,
+                Err(_)
+                    if matches!(setting, Setting::ConsumerTimeout | Setting::MaxLengthPerKey) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(values.filtered(|it| !(has_invalid_retry && is_retry(it))))
     }
 
-    /// A negative limit means unlimited.
-    fn delivery_limit(&self, kind: QueueKind) -> Result<Option<u32>, TopologyError> {
-        let limit = self.checked("x-delivery-limit", integer)?;
-        Ok(match (limit, kind) {
-            (None, QueueKind::Classic) => None,
-            (None, QueueKind::Quorum) => Some(QUORUM_DELIVERY_LIMIT),
-            (Some(limit), _) => (limit >= 0).then(|| u32::try_from(limit).unwrap_or(u32::MAX)),
+    fn checked(&self) -> Result<(QueueType, Values), TopologyError> {
+        const EXCHANGE: &str = "x-dead-letter-exchange";
+        let exchange = self.find(EXCHANGE)?;
+        if let Some(value) = exchange.filter(|it| it.as_long_string().is_none()) {
+            let (kind, text) = (value.type_name(), self.text);
+            return Err(refused(format!(
+                "invalid type '{kind}' for arg '{EXCHANGE}' in {text}"
+            )));
+        }
+        let (queue_type, mut values) = (self.queue_type()?, Values::default());
+        for (setting, value) in self.settings() {
+            values.set(setting, Some(self.value(setting, &value)?));
+        }
+        if values.has(Setting::DeadLetterRoutingKey) && exchange.is_none() {
+            return Err(self.invalid(
+                "x-dead-letter-routing-key",
+                "routing_key_but_no_dlx_defined",
+            ));
+        }
+        for (key, value_type) in UNUSED {
+            if let Some(value) = self.find(key)? {
+                self.parse(key, value_type, &value)?;
+            }
+        }
+        Ok((queue_type, values))
+    }
+
+    fn value(&self, setting: Setting, value: &Value<'_>) -> Result<SettingValue, TopologyError> {
+        let (spec, key) = (setting.spec(), format!("x-{}", setting.name()));
+        if !spec.is_legacy_argument || spec.reach == Reach::Quorum {
+            let invalid = |advice| self.invalid(&key, &format!("{}; {advice}", quoted(value)));
+            return spec.value_type.parse(value).map_err(invalid);
+        }
+        // Applications declare the largest integer to mean "never".
+        let ValueType::Duration { min, .. } = spec.value_type else {
+            return self.parse(&key, spec.value_type, value);
+        };
+        self.parse(&key, ValueType::Duration { min, max: i64::MAX }, value)
+    }
+
+    fn parse(
+        &self,
+        key: &str,
+        value_type: ValueType,
+        value: &Value<'_>,
+    ) -> Result<SettingValue, TopologyError> {
+        value_type.parse(value).map_err(|advice| {
+            self.invalid(
+                key,
+                &rabbitmq_wording(key, value_type, value).unwrap_or(advice),
+            )
         })
     }
 
-    fn delayed_retry(&self) -> Result<DelayedRetry, TopologyError> {
-        let mut retry = DelayedRetry::default();
-        for key in DelayedRetry::KEYS {
-            self.checked(&format!("x-{key}"), |value| {
-                let invalid = |advice| ArgError::Term(format!("{}; {advice}", quoted(value)));
-                retry.set(key, value).map_err(invalid)
-            })?;
-        }
-        Ok(retry)
-    }
-
-    /// Parses Tanda's extension arguments; returns the ordering and the deduplication window.
-    fn extensions(&self, policy: &mut AmqpPolicy) -> Result<(Ordering, u64), TopologyError> {
-        policy.fairness_key = self.checked("x-fairness-key", header_name)?;
-        // Earlier releases stored these arguments unchecked.
-        policy.delayed_retry = self.delayed_retry().unwrap_or_default();
-        let per_key = self.checked("x-max-length-per-key", positive);
-        policy.max_key_messages = per_key.ok().flatten();
-        let ordering = match self.checked("x-ordering-key", header_name)? {
-            None => Ordering::None,
-            Some(name) => Ordering::Key {
-                key: vec![KeyPart {
-                    kind: KeyKind::Header,
-                    name,
-                }],
-                missing: MissingOrderingKey::Unordered,
-            },
-        };
-        let window = self.checked("x-dedup-window", positive)?;
-        Ok((ordering, window.unwrap_or(0)))
+    fn invalid(&self, key: &str, problem: &str) -> TopologyError {
+        refused(format!("invalid arg '{key}' for {}: {problem}", self.text))
     }
 }
 
@@ -306,103 +234,31 @@ pub const fn refused(text: String) -> TopologyError {
     TopologyError::new(TopologyCode::PreconditionFailed, text)
 }
 
-fn term(text: &str) -> ArgError {
-    ArgError::Term(text.to_owned())
-}
-
-fn unacceptable(value: &Value<'_>) -> ArgError {
-    ArgError::Term(format!("{{unacceptable_type,{}}}", value.type_name()))
-}
-
-fn string(value: &Value<'_>) -> Result<String, ArgError> {
-    let bytes = value.as_long_string().ok_or_else(|| unacceptable(value))?;
-    let text = core::str::from_utf8(bytes);
-    text.map(str::to_owned)
-        .map_err(|error| ArgError::Text(error.to_string()))
-}
-
-/// A string that fits a delivery's exchange or routing key field.
-fn short_string(value: &Value<'_>) -> Result<String, ArgError> {
-    let text = string(value)?;
-    match text.len() {
-        0..=255 => Ok(text),
-        len => Err(ArgError::Text(format!(
-            "expected at most 255 bytes, not {len}"
-        ))),
-    }
-}
-
-fn header_name(value: &Value<'_>) -> Result<String, ArgError> {
-    let name = string(value)?;
-    if name.is_empty() || name.len() > 255 {
-        return Err(ArgError::Text(
-            "expected the name of a header, 1 to 255 bytes".to_owned(),
-        ));
-    }
-    Ok(name)
-}
-
-fn integer(value: &Value<'_>) -> Result<i64, ArgError> {
-    let number = value.as_i64();
-    number.ok_or_else(|| ArgError::Text(format!("expected integer, got {}", value.type_name())))
-}
-
-fn not_negative(value: &Value<'_>) -> Result<u64, ArgError> {
-    let number = integer(value)?;
-    u64::try_from(number)
-        .map_err(|_negative| ArgError::Term(format!("{{value_negative,{number}}}")))
-}
-
-fn positive(value: &Value<'_>) -> Result<u64, ArgError> {
-    match not_negative(value)? {
-        0 => Err(term("{value_zero,0}")),
-        number => Ok(number),
-    }
-}
-
-fn max_priority(value: &Value<'_>) -> Result<u8, ArgError> {
-    let number = not_negative(value)?;
-    u8::try_from(number)
-        .map_err(|_large| ArgError::Term(format!("{{max_value_exceeded,{number}}}")))
-}
-
-fn boolean(value: &Value<'_>) -> Result<bool, ArgError> {
-    let Value::Bool(boolean) = value else {
-        return Err(unacceptable(value));
-    };
-    Ok(*boolean)
-}
-
-fn one_of(value: &Value<'_>, known: &[&str], wrong: &str) -> Result<String, ArgError> {
-    let text = string(value)?;
-    if known.contains(&text.as_str()) {
-        Ok(text)
-    } else {
-        Err(term(wrong))
-    }
-}
-
-fn overflow(value: &Value<'_>) -> Result<AmqpOverflow, ArgError> {
-    match string(value)?.as_str() {
-        "drop-head" => Ok(AmqpOverflow::DropHead),
-        "reject-publish" => Ok(AmqpOverflow::Reject),
-        "reject-publish-dlx" => Ok(AmqpOverflow::RejectDeadLetter),
-        _ => Err(term("invalid_overflow")),
-    }
-}
-
-fn queue_mode(value: &Value<'_>) -> Result<(), ArgError> {
-    match string(value)?.as_str() {
-        "default" | "lazy" => Ok(()),
-        other => Err(ArgError::Text(format!("unsupported queue mode '{other}'"))),
-    }
-}
-
-fn queue_version(value: &Value<'_>) -> Result<(), ArgError> {
-    match not_negative(value)? {
-        1 | 2 => Ok(()),
-        other => Err(ArgError::Text(format!(
-            "unsupported queue version '{other}'"
-        ))),
-    }
+/// RabbitMQ's Erlang term or quoted text for an invalid value.
+fn rabbitmq_wording(key: &str, wanted: ValueType, value: &Value<'_>) -> Option<String> {
+    use ValueType::{Bytes, Choice, Duration, Flag, Integer, Key, Limit, Text};
+    let (kind, shown) = (value.type_name(), display_value(value));
+    let unsupported = format!(
+        "\"unsupported {} '{shown}'\"",
+        key.get(2..)?.replace('-', " ")
+    );
+    Some(match (wanted, value.as_long_string()) {
+        (Integer { .. } | Limit { .. } | Duration { .. } | Bytes, _) => match value.as_i64() {
+            None => format!("\"expected integer, got {kind}\""),
+            Some(..0) => format!("{{value_negative,{shown}}}"),
+            Some(_) if key == "x-queue-version" => unsupported,
+            Some(0) => "{value_zero,0}".to_owned(),
+            Some(_) => format!("{{max_value_exceeded,{shown}}}"),
+        },
+        (Key { .. }, _) if matches!(value, Value::Array(_)) => return None,
+        (Flag, _) | (_, None) => format!("{{unacceptable_type,{kind}}}"),
+        (_, Some(bytes)) if core::str::from_utf8(bytes).is_err() => "\"expected UTF-8\"".to_owned(),
+        (Choice(_), _) if key == "x-overflow" => "invalid_overflow".to_owned(),
+        (Choice(_), _) if key == "x-dead-letter-strategy" => "invalid_dlx_strategy".to_owned(),
+        (Choice(_), _) => unsupported,
+        (Text { bytes_min: 0 }, Some(bytes)) => {
+            format!("\"expected at most 255 bytes, not {}\"", bytes.len())
+        }
+        _ => "\"expected the name of a header, 1 to 255 bytes\"".to_owned(),
+    })
 }

@@ -6,10 +6,10 @@ use core::fmt;
 use tanda_wire::amqp::{Table, Value};
 
 use super::arguments::{Args, QueueText, refused};
-use super::{AmqpPolicy, QueueKind};
-use crate::{DeclareQueue, TopologyError};
+use crate::settings::{QueueDefinition, QueueType, Resolver, Setting, SettingValue};
+use crate::{DeclareQueue, Defaults, TopologyError};
 
-/// The arguments that must match, in comparison order. Others may differ.
+/// The arguments that a redeclaration must repeat, in comparison order.
 const COMPARED: [&str; 16] = [
     "x-expires",
     "x-message-ttl",
@@ -30,13 +30,15 @@ const COMPARED: [&str; 16] = [
 ];
 
 /// Checks that a declaration is equivalent to the queue. The caller checks exclusive access first.
+/// An argument may have the declared value, the current one, or one that an update has replaced.
 ///
 /// # Errors
 /// The same errors as RabbitMQ; `text` names the queue.
 pub fn check_same(
-    current: &AmqpPolicy,
+    current: &QueueDefinition,
     spec: &DeclareQueue,
     text: &QueueText<'_>,
+    defaults: &Defaults,
 ) -> Result<(), TopologyError> {
     let durable = spec.durable && !spec.exclusive;
     check_property("durable", durable, current.durable, text)?;
@@ -45,30 +47,50 @@ pub fn check_same(
         Args::read(&spec.args, text)?,
         Args::read(&current.args, text)?,
     );
-    let (kind, kind_before) = (new.kind()?, current.kind);
-    if kind != kind_before {
-        let received = ArgValue::Plain(Value::text(kind.name()));
-        let is = ArgValue::Plain(Value::text(kind_before.name()));
+    let (received, is) = (new.queue_type()?, current.queue_type);
+    // RabbitMQ's clients see the type `fila` as classic.
+    if received != is && (received, is) != (QueueType::Classic, QueueType::Fila) {
+        let [received, is] = [received, is].map(|it| ArgValue::Plain(Value::text(it.name())));
         return Err(differs("x-queue-type", received, is, text));
     }
+    let is_known = |setting, value: Option<Value<'_>>| match value {
+        Some(value) => {
+            SettingValue::from_amqp(&value).is_some_and(|it| current.has_had(setting, &it))
+        }
+        None => !current.values.has(setting),
+    };
     for key in COMPARED {
-        check_argument(key, new.find(key)?, old.find(key)?, text)?;
-    }
-    // A client that asks for less than the queue guarantees loses nothing.
-    if !current.dead_letters_at_least_once && new.is_at_least_once().unwrap_or(false) {
-        let key = "x-dead-letter-strategy";
-        check_argument(key, new.find(key)?, old.find(key)?, text)?;
-    }
-    Ok(())
-}
-
-impl QueueKind {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Classic => "classic",
-            Self::Quorum => "quorum",
+        let received = new.find(key)?;
+        if !Setting::from_argument(key.as_bytes()).is_some_and(|it| is_known(it, received)) {
+            check_argument(key, received, old.find(key)?, text)?;
         }
     }
+    for (setting, received) in new.settings() {
+        // A client that asks for less than the queue guarantees loses nothing.
+        let asks_more =
+            setting == Setting::DeadLetterStrategy && received == Value::text("at-least-once");
+        if setting.spec().is_legacy_argument && !asks_more || is_known(setting, Some(received)) {
+            continue;
+        }
+        let (key, value) = (
+            format!("x-{}", setting.name()),
+            Resolver::new(current, None, defaults).get(setting),
+        );
+        if value.is_none_or(|it| !is_same(&it.to_amqp(), &received)) {
+            let is = old
+                .find(&key)?
+                .or_else(|| current.values.get(setting).map(SettingValue::to_amqp));
+            check_argument(&key, Some(received), is, text).map_err(|error| {
+                match setting.is_script() {
+                    true => refused(format!(
+                        "inequivalent arg '{key}' for {text}: the script differs"
+                    )),
+                    false => error,
+                }
+            })?;
+        }
+    }
+    Ok(())
 }
 
 fn check_property(

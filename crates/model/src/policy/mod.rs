@@ -1,5 +1,4 @@
-//! Policies of queues declared over AMQP and FireMQ: argument parsing, and equivalence on
-//! redeclaration. The leader enforces them.
+//! Declarations of queues over AMQP and FireMQ: their arguments, and equivalence on redeclaration.
 
 pub mod arguments;
 pub mod delayed_retry;
@@ -8,7 +7,7 @@ pub mod equivalence;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The policies of a queue that AMQP or FireMQ declared.
+/// The part of a [`crate::QueueConfig`] that only classic and quorum queues have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AmqpPolicy {
     /// The queue survives a restart. Never set together with `exclusive`.
@@ -49,9 +48,6 @@ pub struct AmqpPolicy {
     pub consumer_timeout_ms: Option<u64>,
     /// `x-fairness-key`: the header that supplies the fairness key of messages without one.
     pub fairness_key: Option<String>,
-    /// `x-delayed-retry-*`. Each engine reads them from `args`.
-    #[serde(skip)]
-    pub delayed_retry: delayed_retry::DelayedRetry,
 }
 
 /// `x-queue-type`. Both types share one implementation and differ in validation and defaults.
@@ -74,27 +70,4 @@ pub enum AmqpOverflow {
     Reject,
     /// Reject and dead-letter the new message.
     RejectDeadLetter,
-}
-
-impl AmqpPolicy {
-    /// Whether the queue is memory-only and deleted on restart.
-    #[must_use]
-    #[inline]
-    pub const fn is_transient(&self) -> bool {
-        !self.durable
-    }
-
-    /// Whether consumers receive a delivery count.
-    #[must_use]
-    #[inline]
-    pub const fn counts_returns(&self) -> bool {
-        matches!(self.kind, QueueKind::Quorum)
-    }
-
-    /// Whether the queue has a length limit.
-    #[must_use]
-    #[inline]
-    pub const fn is_limited(&self) -> bool {
-        self.max_messages.is_some() || self.max_bytes.is_some()
-    }
 }

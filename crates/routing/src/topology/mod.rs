@@ -457,11 +457,15 @@ impl Topology {
     }
 
     /// The auto-delete exchanges that deleting a queue removes.
-    pub fn cascade_of_queue(&self, queue: QueueId) -> Vec<ExchangeId> {
-        match self.sources.get(&Target::Queue(queue)) {
-            Some(sources) => self.cascade(sources.clone(), Vec::new()),
-            None => Vec::new(),
+    pub fn cascade_of_queues(&self, queues: impl Iterator<Item = QueueId>) -> Vec<ExchangeId> {
+        let mut lost = BTreeMap::new();
+        for (source, count) in queues
+            .filter_map(|it| self.sources.get(&Target::Queue(it)))
+            .flatten()
+        {
+            *lost.entry(*source).or_default() += count;
         }
+        self.cascade(lost, Vec::new())
     }
 
     /// Approximate memory usage.

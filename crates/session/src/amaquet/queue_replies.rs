@@ -87,6 +87,7 @@ impl Link {
                 ErrorCode::Forbidden,
                 "the caller lacks permission to publish to this target",
             ),
+            PublishError::InvalidHeader => (ErrorCode::BadRequest, PublishError::INVALID_HEADER),
             PublishError::OrderingKeyMissing => (
                 ErrorCode::BadRequest,
                 "the message lacks a part of the queue's ordering_key",

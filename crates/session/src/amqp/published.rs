@@ -129,6 +129,7 @@ fn silent_fault(
         | PublishError::ExchangeNotTopic
         | PublishError::TooManyExchanges
         | PublishError::Forbidden
+        | PublishError::InvalidHeader
         | PublishError::OrderingKeyMissing
         | PublishError::QueueFull
         | PublishError::ScriptFailed
@@ -157,7 +158,7 @@ fn publish_fault(link: &Link, error: PublishError, envelope: &Envelope<'_>) -> O
         | PublishError::ExchangeNotTopic
         | PublishError::TooManyExchanges
         | PublishError::Forbidden
-        | PublishError::OrderingKeyMissing
+        | PublishError::InvalidHeader | PublishError::OrderingKeyMissing
         | PublishError::TooLarge
         | PublishError::RouteTooCostly
         | PublishError::QueueFull

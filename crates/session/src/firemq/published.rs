@@ -119,6 +119,7 @@ fn send_rejections(
         };
         let is_silent = match error {
             PublishError::QueueFull
+            | PublishError::InvalidHeader
             | PublishError::OrderingKeyMissing
             | PublishError::ScriptFailed
             | PublishError::ScriptTimedOut => true,
@@ -175,6 +176,10 @@ fn refusal(
         PublishError::Forbidden => (
             ReplyCode::AccessRefused,
             format!("write access to exchange '{exchange}' in vhost '{vhost}' refused"),
+        ),
+        PublishError::InvalidHeader => (
+            ReplyCode::PreconditionFailed,
+            PublishError::INVALID_HEADER.to_owned(),
         ),
         PublishError::OrderingKeyMissing => (
             ReplyCode::PreconditionFailed,

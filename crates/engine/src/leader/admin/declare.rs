@@ -1,51 +1,66 @@
 //! Declares queues for AMQP and FireMQ.
 
-use std::sync::Arc;
-
 use data_encoding::BASE64URL_NOPAD;
-use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
-use tanda_model::policy::arguments::{Declared, QueueText, queue_text, refused};
+use tanda_model::policy::arguments::{QueueText, queue_text, refused};
 use tanda_model::policy::equivalence::check_same;
+use tanda_model::settings::{QueueType, Setting};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
+use super::create::Creator;
+use super::validate::{script_bytes, storable};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::delivery::Scheduler;
 use crate::leader::groups::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
 use crate::leader::quota::REPLY_QUEUE;
-use crate::leader::reconfigure::Reconfigurer;
+use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
-use crate::record::clients::QueueClients;
-use crate::record::queue::QueueRecord;
+use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queues::UNNAMED;
 use crate::throttle::registry::Throttles;
 use crate::{
-    AdminReply, AmqpPolicy, ConnId, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind,
-    ReplyTo, TopologyCode, TopologyError, VhostId,
+    AdminReply, ConnId, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind, ReplyTo,
+    TopologyCode, TopologyError, VhostId,
 };
 
 const NAME_BYTES_MAX: usize = 255;
 
 /// Creates a declared queue, or checks that it matches the existing one.
-#[derive(derive_more::Constructor)]
 pub(crate) struct Declarer<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
-    policies: &'a mut Policies,
-    names_generated: &'a mut u64,
-    directory: &'a mut Directory,
+    pub(crate) store: &'a mut QueueStore,
+    pub(crate) consumers: &'a mut Consumers,
+    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) policies: &'a mut Policies,
+    pub(crate) names_generated: &'a mut u64,
+    pub(crate) scripts: &'a mut Scripts,
+    pub(crate) directory: &'a mut Directory,
 }
 
 impl Declarer<'_> {
-    pub(crate) fn on_declare_queue(
-        &mut self,
-        cx: &mut Cx<'_>,
-        to: ReplyTo,
-        declare: &DeclareQueue,
-    ) {
+    pub(crate) fn on_declare_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: Box<DeclareQueue>) {
+        let mut args = Table::new(&it.args)
+            .unwrap_or_default()
+            .iter()
+            .map_while(Result::ok);
+        if args.any(|it| Setting::from_argument(it.key.as_bytes()).is_some_and(Setting::is_script))
+            && !it.passive
+            && self.store.find_in(it.vhost, &it.name).is_none()
+            && let Ok(new) = self.check_new(&it, it.name.clone())
+        {
+            return ScriptJobs::new(self.store, self.scripts).check_scripts(
+                (QueueId(0), &new.name),
+                &new.definition.values,
+                to,
+                AfterCheck::Declare(it),
+            );
+        }
+        self.finish(cx, to, &it);
+    }
+
+    /// Answers a declaration whose scripts are valid.
+    pub(crate) fn finish(&mut self, cx: &mut Cx<'_>, to: ReplyTo, declare: &DeclareQueue) {
         let declared = self.declare_queue(cx, to.conn, declare);
         let index = declared.as_ref().ok().copied();
         let (after, result) = match declared {
@@ -85,8 +100,9 @@ impl Declarer<'_> {
             return Ok(index);
         }
         let existing = self.store.find_in(vhost, name);
-        // A Fila queue has no type that a declaration could contradict.
-        let is_fila = existing.is_some_and(|it| self.store.queue(it).config().amqp.is_none());
+        // The default type does not contradict the type `fila`.
+        let is_fila = existing
+            .is_some_and(|it| self.store.queue(it).definition().queue_type == QueueType::Fila);
         let typed = self.with_default_type(declare).filter(|_| !is_fila);
         let declare = typed.as_ref().unwrap_or(declare);
         if name.is_empty() {
@@ -133,8 +149,7 @@ impl Declarer<'_> {
         })
     }
 
-    /// Checks that a declaration is equivalent to the existing queue. A Fila queue counts as
-    /// durable and without arguments.
+    /// Checks that a declaration is equivalent to the existing queue.
     fn check_declared(
         &self,
         index: QueueIndex,
@@ -146,15 +161,15 @@ impl Declarer<'_> {
         if queue.owner != owner {
             return Err(self.store.lookup().locked(index));
         }
-        let fila_policy = AmqpPolicy {
-            durable: true,
-            ..AmqpPolicy::default()
-        };
-        let declared = queue.state.config().amqp.as_deref();
-        let policy = declared.unwrap_or(&fila_policy);
+
         let identity = &queue.identity();
         let vhost = self.store.lookup().vhost_text(identity.vhost);
-        check_same(policy, declare, &queue_text(&identity.name, &vhost))
+        check_same(
+            queue.definition(),
+            declare,
+            &queue_text(&identity.name, &vhost),
+            &self.store.config.defaults,
+        )
     }
 
     fn create_declared(
@@ -164,9 +179,53 @@ impl Declarer<'_> {
         declare: &DeclareQueue,
         name: String,
     ) -> Result<QueueIndex, TopologyError> {
+        let new = self.check_new(declare, name)?;
+        let owner = self.consumers.origin_of(conn).filter(|_| declare.exclusive);
+        let index = Creator::new(
+            self.store,
+            self.consumers,
+            self.throttles,
+            self.policies,
+            self.scripts,
+            self.directory,
+        )
+        .add(cx, new, owner);
+        if declare.exclusive {
+            let queue = self.store.queue_mut(index);
+            queue.owner = Some(conn);
+            if let Some(conn) = self.consumers.conn_mut(conn) {
+                conn.owned.push(queue.identity().id);
+            }
+        }
+        self.scheduler().catch_up(cx, index);
+        Ok(index)
+    }
+
+    fn check_new(
+        &mut self,
+        declare: &DeclareQueue,
+        name: String,
+    ) -> Result<NewQueue, TopologyError> {
         let vhost = self.store.lookup().vhost_text(declare.vhost);
         let text = queue_text(&name, &vhost);
-        let declared = Declared::check(declare, &text)?;
+        let config = &self.store.config;
+        let definition = declare.definition(&text, &config.defaults)?;
+        let given = Setting::ALL
+            .iter()
+            .copied()
+            .filter(|it| definition.has_argument(*it));
+        let definition = script_bytes(&definition.values, config)
+            .and_then(|_| storable(definition.clone(), given, config))
+            .map_err(|it| refused(format!("invalid args for {text}: {}", it.problem)))?;
+        let partner = format!("{name}{DEAD_LETTER_SUFFIX}");
+        if definition.is_paired
+            && (partner.len() > NAME_BYTES_MAX
+                || self.store.find_in(declare.vhost, &partner).is_some())
+        {
+            return Err(refused(format!(
+                "the name '{partner}' is taken or too long; give x-dead-letter-queue a queue's name"
+            )));
+        }
         if self
             .store
             .state
@@ -190,38 +249,12 @@ impl Declarer<'_> {
                 .check_new_queue(&vhost, declare.creator.as_ref());
             checked.map_err(|error| refused(format!("cannot declare queue '{name}': {error}")))?;
         }
-        let id = self.store.state.queues.next_id();
-        let clients = QueueClients {
-            owner: self.consumers.origin_of(conn).filter(|_| declare.exclusive),
-            home: if declared.policy.durable {
-                self.directory.choose_placement()
-            } else {
-                QueuePlacement::default()
-            },
-            ..QueueClients::default()
-        };
-        let record = QueueRecord {
-            id,
-            dead_letters: QueueId(0),
+        Ok(NewQueue {
             vhost: declare.vhost,
             name,
-            next_position: 1,
-            dead_letters_next_position: 1,
-            config: declared.resolve(&self.store.config.defaults),
-            creator: declare.creator.clone().map(Arc::new),
-            clients: clients.boxed(),
-        };
-        let index = self.reconfigurer().put_queue(cx, record);
-        self.placements().on_queue_added(index);
-        if declare.exclusive {
-            self.store.queue_mut(index).owner = Some(conn);
-            if let Some(conn) = self.consumers.conn_mut(conn) {
-                conn.owned.push(id);
-            }
-        }
-        self.store.note_use(index, cx.now);
-        self.scheduler().catch_up(cx, index);
-        Ok(index)
+            definition,
+            creator: declare.creator.clone(),
+        })
     }
 
     fn check_queue_capacity(
@@ -267,10 +300,6 @@ impl Declarer<'_> {
 
     fn scheduler(&mut self) -> Scheduler<'_> {
         Scheduler::new(self.store, self.consumers, self.throttles)
-    }
-
-    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
-        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
     }
 }
 

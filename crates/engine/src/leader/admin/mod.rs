@@ -1,7 +1,8 @@
 //! Requests that create, change or delete queues and policies.
 
+pub(crate) mod create;
 pub(crate) mod declare;
 pub(crate) mod policies;
-pub(crate) mod queues;
 pub(crate) mod remove;
+pub(crate) mod update;
 mod validate;

@@ -1,5 +1,7 @@
 //! Policies and other parameters.
 
+use tanda_model::settings::NEEDS_FINALIZE;
+
 use crate::leader::catalog::Catalog;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
@@ -98,6 +100,12 @@ impl PolicyAdmin<'_> {
         entries: &[PolicyEntry],
         reply: fn(Result<bool, TopologyError>) -> Reply,
     ) -> Option<(ReplyTo, Reply)> {
+        if !self.store.config.has_all_settings()
+            && let Some(it) = entries.iter().find(|it| it.policy.needs_settings_version())
+        {
+            let problem = format!("its apply-to or one of its keys {NEEDS_FINALIZE}");
+            return Some((to, reply(Err(it.policy.invalid(it.kind, problem)))));
+        }
         let empty = PolicySet::default();
         let set = self.policies.by_vhost.get(&vhost).unwrap_or(&empty);
         let prepared = set.prepare(entries);

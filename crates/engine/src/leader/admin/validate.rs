@@ -1,5 +1,7 @@
 //! Validates queue names and policies.
 
+use tanda_model::settings::{NEEDS_FINALIZE, QueueDefinition, Setting, SettingError, Values};
+
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::{
     CreateQueueError, EngineConfig, KeyKind, KeyPart, Limits, Ordering, QueueChanges, QueueSpec,
@@ -13,7 +15,7 @@ const DURATION_MS_MAX: u64 = 10_000_000_000_000;
 /// Validates a new queue, independently of existing queues.
 pub(crate) fn check_spec(spec: &QueueSpec, engine: &EngineConfig) -> Result<(), CreateQueueError> {
     let limits = &engine.limits;
-    check_name(&spec.name)?;
+    check_name(&spec.name, true)?;
     for (setting, script) in [
         ("on_enqueue_script", &spec.on_enqueue),
         ("on_failure_script", &spec.on_failure),
@@ -70,29 +72,46 @@ pub(crate) fn check_changes(
     Ok(())
 }
 
-/// Rejects retry, durability and script settings on a queue declared by AMQP or FireMQ; they apply
-/// only to Fila queues.
-pub(crate) fn check_declared_changes(changes: &QueueChanges) -> Result<(), UpdateQueueError> {
-    let unsupported = [
-        ("on_enqueue", changes.on_enqueue.is_some()),
-        ("on_failure", changes.on_failure.is_some()),
-        ("max_attempts", changes.max_attempts.is_some()),
-        ("backoff", changes.backoff.is_some()),
-        ("backoff_initial_ms", changes.backoff_initial_ms.is_some()),
-        ("backoff_max_ms", changes.backoff_max_ms.is_some()),
-        ("durability", changes.durability.is_some()),
-        ("reclaim_grace_ms", changes.reclaim_grace_ms.is_some()),
-        (
-            "park_dead_letter_after",
-            changes.park_dead_letter_after.is_some(),
-        ),
-    ];
-    let Some((setting, _)) = unsupported.into_iter().find(|(_, is_given)| *is_given) else {
-        return Ok(());
-    };
-    let problem =
-        format!("{setting} does not apply to a queue that was declared by AMQP or FireMQ");
-    Err(invalid_change(setting, problem))
+/// Checks the size of the scripts among `values`, and returns their total if there is one.
+pub(crate) fn script_bytes(
+    values: &Values,
+    engine: &EngineConfig,
+) -> Result<Option<usize>, SettingError> {
+    let mut total = None;
+    for (setting, value) in values.iter().filter(|it| it.0.is_script()) {
+        if !engine.has_script_host {
+            return Err(SettingError::new(
+                setting,
+                "needs a broker that runs scripts",
+            ));
+        }
+        let text = value.as_text().unwrap_or_default();
+        check_script(text, &engine.limits).map_err(|problem| SettingError { setting, problem })?;
+        *total.get_or_insert(0) += text.len();
+    }
+    Ok(total)
+}
+
+/// The definition in a form that every node can read. The error names the `given` settings.
+pub(crate) fn storable(
+    queue: QueueDefinition,
+    given: impl Iterator<Item = Setting>,
+    engine: &EngineConfig,
+) -> Result<QueueDefinition, SettingError> {
+    if queue.is_legacy || engine.has_all_settings() {
+        return Ok(queue);
+    }
+    queue.to_legacy(&engine.defaults).ok_or_else(|| {
+        let given: Vec<_> = given.collect();
+        let names: Vec<_> = given.iter().map(|it| it.name()).collect();
+        SettingError {
+            setting: given.first().copied().unwrap_or(Setting::QueueType),
+            problem: format!(
+                "setting {} on this queue {NEEDS_FINALIZE}",
+                names.join(", ")
+            ),
+        }
+    })
 }
 
 fn check_script(script: &str, limits: &Limits) -> Result<(), String> {
@@ -105,7 +124,7 @@ fn check_script(script: &str, limits: &Limits) -> Result<(), String> {
     Ok(())
 }
 
-fn check_name(name: &str) -> Result<(), CreateQueueError> {
+pub(super) fn check_name(name: &str, is_paired: bool) -> Result<(), CreateQueueError> {
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
         let len = name.len();
         let problem =
@@ -117,7 +136,7 @@ fn check_name(name: &str) -> Result<(), CreateQueueError> {
             format!("a queue name must not contain control characters, but this one has {bad:?}");
         return Err(invalid("name", problem));
     }
-    if name.ends_with(DEAD_LETTER_SUFFIX) {
+    if is_paired && name.ends_with(DEAD_LETTER_SUFFIX) {
         return Err(CreateQueueError::ReservedName);
     }
     Ok(())

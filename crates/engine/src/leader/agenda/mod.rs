@@ -115,6 +115,16 @@ impl Agenda {
             self.policies.backlogs.push_back(queue.identity().id);
         }
     }
+
+    /// Like [`Self::scan_later`], for a queue that holds bodies of unknown length.
+    pub(crate) fn measure_later(&mut self, queue: &mut Queue) {
+        self.scan_later(queue);
+        queue
+            .policy
+            .backlog
+            .get_or_insert_default()
+            .measure_bodies();
+    }
 }
 
 /// A requeue in progress.

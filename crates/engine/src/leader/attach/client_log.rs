@@ -41,9 +41,15 @@ impl ClientLog<'_> {
     fn current_clients(&self, index: QueueIndex) -> QueueClients {
         let queue = self.store.queue(index);
         let mut subscriptions = 0;
-        // The record of a Fila queue may hold large scripts, and its consumers are not attached.
-        if queue.config().amqp.is_some() {
+        let settings = queue.settings();
+        let ends_without_consumers =
+            queue.definition().auto_delete || settings.expires_ms.is_some();
+        // Each change writes the record again, and scripts can be large.
+        if ends_without_consumers || queue.hooks.is_none() {
             let attached = (queue.consumers.iter()).filter_map(|it| self.consumers.at(*it));
+            // Consumers with timed leases subscribe again instead of being attached.
+            let attached = attached
+                .filter(|it| ends_without_consumers || it.options.lease != crate::LeaseMode::Timed);
             let attached = attached.filter(|it| it.options.once.is_none()).count();
             subscriptions = (queue.awaited_subscriptions())
                 .saturating_add(u32::try_from(attached).unwrap_or(u32::MAX));

@@ -24,7 +24,7 @@ impl Graces<'_> {
     pub(crate) fn await_clients(&mut self, now: Millis, index: QueueIndex) {
         let queue = self.store.queue_mut(index);
         let clients = queue.clients();
-        if queue.config().amqp.as_ref().is_some_and(|it| it.exclusive) {
+        if queue.definition().exclusive {
             (self.grace).await_owner(now, clients.owner.unwrap_or_default(), queue);
         }
         if clients.subscriptions > 0 {

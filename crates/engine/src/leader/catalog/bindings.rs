@@ -2,6 +2,7 @@
 
 use tanda_model::args;
 use tanda_model::binding::{Binding, Target};
+use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_routing::consistent_hash::{stable_hash, weight_of};
 use tanda_routing::exchange::NAME_BYTES_MAX;
 use tanda_routing::headers::Rule;
@@ -21,6 +22,7 @@ use crate::{
 };
 
 pub(crate) struct BindingAdmin<'a> {
+    pub(super) has_all_settings: bool,
     pub(super) topology: &'a Topology,
     pub(super) queues: &'a Queues<Queue>,
     pub(super) limits: &'a Limits,
@@ -80,11 +82,11 @@ impl BindingAdmin<'_> {
             Target::Queue(id) => self.queues.index_of(id).map(|it| self.queues.at(it)),
             Target::Exchange(_) => None,
         };
-        let kind = queue.map(|it| it.config().amqp.as_ref().map(|it| it.kind));
+        let kind = queue.map(|it| it.definition().queue_type.kind());
         let problem = match kind {
             _ if !spec.key.is_empty() => format!("an empty binding key, not '{}'", spec.key),
             None => "a queue as destination, not an exchange".to_owned(),
-            Some(Some(QueueKind::Quorum)) => "a classic queue, not a quorum queue".to_owned(),
+            Some(QueueKind::Quorum) => "a classic queue, not a quorum queue".to_owned(),
             Some(_) => return Ok(()),
         };
         let text = format!("a binding of an x-local-random exchange needs {problem}");
@@ -206,7 +208,7 @@ impl BindingAdmin<'_> {
         format!("queue '{name}' in vhost '{}'", vhost.map_or("", |it| it))
     }
 
-    /// Rejects bindings to another connection's exclusive queue or to a dead-letter queue.
+    /// Rejects bindings to another connection's exclusive queue, and those that a node cannot store.
     fn check_access(&self, conn: ConnId, target: Target) -> Result<(), TopologyError> {
         let Target::Queue(id) = target else {
             return Ok(());
@@ -219,9 +221,8 @@ impl BindingAdmin<'_> {
         if queue.owner.is_some_and(|owner| owner != conn) {
             return Err(locked_error(&describe()));
         }
-        if queue.is_dead_letter() {
-            let of = describe();
-            let text = format!("{of} takes the dead letters of one queue only");
+        if queue.is_dead_letter() && !self.has_all_settings {
+            let text = format!("a binding of {} {NEEDS_FINALIZE}", describe());
             return Err(TopologyError::new(TopologyCode::AccessRefused, text));
         }
         Ok(())

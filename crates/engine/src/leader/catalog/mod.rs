@@ -219,6 +219,7 @@ impl Catalog<'_> {
 
     pub(crate) const fn binding_admin(&self) -> BindingAdmin<'_> {
         BindingAdmin {
+            has_all_settings: self.store.config.has_all_settings(),
             topology: &self.store.state.topology,
             queues: &self.store.state.queues,
             pressure: &self.store.pressure,

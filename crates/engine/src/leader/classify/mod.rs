@@ -88,7 +88,7 @@ pub(super) fn version_of(queue: &Queue, ran: &QueueScripts) -> u64 {
         .as_ref()
         .and_then(|it| it.scripts.on_enqueue.as_ref());
     match (present, &ran.on_enqueue) {
-        (Some(a), Some(b)) if Arc::ptr_eq(a, b) => queue.config().script_version,
+        (Some(a), Some(b)) if Arc::ptr_eq(a, b) => queue.settings().script_version,
         _ => 0,
     }
 }

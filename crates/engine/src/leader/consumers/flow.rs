@@ -156,6 +156,26 @@ impl FlowControl<'_> {
         }
     }
 
+    /// Call when a queue starts or ceases to have a single active consumer.
+    pub(crate) fn reset_turns(&mut self, index: QueueIndex) {
+        let queue = self.store.queue_mut(index);
+        (queue.active, queue.awaits_handover) = (None, false);
+        let all = queue.consumers.to_vec();
+        for &consumer in &all {
+            if let Some(it) = self.consumers.at_mut(consumer)
+                && core::mem::take(&mut it.is_ready)
+            {
+                queue
+                    .turns
+                    .remove(it.options.priority, it.options.frame_limit, consumer);
+            }
+        }
+        self.choose_active(index);
+        for consumer in all {
+            self.refresh_consumer(consumer);
+        }
+    }
+
     /// Activates the successors of single active consumers whose last lease has ended.
     #[inline]
     pub(crate) fn run_handovers(&mut self) {

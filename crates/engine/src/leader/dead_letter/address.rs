@@ -50,8 +50,8 @@ impl Source<'_> {
     /// The backup of a cluster can hold a dead letter both in its queue and in a target.
     fn has_reached(&self, queues: &Queues<Queue>, target: QueueIndex) -> bool {
         let key = || idempotency_hash(&arrival_key(self.id, queues.at(self.index).identity().id));
-        let keys = &queues.at(target).dedup;
-        keys.len() > 0 && keys.find(key()).is_some()
+        let keys = &queues.at(queues.dedup_owner(target)).dedup;
+        keys.len() > 0 && keys.find(queues.dedup_entry(target, key()).1).is_some()
     }
 
     pub(super) fn incoming<'a>(&self, letter: &'a DeadLetter) -> Incoming<'a> {
@@ -104,8 +104,7 @@ impl DeadLetterRouter<'_> {
         let is_too_costly = found.is_none();
         let mut found = found.unwrap_or_default();
         let is_watched = !self.routes.watches.is_empty() && !source.at_least_once;
-        let mut dropped = match letter.exclude(&self.store.state.queues, source.reason, &mut found)
-        {
+        let mut dropped = match letter.exclude(self.store, source.reason, &mut found) {
             _ if is_too_costly => Some(DeadLetterProblem::RouteTooCostly),
             Some(DeadLetterProblem::NoRoute) if is_watched => None,
             dropped => dropped,
@@ -217,7 +216,7 @@ impl DeadLetterRouter<'_> {
             letter.delay();
         }
         let seen = core::mem::take(&mut self.routes.watches);
-        let problem = match letter.exclude(&self.store.state.queues, reason, &mut found) {
+        let problem = match letter.exclude(self.store, reason, &mut found) {
             _ if routed.is_err() => Some(DeadLetterProblem::RouteTooCostly),
             Some(DeadLetterProblem::NoRoute) if !seen.is_empty() && !at_least_once => None,
             // The letter has gone as far as it ever can.
@@ -326,14 +325,20 @@ impl DeadLetter {
     /// Returns the problem when none is left or the limit on copies removed one.
     fn exclude(
         &mut self,
-        queues: &Queues<Queue>,
+        store: &QueueStore,
         reason: Reason,
         found: &mut Vec<QueueIndex>,
     ) -> Option<DeadLetterProblem> {
-        found.retain(|index| !queues.at(*index).is_dead_letter());
+        let queues = &store.state.queues;
+        found.retain(|it| store.config.has_all_settings() || !queues.at(*it).is_dead_letter());
         let routed = found.len();
         found.retain(|index| !self.is_cycle(reason, &queues.at(*index).identity().name));
-        let forwards = |index: &QueueIndex| queues.at(*index).dead_letters.is_some();
+        let forwards = |index: &QueueIndex| {
+            store
+                .lookup()
+                .with_dead_letters(*index)
+                .any(|it| queues.at(it).dead_letters.is_some())
+        };
         let hop = Hop {
             forwarders: found.iter().filter(|index| forwards(index)).count(),
             is_cyclic: found.len() < routed,

@@ -1,4 +1,4 @@
-//! Dead-lettering to an exchange (`x-dead-letter-exchange`).
+//! Dead-lettering to an exchange, or with [`paired`] to an automatic dead-letter queue.
 //!
 //! The message stays in its queue, outside every list, until it is routed later in the same step or
 //! pass. Its history is then added to its headers, and one atomic step stores it as a new message
@@ -11,4 +11,5 @@
 
 pub(crate) mod address;
 pub(crate) mod departures;
+mod paired;
 pub(crate) mod sender;

@@ -4,6 +4,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::address::{Addressed, DeadLetterRouter, Source};
 use super::departures::{Departures, REFUSED_WAITING_MAX, refused_image};
+use super::paired::PairedMove;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::enqueue::writer::Writer;
@@ -128,8 +129,11 @@ impl DeadLetterSender<'_> {
     ) -> Option<usize> {
         let queue = self.store.state.queues.get_mut(index)?;
         let (slot, reason) = queue.pending_dead_letters.line.pop_front()?;
-        let waiter = queue.waiter(slot, reason);
-        if self.store.config.has_groups {
+        let (waiter, is_paired) = (
+            queue.waiter(slot, reason),
+            queue.settings().moves_dead_letters(),
+        );
+        if self.store.config.has_groups && !is_paired {
             let (id, position) = (queue.identity().id, queue.entries.at(slot).position);
             self.keep_waiting(cx, index, waiter, DeadLetterProblem::NoRoute);
             self.departures.depart(id, Some(position));
@@ -138,7 +142,7 @@ impl DeadLetterSender<'_> {
         // With a fixed routing key all dead letters target the same full queue, so preserve their
         // order.
         let rules = queue.dead_letters.as_ref();
-        let is_behind = rules.is_some_and(|it| it.routing_key.is_some())
+        let is_behind = (is_paired || rules.is_some_and(|it| it.routing_key.is_some()))
             && queue.pending_dead_letters.waiting.problem() == Some(DeadLetterProblem::Refused)
             && !self.store.atomic.is_open();
         let mut work = 0;
@@ -160,17 +164,13 @@ impl DeadLetterSender<'_> {
     /// Retries the next waiting dead letter of a queue. Returns the work done; `None` when no
     /// round of retries is running.
     fn retry_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
-        let waiting = &mut self
-            .store
-            .state
-            .queues
-            .get_mut(index)?
-            .pending_dead_letters
-            .waiting;
+        let queue = self.store.state.queues.get_mut(index)?;
+        let is_relayed = self.store.config.has_groups && !queue.settings().moves_dead_letters();
+        let waiting = &mut queue.pending_dead_letters.waiting;
         if !waiting.is_retrying() {
             return None;
         }
-        if self.store.config.has_groups {
+        if is_relayed {
             waiting.pause(cx.now);
             self.departures
                 .depart(self.store.queue(index).identity().id, None);
@@ -233,7 +233,7 @@ impl DeadLetterSender<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        Waiter { slot, reason, .. }: Waiter,
+        waiter @ Waiter { slot, reason, .. }: Waiter,
         room: &mut AtomicBudget,
         work: &mut usize,
     ) -> Result<(), DeadLetterProblem> {
@@ -245,10 +245,17 @@ impl DeadLetterSender<'_> {
         }
         *work += bytes.len() / WORK_BYTES;
         let entry = *queue.entries.at(slot);
+        let content = Content::new(entry.flags.form(), &bytes);
+        if queue.settings().moves_dead_letters()
+            && let Some(to) = self.store.dead_letters_of(index)
+        {
+            let (store, from) = (&mut *self.store, index);
+            return PairedMove { store, from, to }.run(cx, waiter, content);
+        }
         let source = Source {
             index,
             id: entry.id,
-            content: Content::new(entry.flags.form(), &bytes),
+            content,
             reason,
             // A transient queue may hold persistent messages.
             transient: queue.is_transient_message(slot) && !queue.is_transient(),
@@ -293,7 +300,8 @@ impl DeadLetterSender<'_> {
         let Some(index) = self.store.index_of(refused.queue) else {
             return 1;
         };
-        if self.store.config.has_groups {
+        let is_paired = self.store.queue(index).settings().moves_dead_letters();
+        if self.store.config.has_groups || is_paired {
             if let Err(problem) = self.depart_refused(cx, index, refused.form, &refused.content) {
                 self.store
                     .messages()
@@ -369,7 +377,9 @@ impl DeadLetterSender<'_> {
             let queue = self.store.queue_mut(index);
             queue.resume_waiting(slot, Reason::MaxLength.marker(), cx.now);
         }
-        self.departures.depart(id, Some(image.position));
+        if !self.store.queue(index).settings().moves_dead_letters() {
+            self.departures.depart(id, Some(image.position));
+        }
         self.store.touch(index);
         Ok(())
     }

@@ -18,11 +18,7 @@ pub(crate) fn new_batch(
         queue: std::sync::Arc::clone(&queue.identity().name),
         leased_at,
         lease_expires_at,
-        counts_returns: queue
-            .config()
-            .amqp
-            .as_ref()
-            .is_some_and(|policy| policy.counts_returns()),
+        counts_returns: queue.settings().delivery_count_header,
         ..DeliveryBatch::default()
     }
 }

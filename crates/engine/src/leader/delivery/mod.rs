@@ -357,9 +357,11 @@ impl Queue {
     /// Takes the next message for a consumer, with the end of its lease.
     fn take_for(&mut self, recipient: Recipient, now: Millis) -> (Millis, Taken) {
         let expires_at = match recipient.lease {
-            LeaseMode::Timed => {
-                now.after_ms(recipient.lease_ms.unwrap_or_else(|| self.config().lease_ms))
-            }
+            LeaseMode::Timed => now.after_ms(
+                recipient
+                    .lease_ms
+                    .unwrap_or_else(|| self.settings().lease_ms),
+            ),
             LeaseMode::Connection | LeaseMode::NoAck => Millis::NEVER,
         };
         let taken = self.take_next(recipient.frame_limit);

@@ -152,14 +152,14 @@ impl Trimmer<'_> {
         let budget = self.store.config.slice();
         self.evictor().expire_due(cx, index, budget);
         let queue = self.store.queue_mut(index);
-        if queue.config().amqp.is_some() && queue.can_deliver() {
+        if queue.settings().always_checks_overflow && queue.can_deliver() {
             // Deliver first, since messages that consumers can take do not count against the limit.
             Scheduler::new(self.store, self.consumers, self.throttles).serve(cx, index, cx.now);
         }
         let queue = self.store.queue(index);
         // In an ordered queue, dropping a message makes its successor ready, which may then be the
         // oldest.
-        let one_by_one = queue.config().ordering != Ordering::None;
+        let one_by_one = queue.settings().ordering != Ordering::None;
         let mut dropped = Vec::new();
         let mut reads = READS_MAX;
         // A lowered limit may leave millions over it, which the scan of the backlog drops.
@@ -198,18 +198,19 @@ impl Trimmer<'_> {
         }
     }
 
-    /// Enforces a declared queue's length limit after a requeue.
+    /// Enforces the length limit after a requeue.
     pub(crate) fn trim_after_requeue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        if self.store.queue(index).config().amqp.is_some() {
+        if self.store.queue(index).settings().always_checks_overflow {
             self.drop_overflow(cx, index);
         }
     }
 
-    /// Enforces declared length limits, since previously unacknowledged messages are ready again.
+    /// Enforces length limits, since previously unacknowledged messages are ready again.
     pub(crate) fn drop_overflows(&mut self, cx: &mut Cx<'_>) {
         let limited = self.store.state.queues.iter().filter(|(_, queue)| {
-            let policy = queue.config().amqp.as_ref();
-            queue.placement().is_here() && policy.is_some_and(|policy| policy.is_limited())
+            queue.placement().is_here()
+                && queue.overflow().is_some()
+                && (queue.settings().always_checks_overflow || queue.is_dead_letter())
         });
         let limited: Vec<QueueIndex> = limited.map(|(index, _)| index).collect();
         for index in limited {

@@ -61,7 +61,7 @@ impl TurnLog<'_> {
         }
         // Nothing waits for a fast queue's lease records.
         queue.last_lsn = before;
-        if queue.config().ordering == Ordering::None && !charged {
+        if queue.settings().ordering == Ordering::None && !charged {
             queue.stored_lsn
         } else {
             // A group's next message may be sent only once its predecessor's removal is durable.
@@ -71,7 +71,7 @@ impl TurnLog<'_> {
 
     fn write_leased(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) {
         let queue = self.store.queue(index);
-        let timed_end = cx.now.after_ms(queue.config().lease_ms);
+        let timed_end = cx.now.after_ms(queue.settings().lease_ms);
         let fast = queue.is_fast();
         let id = queue.identity().id;
         pass.custom_leases.sort_unstable();

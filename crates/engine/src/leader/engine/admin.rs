@@ -13,9 +13,11 @@ use crate::leader::inspect::routes::RouteQueries;
 use crate::leader::inspect::stats::QueueWalk;
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::jobs::{Job, SliceResult, Work};
+use crate::leader::script::AfterCheck;
 use crate::leader::script::ScriptJobs;
 use crate::leader::throttle::namespace;
 use crate::manage::Request;
+use crate::manage::settings;
 use crate::typed::DataType;
 use crate::{
     AdminReply, AdminRequest, ConfigRequest, ConnId, Engine, Lsn, ReplyTo, TopologyError,
@@ -28,7 +30,7 @@ impl Engine {
         let (now, wall) = (cx.now, self.store.config.wall_offset.to_wall(cx.now));
         let reply = match request {
             AdminRequest::CreateQueue(spec) => {
-                return self.queue_admin().on_create_queue(cx, to, spec);
+                return self.creator().on_create_queue(cx, to, *spec);
             }
             AdminRequest::UpdateQueue {
                 vhost,
@@ -36,15 +38,15 @@ impl Engine {
                 changes,
             } => {
                 return self
-                    .queue_admin()
-                    .on_update_queue(cx, to, (vhost, name), changes);
+                    .updater()
+                    .on_update_queue(cx, to, (vhost, name), &changes);
             }
             AdminRequest::CheckScripts {
                 on_enqueue,
                 on_failure,
             } => {
                 return self
-                    .queue_admin()
+                    .creator()
                     .on_check_scripts(cx, to, None, (on_enqueue, on_failure));
             }
             AdminRequest::CheckVhostScripts {
@@ -54,7 +56,7 @@ impl Engine {
             } => {
                 let scripts = (on_enqueue, on_failure);
                 return self
-                    .queue_admin()
+                    .creator()
                     .on_check_scripts(cx, to, Some(vhost), scripts);
             }
             AdminRequest::DeleteQueue { vhost, name } => {
@@ -223,7 +225,7 @@ impl Engine {
                 return self.run_job(cx, job);
             }
             AdminRequest::DeclareQueue(declare) => {
-                return self.declarer().on_declare_queue(cx, to, &declare);
+                return self.declarer().on_declare_queue(cx, to, declare);
             }
             AdminRequest::RemoveQueue {
                 vhost,
@@ -277,10 +279,28 @@ impl Engine {
                 let reply = self.catalog().on_quota_request(cx, it);
                 self.answer(cx, to, reply.into());
             }
+            Request::DefineQueue(it) => self.creator().on_define_queue(cx, to, it),
+            Request::ChangeSettings(it) => self.updater().on_change_settings(cx, to, it),
+            Request::Settings(settings::Request::ShowSettings(it)) => {
+                let report = self.inspector().show_settings(&it);
+                cx.answer(to, settings::Reply::ShowSettings(report).into());
+            }
             Request::Throttles(it) => {
                 let reply = self.inspector().list_throttles(it);
                 reply_after(cx, to, self.store.catalog_lsn, reply.into());
             }
+        }
+    }
+
+    /// Continues a request whose scripts are valid.
+    pub(super) fn on_scripts_checked(&mut self, cx: &mut Cx<'_>, to: ReplyTo, then: AfterCheck) {
+        match then {
+            AfterCheck::Create(new) => self.creator().finish(cx, to, *new),
+            // Nothing would delete the queue of a connection that has ended.
+            AfterCheck::Declare(it) if it.exclusive && self.consumers.conn(to.conn).is_none() => {}
+            AfterCheck::Declare(it) => self.declarer().finish(cx, to, &it),
+            AfterCheck::Update(it) => self.updater().finish(cx, to, &it),
+            AfterCheck::Nothing(_) => cx.answer(to, AdminReply::ScriptsChecked(Ok(()))),
         }
     }
 
@@ -355,8 +375,9 @@ impl Engine {
         queues: impl IntoIterator<Item = QueueIndex>,
     ) -> Lsn {
         let deleted = queues.into_iter().map(|index| {
-            let id = self.store.queue(index).identity().id;
-            self.delete_with(cx, index, self.store.state.topology.cascade_of_queue(id))
+            let both = self.store.lookup().with_dead_letters(index);
+            let ids = both.map(|it| self.store.queue(it).identity().id);
+            self.delete_with(cx, index, self.store.state.topology.cascade_of_queues(ids))
         });
         deleted.max().unwrap_or(Lsn::ZERO)
     }

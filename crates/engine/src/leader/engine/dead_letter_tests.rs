@@ -2,19 +2,19 @@
 
 use super::atomic_tests::Memory;
 use crate::leader::context::Cx;
-use crate::leader::queue::dead_letters::rules::DeadLetterRules;
 use crate::leader::queue::incoming::Incoming;
-use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::{amqp, put_name};
+use crate::manage::settings::ChangeSettings;
 use crate::record::put_long;
-use crate::record::queue::Role;
+use crate::settings::{Changes, Setting};
 use crate::state::queue::entries::Location;
 use crate::{
-    AdminRequest, ConnId, ConnLimits, ConnRequest, Content, Engine, EngineConfig, Event, Form, Lsn,
-    MaxLength, MessageStatus, Millis, Output, Overflow, PublishBatch, PublishError, PublishItem,
-    PublishResult, PublishTarget, QueueEvent, QueueRequest, QueueSpec, Replica, ReplyTo, Request,
-    SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest, SubscribeSpec,
+    AdminCall, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, Engine, EngineConfig, Event,
+    Form, Lsn, MaxLength, MessageStatus, Millis, Output, Overflow, PublishBatch, PublishError,
+    PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, QueueSpec, Replica,
+    ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest,
+    SubscribeSpec,
 };
 
 const CONN: ConnId = ConnId(1);
@@ -61,21 +61,28 @@ fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
         world.handle(Request::Admin { reply, request });
     }
     for (name, key) in rules {
-        let index = world
-            .engine
-            .store
-            .find_in(crate::VhostId::DEFAULT, name)
-            .unwrap();
-        // Simulate a queue without a paired dead-letter queue.
-        let source = crate::QueueId(u32::MAX);
-        world.set_role(index, Role::DeadLetter { source });
-        let queue = world.engine.store.queue_mut(index);
-        queue.dead_letters = Some(std::sync::Arc::new(DeadLetterRules {
-            exchange: String::new(),
-            routing_key: key.map(str::to_owned),
-            takes_refused: true,
-            at_least_once: false,
-        }));
+        let overflow = if *name == "short" {
+            "drop-head"
+        } else {
+            "reject-publish-dlx"
+        };
+        let changes = Changes(vec![
+            (Setting::DeadLetterExchange, Some("".into())),
+            (Setting::DeadLetterRoutingKey, key.map(Into::into)),
+            (Setting::DeadLetterOn, None),
+            (Setting::Overflow, Some(overflow.into())),
+        ]);
+        let (vhost, name) = (crate::VhostId::DEFAULT, (*name).to_owned());
+        let (reply, request) = (
+            reply(),
+            ChangeSettings {
+                vhost,
+                name,
+                changes,
+            }
+            .into_request(),
+        );
+        world.handle(Request::Admin { reply, request });
     }
     world
 }
@@ -137,28 +144,14 @@ impl World {
             ..PublishBatch::default()
         };
         self.out.clear();
-        // The queue has the dead-letter role, which rejects publishes; switch it temporarily.
-        let role = self.engine.store.queue(index).identity().role;
-        let plain = Role::Source {
-            dead_letters: crate::QueueId(u32::MAX),
-        };
-        self.set_role(index, plain);
+
         let reply = reply();
         self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
-        self.set_role(index, role);
+
         let Event::Queue(_, QueueEvent::Published(results)) = &self.out[0].event else {
             panic!("not {:?}", self.out[0].event);
         };
         results[0]
-    }
-
-    /// Counts the queue again, because its role decides whether quotas count it.
-    fn set_role(&mut self, index: u32, role: Role) {
-        let QueueStore { state, quotas, .. } = &mut self.engine.store;
-        let queue = state.queues.at_mut(index);
-        quotas.remove_queue(queue);
-        queue.state.set_role(role);
-        quotas.add_queue(queue, &state.topology);
     }
 
     fn subscribe(&mut self, queue: &str) {
@@ -380,16 +373,7 @@ fn overflow_is_dead_lettered() {
 fn a_cycle_without_a_rejection_ends() {
     let rules = [("a", Some("b")), ("b", Some("a"))];
     let mut w = world(&["a", "b"], &rules);
-    for (name, _) in rules {
-        // Queues with the dead-letter role are excluded from routing.
-        let index = w
-            .engine
-            .store
-            .find_in(crate::VhostId::DEFAULT, name)
-            .unwrap();
-        let dead_letters = crate::QueueId(u32::MAX);
-        w.set_role(index, Role::Source { dead_letters });
-    }
+
     w.publish("a", "m", Some(0));
     w.run();
     assert_eq!(w.messages(), ["b: m, a expired 1"]);

@@ -84,6 +84,10 @@ impl Engine {
                 self.delete_queues(cx, stale);
                 Some(ReturnKind::Done)
             }
+            CallKind::Updated(id, definition) => {
+                self.updater().on_updated_elsewhere(cx, id, *definition);
+                Some(ReturnKind::Done)
+            }
             CallKind::Relay(letters) => {
                 self.relay(cx, to, letters);
                 None

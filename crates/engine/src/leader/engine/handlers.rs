@@ -2,10 +2,11 @@
 
 use super::Engine;
 use crate::leader::activate::Activator;
+use crate::leader::admin::create::Creator;
 use crate::leader::admin::declare::Declarer;
 use crate::leader::admin::policies::PolicyAdmin;
-use crate::leader::admin::queues::QueueAdmin;
 use crate::leader::admin::remove::Remover;
+use crate::leader::admin::update::Updater;
 use crate::leader::attach::Connections;
 use crate::leader::attach::graces::Graces;
 use crate::leader::catalog::Catalog;
@@ -185,8 +186,8 @@ impl Engine {
         )
     }
 
-    pub(super) fn queue_admin(&mut self) -> QueueAdmin<'_> {
-        QueueAdmin::new(
+    pub(super) fn creator(&mut self) -> Creator<'_> {
+        Creator::new(
             &mut self.store,
             &mut self.consumers,
             &mut self.throttles,
@@ -279,13 +280,25 @@ impl Engine {
     }
 
     pub(super) fn declarer(&mut self) -> Declarer<'_> {
-        Declarer::new(
+        Declarer {
+            store: &mut self.store,
+            consumers: &mut self.consumers,
+            throttles: &mut self.throttles,
+            policies: &mut self.policies,
+            scripts: &mut self.scripts,
+            names_generated: &mut self.names_generated,
+            directory: &mut self.directory,
+        }
+    }
+
+    pub(super) fn updater(&mut self) -> Updater<'_> {
+        Updater::new(
             &mut self.store,
             &mut self.consumers,
             &mut self.throttles,
             &mut self.policies,
-            &mut self.names_generated,
-            &mut self.directory,
+            &mut self.scripts,
+            &mut self.calls,
         )
     }
 

@@ -380,9 +380,7 @@ impl Engine {
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
             Request::ScriptDone { job, outcome } => {
                 match self.script_runner().on_script_done(cx, *job, outcome) {
-                    Some(AfterScript::Checked(to, wanted, outcome)) => {
-                        self.queue_admin().on_checked(cx, to, wanted, outcome)
-                    }
+                    Some(AfterScript::Checked(to, then)) => self.on_scripts_checked(cx, to, then),
                     Some(AfterScript::Resume(job)) => self.jobs.push_back(*job),
                     None => {}
                 }

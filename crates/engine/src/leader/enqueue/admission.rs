@@ -4,6 +4,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
+use crate::AmqpOverflow;
 use crate::leader::context::Cx;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
 use crate::leader::quota::PlannedBytes;
@@ -126,14 +127,12 @@ impl Admitter<'_> {
         }
         let index = self.store.index_of(id);
         let index = index.ok_or(PublishError::QueueNotFound)?;
-        if self.store.queue(index).is_dead_letter() {
-            return Err(PublishError::ReservedQueueName);
-        }
+
         if self.store.queue(index).holds_publishes() {
             return self
                 .store
                 .intake(index)
-                .check_size(new)
+                .check_message(new)
                 .map(|()| (index, None));
         }
         let keys = self.store.intake(index).message_keys(new)?;
@@ -197,7 +196,7 @@ impl Admitter<'_> {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Option<MessageId> {
-        if self.store.queue(index).config().dedup_needs_script() {
+        if self.store.queue(index).settings().dedup_needs_script() {
             return None;
         }
         let dedup = self.store.intake(index).dedup_of(new);
@@ -206,11 +205,10 @@ impl Admitter<'_> {
 
     /// Queues a rejected publish for dead-lettering if the queue is configured for it.
     pub(crate) fn refuse(&mut self, index: QueueIndex, new: &Incoming<'_>, error: PublishError) {
-        let queue = self.store.queue(index);
-        let takes = queue
-            .dead_letters
-            .as_ref()
-            .is_some_and(|rules| rules.takes_refused);
+        let settings = self.store.queue(index).settings();
+        let takes = settings.overflow == AmqpOverflow::RejectDeadLetter
+            && settings.dead_letters_all
+            && settings.has_dead_letter_target();
         if error != PublishError::QueueFull || !takes {
             return;
         }

@@ -30,7 +30,7 @@ impl KeyLimits {
         new: &Incoming<'_>,
         planned: Option<&mut PlannedKeys>,
     ) -> Result<(), PublishError> {
-        let max = queue.max_key_messages();
+        let max = queue.settings().max_key_messages;
         max.map_or(Ok(()), |max| self.check_key(queue, new, planned, max))
     }
 
@@ -68,7 +68,9 @@ impl KeyLimits {
     pub(crate) fn describe(queues: &Queues<Queue>, id: QueueId, lane: u32) -> String {
         let queue = queues.index_of(id).map(|index| queues.at(index));
         let Some(FullKey { key, messages, max }) = queue.and_then(|it| key_of(it, lane)) else {
-            let max = queue.and_then(Queue::max_key_messages).unwrap_or(0);
+            let max = queue
+                .and_then(|it| it.settings().max_key_messages)
+                .unwrap_or(0);
             return format!(
                 "the request has more messages of one fairness key than the queue's \
                  max-length-per-key ({max}); send fewer at once"
@@ -87,16 +89,6 @@ fn key_of(queue: &Queue, lane: u32) -> Option<FullKey> {
     Some(FullKey {
         key: quoted.to_owned(),
         messages: queue.keys.held_by(name).0,
-        max: queue.max_key_messages()?,
+        max: queue.settings().max_key_messages?,
     })
-}
-
-impl Queue {
-    #[inline]
-    fn max_key_messages(&self) -> Option<u64> {
-        match &self.config().amqp {
-            Some(declared) => declared.max_key_messages,
-            None => self.policy.max_key_messages(),
-        }
-    }
 }

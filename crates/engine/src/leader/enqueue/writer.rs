@@ -87,7 +87,7 @@ impl Writer<'_> {
         let queue = self.store.queue(index);
         let (id, position) = (self.inbound.ids.next(cx.now), queue.next_position());
         let due = (new.delay_ms > 0).then(|| id.enqueued_at().after_ms(new.delay_ms));
-        let key = queue.fairness_key(new);
+        let (key, ttl_ms) = (queue.fairness_key(new), queue.own_ttl_ms(new));
         #[expect(
             clippy::cast_possible_truncation,
             reason = "checked against message_bytes_max"
@@ -101,13 +101,13 @@ impl Writer<'_> {
             priority: queue.priority(new),
             attributes: !new.attributes.is_empty(),
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
-            expires: queue.expiry_of(id, new.ttl_ms, due),
+            expires: queue.expiry_of(id, ttl_ms, due),
             form: new.form,
             body_len: queue.measure_body(new.form, new.content),
             is_spilled,
             len: (new.content.len() + new.attributes.len()) as u32,
         };
-        if new.delay_ms == 0 && [new.ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
+        if new.delay_ms == 0 && [ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
             self.store.note_instant(index, id.enqueued_at());
         }
         let slot = self.store.apply(
@@ -238,6 +238,10 @@ impl Writer<'_> {
         let last = self.append_stored(cx, index);
         if last.is_none() && !transient {
             return None;
+        }
+        // The source holds the deduplication keys of its dead-letter queue.
+        if let Some(source) = self.store.state.queues.source_of(index) {
+            self.store.touch(source);
         }
         if self.store.atomic.is_open() {
             self.store.atomic.note_stored(index);

@@ -137,7 +137,7 @@ impl Arrivals<'_> {
             return Err(PublishError::QueueFull);
         }
         // The script's result could make a redriven message a duplicate.
-        if is_redrive && queue.holds_publishes() && queue.config().dedup_needs_script() {
+        if is_redrive && queue.holds_publishes() && queue.settings().dedup_needs_script() {
             return Err(PublishError::ScriptFailed);
         }
         let mut target = self

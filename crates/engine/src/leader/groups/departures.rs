@@ -67,7 +67,10 @@ impl DepartureSender<'_> {
         if is_held_up {
             (it.cursor, it.fresh) = (0, VecDeque::new());
         }
-        let (positions, letters) = if !it.fresh.is_empty() {
+        let (positions, letters) = if queue.settings().moves_dead_letters() {
+            // The target has changed, and the next retry moves the letters.
+            Default::default()
+        } else if !it.fresh.is_empty() {
             batch(cx, queue, &mut core::iter::from_fn(|| it.fresh.pop_front()))
         } else if core::mem::take(&mut it.is_retrying) {
             let taken = batch(cx, queue, &mut waiting.positions(it.cursor));

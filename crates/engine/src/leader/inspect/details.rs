@@ -57,7 +57,7 @@ impl Inspector<'_> {
             dead_letter_exchange: queue.dead_letters.as_ref().map(|it| it.exchange.clone()),
             last_dead_letter_reason: pending.last_reason.map(|it| it.public()),
             last_dead_letter_drop: pending.last_drop,
-            policy: queue.policy.describe(queue.awaits_empty),
+            policy: queue.applied_policy(),
             ..ExplanationDetails::default()
         };
         if message.is_none() {
@@ -107,7 +107,7 @@ impl Inspector<'_> {
         let queue = self.queues.at(index);
         let head = queue.groups.head(group)?;
         let entry = queue.entries.at(head);
-        let parts = match &queue.config().ordering {
+        let parts = match &queue.settings().ordering {
             Ordering::Key { key, .. } => key.as_slice(),
             Ordering::None | Ordering::Queue => &[],
         };

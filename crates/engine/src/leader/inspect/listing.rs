@@ -1,11 +1,11 @@
 //! Lists a virtual host's queues for the management API, in slices.
 
-use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
+use tanda_model::settings::QueueType;
 
 use super::Inspector;
 use crate::leader::queue::Queue;
-use crate::{AdminReply, QueueInfo, QueueKind, QueueOrigin, VhostId};
+use crate::{AdminReply, QueueInfo, QueueOrigin, VhostId};
 
 /// Queues visited per slice; takes well under a millisecond.
 const SLICE_QUEUES: QueueIndex = 1024;
@@ -52,33 +52,19 @@ impl Inspector<'_> {
 }
 
 fn info(queue: &Queue) -> QueueInfo {
-    let name = queue.identity().name.to_string();
-    let counts = queue.counts();
-    if let Some(policy) = &queue.config().amqp {
-        return QueueInfo {
-            name,
-            origin: QueueOrigin::Declared,
-            durable: policy.durable,
-            exclusive: policy.exclusive,
-            auto_delete: policy.auto_delete,
-            args: policy.args.clone(),
-            kind: policy.kind,
-            counts,
-        };
-    }
-    let origin = if queue.is_dead_letter() {
-        QueueOrigin::DeadLetters
-    } else {
-        QueueOrigin::Created
-    };
+    let own = queue.definition();
     QueueInfo {
-        name,
-        origin,
-        durable: true,
-        exclusive: false,
-        auto_delete: false,
-        args: Bytes::new(),
-        kind: QueueKind::Classic,
-        counts,
+        name: queue.identity().name.to_string(),
+        origin: match own.queue_type {
+            _ if queue.is_dead_letter() => QueueOrigin::DeadLetters,
+            QueueType::Fila => QueueOrigin::Created,
+            QueueType::Classic | QueueType::Quorum => QueueOrigin::Declared,
+        },
+        durable: own.durable,
+        exclusive: own.exclusive,
+        auto_delete: own.auto_delete,
+        args: own.args.clone(),
+        kind: own.queue_type.kind(),
+        counts: queue.counts(),
     }
 }

@@ -8,7 +8,7 @@ use crate::leader::queue::oldest::Subset;
 use crate::manage::monitor::{Depths, QueueSample, Slice};
 use crate::state::queues::Queues;
 use crate::storage::Storage;
-use crate::{Journal, Millis, QueueKind, VhostId};
+use crate::{Journal, Millis, VhostId};
 
 /// The work of one slice, about a millisecond, in the units of the costs below.
 const SLICE_BUDGET: usize = 16 * 1024;
@@ -87,7 +87,7 @@ impl<'a> Sampler<'a> {
     }
 
     pub(crate) fn sample(&mut self, queue: &Queue) -> QueueSample {
-        let (identity, declared) = (queue.identity(), queue.config().amqp.as_ref());
+        let (identity, own) = (queue.identity(), queue.definition());
         let (now, activity) = (self.monitor.now, queue.activity.as_deref());
         let (rates, utilisation) = self.trend(queue);
         QueueSample {
@@ -95,12 +95,12 @@ impl<'a> Sampler<'a> {
             id: identity.id,
             vhost: identity.vhost,
             name: identity.name.clone(),
-            durable: declared.is_none_or(|it| it.durable),
-            exclusive: declared.is_some_and(|it| it.exclusive),
-            auto_delete: declared.is_some_and(|it| it.auto_delete),
-            kind: declared.map_or(QueueKind::Classic, |it| it.kind),
-            args: declared.map(|it| it.args.clone()).unwrap_or_default(),
-            policy: queue.policy.describe(queue.awaits_empty),
+            durable: own.durable,
+            exclusive: own.exclusive,
+            auto_delete: own.auto_delete,
+            kind: own.queue_type.kind(),
+            args: own.args.clone(),
+            policy: queue.applied_policy(),
             depths: Depths::of(&queue.counts(), rates),
             unacked_bytes: self.unacked_bytes(queue),
             memory_bytes: queue.memory_counted.max(size_of::<Queue>()) as u64,

@@ -1,8 +1,10 @@
 //! Queue statistics and listings, gathered in slices.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::settings::Setting;
 
 use super::Inspector;
+use crate::manage::settings::{SettingsReport, ShowSettings};
 use crate::{AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, VhostId};
 
 /// Lanes visited per slice; takes well under a millisecond.
@@ -86,10 +88,32 @@ impl Inspector<'_> {
             name: name.to_owned(),
             dead_letter_queue: self.queues.dead_letters_of(index).map(name_of),
             parent: self.queues.source_of(index).map(name_of),
-            config: queue.config().clone(),
-            own_config: (queue.policy.config()).map(|_| Box::new(queue.state.config().clone())),
+            config: queue.definition().to_config(queue.settings()),
+            own_config: queue
+                .policy
+                .settings()
+                .map(|_| Box::new(queue.definition().to_config(queue.own_settings()))),
             counts: queue.counts(),
         })
+    }
+
+    pub(crate) fn show_settings(
+        &self,
+        it: &ShowSettings,
+    ) -> Result<Box<SettingsReport>, QueueNotFound> {
+        let queue = self.queues.at(self
+            .queues
+            .find_in(it.vhost, &it.name)
+            .ok_or(QueueNotFound)?);
+        let resolver = queue.resolver(&self.config.defaults);
+        let effective = Setting::ALL
+            .iter()
+            .map(|&it| (it, resolver.get(it), resolver.source(it)));
+        Ok(Box::new(SettingsReport {
+            definition: queue.definition().clone(),
+            policy: queue.applied_policy(),
+            effective: effective.collect(),
+        }))
     }
 
     /// Visits one slice of queues; returns the reply when done.

@@ -210,9 +210,10 @@ impl Redriving {
         found: &Found,
         to: (QueueIndex, &str),
     ) -> Result<(), Stay> {
+        let limits_bytes = parts.store.queue(to.0).limits_bytes();
         let load = Load {
             messages: 1,
-            bytes: 0,
+            bytes: u64::from(found.message.len) * u64::from(limits_bytes),
         };
         self.check_destination(parts.store, to, load)?;
         let is_unclassified = Flags::from_bits(found.message.flags).has(Flags::UNCLASSIFIED);
@@ -406,6 +407,7 @@ impl Redriving {
     ) -> Result<(), Stay> {
         let is_permitted = self.is_permitted(name)?;
         added.messages += self.batch.len();
+        added.bytes += self.batch.content_bytes;
         if let Some(earlier) = &self.request.dry_run {
             for moved in [earlier, &self.progress.moved] {
                 added.add(moved.get(name).copied().unwrap_or_default());

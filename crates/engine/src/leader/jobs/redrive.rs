@@ -16,6 +16,7 @@ use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
+use crate::manage::browse::Load;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::{Flags, Slot};
@@ -41,6 +42,8 @@ pub(crate) struct Candidates {
     /// The script calls that they need, and the content bytes of those.
     calls: usize,
     bytes: usize,
+    /// The content bytes of all, which are at least those of their bodies.
+    pub(crate) content_bytes: u64,
 }
 
 impl Candidates {
@@ -57,6 +60,7 @@ impl Candidates {
             self.calls += 1;
             self.bytes += entry.len as usize;
         }
+        self.content_bytes += u64::from(entry.len);
         self.list.push(Candidate {
             slot,
             id: entry.id,
@@ -149,8 +153,8 @@ impl Redriver<'_> {
             }
             // Overfilling a drop-head queue would drop confirmed messages.
             let source = self.store.queue(to);
-            let max = source.config().max_length;
-            if max.is_some_and(|max| source.depth() + candidates.len() >= max.messages) {
+            let max = source.settings().max_messages;
+            if max.is_some_and(|max| source.depth() + candidates.len() >= max) {
                 finished = true;
                 break;
             }
@@ -171,6 +175,12 @@ impl Redriver<'_> {
                 continue;
             }
             let queues = &self.store.state.queues;
+            let bytes = candidates.content_bytes + u64::from(queues.at(from).entries.at(slot).len);
+            if !queues.at(to).has_room_for(Load { messages: 0, bytes }) {
+                work.held_for_redrive.push_back(slot);
+                finished = true;
+                break;
+            }
             candidates.push(queues.at(from), queues.at(to), slot, work.reclassify);
         }
         if let ask @ SliceResult::Ask(_) = self.move_or_classify(cx, from, candidates, work) {
@@ -391,7 +401,7 @@ impl Redriver<'_> {
             return false;
         }
         Classifier::new(self.store).note_script_error(to, &fault.error);
-        match self.store.queue(to).config().script_failure {
+        match self.store.queue(to).settings().script_failure {
             ScriptFailure::Reject => {
                 work.done.rejected_by_script += 1;
                 false

@@ -43,16 +43,21 @@ impl Transfer {
             let value = content.header(name.as_bytes())?;
             Some(String::from_utf8_lossy(&value).into_owned())
         };
-        // A declared queue derives the key and the priority by its own rules, so the message's own
-        // values count.
-        let lane = source.keys.at(found.lane);
-        let (key, priority) = match source.config().amqp {
-            None => (lane.name.to_string(), None),
-            Some(_) => (
-                header("x-fairness-key").unwrap_or_default(),
-                header("amqp.priority").and_then(|it| it.parse().ok()),
-            ),
+        // The key, priority and TTL that the source derived by its settings do not follow the message.
+        let (lane, settings) = (source.keys.at(found.lane), source.settings());
+        let key = match settings.fairness_key.as_deref().and_then(header) {
+            Some(derived) if *derived == *lane.name => header("x-fairness-key").unwrap_or_default(),
+            _ => lane.name.to_string(),
         };
+        let priority = header("amqp.priority")
+            .filter(|_| content.form() != Form::Fila)
+            .and_then(|it| it.parse().ok());
+        let ttl_headers = [Some("amqp.expiration"), settings.ttl_header.as_deref()];
+        let has_own_ttl = !source.is_dead_letter()
+            && ttl_headers
+                .into_iter()
+                .flatten()
+                .any(|it| header(it).is_some());
         let (due, expiry) = (found.due, found.expires);
         Self {
             form: content.form(),
@@ -62,9 +67,9 @@ impl Transfer {
             priority: priority.unwrap_or(lane.priority),
             transient: found.is_transient && header("amqp.delivery_mode").as_deref() != Some("2"),
             delay_ms: due.map_or(0, |due| now.until(due)),
-            // Only the message's own TTL follows it, not the one of the source queue.
+
             ttl_ms: expiry
-                .filter(|_| source.config().amqp.is_none() || header("amqp.expiration").is_some())
+                .filter(|_| has_own_ttl)
                 .map(|at| now.max(due.unwrap_or(now)).until(at)),
         }
     }
@@ -139,7 +144,7 @@ impl Transfer {
         let intake = store.intake(to);
         let keys = if !intake.queue.holds_publishes() {
             intake.message_keys(&new)
-        } else if intake.queue.config().dedup_needs_script() {
+        } else if intake.queue.settings().dedup_needs_script() {
             // The script's result could make the message a duplicate after it has left its queue.
             return Err(Skip::Refused);
         } else {

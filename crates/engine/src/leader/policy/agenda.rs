@@ -24,11 +24,16 @@ pub(crate) struct PolicyAgenda {
     pub(crate) backlogs: VecDeque<QueueId>,
     /// Queues that have become empty, and can now take a new ordering key.
     pub(crate) emptied: BTreeSet<QueueId>,
+    /// Queues whose scripts have changed.
+    pub(crate) new_scripts: BTreeSet<QueueId>,
 }
 
 impl PolicyAgenda {
     pub(crate) fn has_work(&self) -> bool {
-        !self.walks.is_empty() || !self.backlogs.is_empty() || !self.emptied.is_empty()
+        !self.walks.is_empty()
+            || !self.backlogs.is_empty()
+            || !self.emptied.is_empty()
+            || !self.new_scripts.is_empty()
     }
 
     pub(crate) fn is_walking(&self) -> bool {

@@ -12,7 +12,7 @@ pub(crate) mod set;
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::ids::ExchangeId;
-use tanda_model::parameter::definition::Effect;
+
 use tanda_routing::exchange::Exchange;
 use tanda_routing::{ALTERNATE, Topology};
 use tanda_wire::amqp::Table;
@@ -96,13 +96,16 @@ impl Policies {
         };
         let it = &exchange.declaration;
         let args = Table::new(&it.args).unwrap_or_default();
-        let mut effects: &[Effect] = &[];
+        let mut unused = matched
+            .as_ref()
+            .map(|it| it.keys.clone())
+            .unwrap_or_default();
         if !matches!(args.find(ALTERNATE.as_bytes()), Ok(Some(_))) {
-            let name = matched.as_ref().map(|it| &it.definition.alternate_exchange);
+            let name = matched.as_ref().map(|it| &it.alternate_exchange);
             exchange.alternate = name.and_then(Option::as_deref).map(Into::into);
-            effects = &[Effect::Exchanges];
+            unused.retain(|key| *key != ALTERNATE);
         }
-        let applied = matched.map(|it| it.describe(&it.definition.keys_except(effects)));
+        let applied = matched.map(|it| it.describe(&unused));
         exchange.policy = applied.map(Box::new);
         work
     }

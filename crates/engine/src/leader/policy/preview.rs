@@ -1,9 +1,11 @@
 //! Evaluates policies without storing them, for dry runs.
 
+use tanda_model::settings::{QueueDefinition, QueueSettings, QueueType};
+
 use super::overlay::Overlay;
 use super::set::{Object, PolicySet};
 use crate::manage::policy::PolicyEntry;
-use crate::{AppliedPolicy, Defaults, QueueConfig, QueueKind, TopologyError};
+use crate::{AppliedPolicy, Defaults, TopologyError};
 
 /// The policies that a virtual host could have.
 #[derive(Debug)]
@@ -23,18 +25,28 @@ impl PolicyPreview {
     }
 
     /// The names and the merged definition of the policies that a queue would have.
-    pub fn applied(&mut self, name: &str, kind: QueueKind) -> AppliedPolicy {
-        let matched = self.0.find("/", Object::Queue(kind), name, &mut 0);
+    pub fn applied(
+        &mut self,
+        name: &str,
+        queue_type: QueueType,
+        is_dead_letter_queue: bool,
+    ) -> AppliedPolicy {
+        let matched = self.0.find(
+            "/",
+            Object::queue(queue_type, is_dead_letter_queue),
+            name,
+            &mut 0,
+        );
         matched.map(|it| it.describe(&[])).unwrap_or_default()
     }
 
     /// The effective configuration of a queue with these own settings. Retry delays that no policy
     /// sets have the built-in defaults.
-    pub fn config(&mut self, name: &str, own: &QueueConfig) -> QueueConfig {
-        let kind = own.amqp.as_ref().map(|it| it.kind).unwrap_or_default();
-        match self.0.find("/", Object::Queue(kind), name, &mut 0) {
-            Some(matched) => Overlay::new(own, matched, &Defaults::default()).config,
-            None => own.clone(),
+    pub fn settings(&mut self, name: &str, own: &QueueDefinition) -> QueueSettings {
+        let object = Object::queue(own.queue_type, own.is_dead_letter_queue);
+        match self.0.find("/", object, name, &mut 0) {
+            Some(matched) => Overlay::new(own, matched, &Defaults::default()).settings,
+            None => own.resolve(&Defaults::default()),
         }
     }
 }

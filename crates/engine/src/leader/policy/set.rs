@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tanda_model::parameter::definition::Definition;
+use bytes::Bytes;
+use tanda_model::parameter::definition::{Definition, is_within_cap};
 use tanda_model::parameter::pattern::Pattern;
 use tanda_model::policy::arguments::refused;
+use tanda_model::settings::{PolicyValues, QueueType, Setting};
 
+use crate::ApplyTo;
 use crate::manage::policy::{PolicyEntry, QueueTypes, SCOPE_PARAMETERS_MAX};
-use crate::{AppliedPolicy, PolicyKind, QueueKind, TopologyError};
+use crate::{AppliedPolicy, PolicyKind, TopologyError};
 
 /// Backtracking patterns per virtual host. Every new queue is matched against all of them.
 const BACKTRACKING_MAX: usize = 16;
@@ -18,28 +21,85 @@ const BACKTRACKING_COST: usize = 64;
 const MERGED_MAX: usize = 1024;
 
 /// The type of the object to match.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Object {
-    Queue(QueueKind),
+    Queue(QueueType),
+    DeadLetterQueue,
     Exchange,
+}
+
+impl Object {
+    pub(crate) const fn queue(queue_type: QueueType, is_dead_letter_queue: bool) -> Self {
+        if is_dead_letter_queue {
+            Self::DeadLetterQueue
+        } else {
+            Self::Queue(queue_type)
+        }
+    }
 }
 
 /// The policy and the operator policy of an object; at least one exists.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Matched {
     names: Names,
-    pub(crate) definition: Definition,
+    /// Both definitions merged, and their keys.
+    table: Bytes,
+    pub(crate) keys: Vec<&'static str>,
+    pub(crate) values: PolicyValues,
+    pub(crate) alternate_exchange: Option<String>,
 }
 
 type Names = [Option<Arc<str>>; 2];
 
 impl Matched {
+    fn new(names: Names, found: [Option<&Compiled>; 2], object: Object, vhost: &str) -> Self {
+        let none = Definition::default();
+        let [policy, operator] = found.map(|it| it.map_or(&none, |it| &it.definition));
+        let mut merged = PolicyValues::default();
+        for it in found.into_iter().flatten() {
+            for (setting, value) in it
+                .definition
+                .values
+                .iter()
+                .filter(|(key, _)| it.reaches(*key, object))
+            {
+                merged.limits_fila_queues |= it.is_for_fila && setting == Setting::MaxLength;
+                let earlier = merged.values.get(setting);
+                if !earlier.is_some_and(|it| {
+                    is_within_cap(setting.name(), &it.to_amqp(), &value.to_amqp())
+                }) {
+                    merged.values.set(setting, Some(value.clone()));
+                    merged
+                        .of_operator
+                        .extend((it.kind == PolicyKind::Operator).then_some(setting));
+                }
+            }
+        }
+        merged.throttles = merged
+            .values
+            .get(Setting::Throttles)
+            .map(|it| it.to_throttles())
+            .unwrap_or_default();
+        // Even with broker-wide names, one tenant's policy must not limit another's queues.
+        for throttle in merged.throttles.iter_mut().filter(|_| vhost != "/") {
+            throttle.name = format!("{}@{vhost}", throttle.name);
+        }
+        let (table, keys) = policy.capped_by(operator);
+        Self {
+            names,
+            table,
+            keys,
+            values: merged,
+            alternate_exchange: policy.alternate_exchange.clone(),
+        }
+    }
+
     pub(crate) fn describe(&self, without_effect: &[&str]) -> AppliedPolicy {
         let [policy, operator_policy] = self.names.clone();
         AppliedPolicy {
             policy,
             operator_policy,
-            definition: self.definition.table.clone(),
+            definition: self.table.clone(),
             pending: Vec::new(),
             without_effect: without_effect.iter().map(|&key| key.to_owned()).collect(),
         }
@@ -53,6 +113,7 @@ pub(crate) struct Compiled {
     priority: i64,
     queue_types: QueueTypes,
     selects_exchanges: bool,
+    is_for_fila: bool,
     pattern: Pattern,
     definition: Definition,
 }
@@ -67,14 +128,23 @@ impl Compiled {
             priority: policy.priority,
             queue_types: entry.reach(),
             selects_exchanges: policy.apply_to.selects_exchanges(kind),
+            is_for_fila: policy.apply_to == ApplyTo::FilaQueues,
             pattern,
             definition,
         })
     }
 
+    const fn reaches(&self, setting: Setting, object: Object) -> bool {
+        self.is_for_fila || matches!(object, Object::Queue(it) if setting.spec().reach.includes(it))
+    }
+
     const fn applies_to(&self, object: Object) -> bool {
         match object {
-            Object::Queue(kind) => self.queue_types.contains(kind),
+            Object::Queue(it) => {
+                self.queue_types.contains(it.kind())
+                    && (!self.is_for_fila || matches!(it, QueueType::Fila))
+            }
+            Object::DeadLetterQueue => self.is_for_fila && self.queue_types.classic,
             Object::Exchange => self.selects_exchanges,
         }
     }
@@ -85,7 +155,7 @@ pub(crate) struct PolicySet {
     /// By falling priority, then by name.
     policies: Vec<Compiled>,
     /// Shared by all objects that match the same policies.
-    merged: BTreeMap<Names, Arc<Matched>>,
+    merged: BTreeMap<(Names, Object), Arc<Matched>>,
 }
 
 impl PolicySet {
@@ -155,26 +225,18 @@ impl PolicySet {
             })
         });
         let names = found.map(|it| it.map(|it| Arc::clone(&it.name)));
-        if let Some(known) = self.merged.get(&names) {
+        if names == [None, None] {
+            return None;
+        }
+        let key = (names, object);
+        if let Some(known) = self.merged.get(&key) {
             return Some(Arc::clone(known));
         }
-        let mut definition = match found {
-            [None, None] => return None,
-            [Some(only), None] | [None, Some(only)] => only.definition.clone(),
-            [Some(policy), Some(operator)] => policy.definition.capped_by(&operator.definition),
-        };
-        // Even with broker-wide names, one tenant's policy must not limit another's queues.
-        if vhost != "/" {
-            for throttle in &mut definition.throttles {
-                throttle.name = format!("{}@{vhost}", throttle.name);
-            }
-        }
-        let matched = Arc::new(Matched { names, definition });
+        let matched = Arc::new(Matched::new(key.0.clone(), found, object, vhost));
         if self.merged.len() >= MERGED_MAX {
             self.merged.clear();
         }
-        self.merged
-            .insert(matched.names.clone(), Arc::clone(&matched));
+        self.merged.insert(key, Arc::clone(&matched));
         Some(matched)
     }
 }

@@ -28,9 +28,14 @@ impl RouteEffects<'_> {
         let queue = self.store.queue(index);
         // After a failed move, a publish that is stored at once could overtake a diverted one.
         let has_returned = batch.as_of.is_none() && queue.placement() != QueuePlacement::default();
-        // A publish to a dead-letter queue is refused here.
-        let is_elsewhere =
-            (has_returned || !queue.placement().is_here()) && !queue.is_dead_letter();
+        // A publish to a dead-letter queue without a binding is refused here.
+        let is_direct = |it: &PublishItem| {
+            Content::new(it.form, it.content.of(&batch.data))
+                .exchange()
+                .is_empty()
+        };
+        let is_elsewhere = (has_returned || !queue.placement().is_here())
+            && !(queue.is_dead_letter() && batch.items.get(at).is_some_and(is_direct));
         if is_elsewhere {
             let item = u32::try_from(at).unwrap_or(u32::MAX);
             self.routes.diverted.push((item, queue.identity().id));

@@ -50,9 +50,7 @@ impl Fanout<'_> {
         Ok(match queues {
             [] => PublishResult::Unroutable,
             _ if self.store.space.is_full => return Err(PublishError::Storage),
-            [index] if self.store.queue(*index).is_dead_letter() => {
-                return Err(PublishError::ReservedQueueName);
-            }
+
             [index] => self.take_one(cx, *index, new, answer)?,
             several => self.store_in_each(cx, several, new, answer)?,
         })
@@ -71,7 +69,7 @@ impl Fanout<'_> {
         if !self.store.queue(index).holds_publishes() {
             return self.writer().store_one(cx, index, &incoming);
         }
-        self.store.intake(index).check_size(&incoming)?;
+        self.store.intake(index).check_message(&incoming)?;
         if let Some(id) = self.admitter().early_duplicate(cx, index, &incoming) {
             return Ok(PublishResult::Duplicate(id));
         }

@@ -25,8 +25,7 @@ impl Queue {
     }
 
     pub(crate) fn has_single_active(&self) -> bool {
-        let policy = self.config().amqp.as_ref();
-        policy.is_some_and(|policy| policy.single_active_consumer)
+        self.settings().single_active_consumer
     }
 
     /// Whether the consumer is eligible under the single active consumer rule.
@@ -35,14 +34,15 @@ impl Queue {
     }
 
     /// Whether deliveries are logged, so that leases or the redelivered flag survive a restart.
+    /// A fast queue with a reclaim grace holds back all its messages instead.
     pub(crate) fn remembers_deliveries(&self) -> bool {
-        !self.is_fast() || self.config().amqp.is_some()
+        !self.is_fast() || self.settings().reclaim_grace_ms == 0
     }
 
     /// Whether deliveries do not wait for the log, which then lacks some changes of leases.
     #[inline]
     pub(crate) fn is_fast(&self) -> bool {
-        !self.logs_leases(self.config())
+        !self.logs_leases(self.settings())
     }
 
     /// Whether a lease is that of this consumer, delivery count and redrive count. The consumer of
@@ -55,13 +55,13 @@ impl Queue {
 
     /// When the queue expires unless it is used. Pending at-least-once dead letters prevent expiry.
     pub(crate) fn unused_until(&self) -> Option<Millis> {
-        let expires_ms = self.config().amqp.as_ref()?.expires_ms?;
+        let expires_ms = self.settings().expires_ms?;
         let holds_dead_letters = self.keeps_dead_letters() && self.pending_dead_letters.len() > 0;
         (!self.has_consumers() && !holds_dead_letters).then(|| self.used_at.after_ms(expires_ms))
     }
 
     /// Whether this is an auto-delete queue without consumers.
     pub(crate) fn is_abandoned(&self) -> bool {
-        !self.has_consumers() && self.config().amqp.as_ref().is_some_and(|it| it.auto_delete)
+        !self.has_consumers() && self.definition().auto_delete
     }
 }

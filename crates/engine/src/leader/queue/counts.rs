@@ -10,7 +10,7 @@ impl Queue {
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let due = self.next_due_at();
         let lease = self.leases.next_end();
-        let dedup = self.dedup.next_end(self.config().dedup_window_ms);
+        let dedup = self.dedup.next_end(self.settings().dedup_window_ms);
         let page = self.stalled.front().map(|(at, _)| *at);
         let parked = self.parking.next_deadline();
         let held = self.throttled.held.front().map(|(at, _)| *at);

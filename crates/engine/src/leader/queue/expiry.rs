@@ -151,9 +151,8 @@ impl Queue {
         due: Option<Millis>,
     ) -> Option<Millis> {
         let shortest = [ttl_ms, self.expiry.ttl_ms].into_iter().flatten().min()?;
-        // Only the declared TTL can stand in for the message's, since a policy may be removed.
-        let declared = self.state.config().amqp.as_ref();
-        let declared_ms = declared.and_then(|it| it.message_ttl_ms);
+        // Only the queue's own TTL can stand in for the message's, since a policy may be removed.
+        let declared_ms = self.own_settings().message_ttl_ms;
         let is_shorter = ttl_ms.is_some_and(|ms| declared_ms.is_none_or(|it| ms < it));
         let is_own = due.is_some() || is_shorter;
         is_own.then(|| due.unwrap_or_else(|| id.enqueued_at()).after_ms(shortest))
@@ -395,7 +394,9 @@ impl Queue {
         if let Some(ttl_ms) = self.expiry.ttl_ms {
             let oldest = slots().filter(|slot| {
                 let entry = self.entries.at(*slot);
-                entry.location == Location::Ready && !entry.flags.has(Flags::EXPIRES)
+                // A message that moved here before the TTL was set expires after those ahead of it.
+                let has_moved = self.is_dead_letter() || entry.redrives > 0;
+                entry.location == Location::Ready && !entry.flags.has(Flags::EXPIRES) && !has_moved
             });
             let oldest = oldest.map(|slot| self.entries.at(slot).id.enqueued_at());
             if let Some(oldest) = oldest.min()

@@ -213,7 +213,7 @@ const BACKOFF_MS_MAX: u64 = 60_000;
 
 /// When to retry a message on which script `version` failed, after `timeouts` consecutive timeouts.
 pub(crate) fn next_try(queue: &Queue, version: u64, timeouts: u32, now: Millis) -> NextTry {
-    if version != queue.config().script_version {
+    if version != queue.settings().script_version {
         return NextTry::Soon;
     }
     if timeouts == 0 {

@@ -11,7 +11,7 @@ use crate::leader::x_death::copies::marks_dead_letter;
 use crate::state::queue::unclassified::Unclassified;
 use crate::{
     Content, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, Overflow, PublishError,
-    PublishItem, QueueKind, idempotency_hash,
+    PublishItem, idempotency_hash,
 };
 
 /// A new message's properties, from the publish request or a script result.
@@ -75,6 +75,15 @@ impl<'a> Incoming<'a> {
         (self.content.len() + self.attributes.len()) as u64
     }
 
+    #[cold]
+    fn number<T: core::str::FromStr>(&self, header: &str) -> Result<Option<T>, PublishError> {
+        let value = Content::new(self.form, self.content).header(header.as_bytes());
+        let parsed = value.map(|it| core::str::from_utf8(&it).ok()?.trim().parse().ok());
+        parsed
+            .map(|it| it.ok_or(PublishError::InvalidHeader))
+            .transpose()
+    }
+
     fn properties(&self) -> Properties<'a> {
         Properties {
             form: self.form,
@@ -107,7 +116,7 @@ impl Intake<'_> {
     ) -> Result<(MessageKeys, NewParked), PublishError> {
         let mut keys = self.unclassified_message_keys(new)?;
         let mut known = Unclassified::default();
-        let config = &self.queue.config();
+        let config = &self.queue.settings();
         if config.dedup_needs_script() {
             known.dedup = keys.dedup.take();
             let mut parts = config.dedup_key.iter().flatten();
@@ -125,9 +134,9 @@ impl Intake<'_> {
 
     /// Computes the message's keys; fails if it is too large or lacks a required ordering key.
     pub(crate) fn message_keys(&self, new: &Incoming<'_>) -> Result<MessageKeys, PublishError> {
-        self.check_size(new)?;
+        self.check_message(new)?;
         let queue = self.queue;
-        let group = match &queue.config().ordering {
+        let group = match &queue.settings().ordering {
             Ordering::None => None,
             Ordering::Queue => Some(WHOLE_QUEUE),
             Ordering::Key { key, missing } => match (key_hash(key, new.properties()), missing) {
@@ -141,7 +150,7 @@ impl Intake<'_> {
 
     /// The hash of a message's deduplication key.
     pub(crate) fn dedup_of(&self, new: &Incoming<'_>) -> Option<u128> {
-        match &self.queue.config().dedup_key {
+        match &self.queue.settings().dedup_key {
             Some(parts) => key_hash(parts, new.properties()),
             None if new.idempotency_key.is_empty() => None,
             None => Some(idempotency_hash(new.idempotency_key)),
@@ -154,7 +163,7 @@ impl Intake<'_> {
         &self,
         new: &Incoming<'_>,
     ) -> Result<MessageKeys, PublishError> {
-        match (self.message_keys(new), &self.queue.config().ordering) {
+        match (self.message_keys(new), &self.queue.settings().ordering) {
             (Err(PublishError::OrderingKeyMissing), Ordering::Key { key, .. })
                 if needs_script(key) =>
             {
@@ -165,11 +174,19 @@ impl Intake<'_> {
         }
     }
 
-    pub(crate) fn check_size(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
+    /// Fails if the message is too large, or comes to an automatic dead-letter queue without a
+    /// binding.
+    pub(crate) fn check_message(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
         let max = self.limits.message_bytes_max as usize;
         // A dead letter passed this check before its history was added.
-        let is_dead_letter = marks_dead_letter(new.attributes);
-        if new.content.len() <= max || is_dead_letter {
+        if marks_dead_letter(new.attributes) {
+            return Ok(());
+        }
+        if self.queue.is_dead_letter() && Content::new(new.form, new.content).exchange().is_empty()
+        {
+            return Err(PublishError::ReservedQueueName);
+        }
+        if new.content.len() <= max {
             return Ok(());
         }
         let body = Content::new(new.form, new.content).payload();
@@ -180,15 +197,21 @@ impl Intake<'_> {
         Ok(())
     }
 
-    /// Fails if the queue is full and rejects overflow. Not called for duplicates, which need no
-    /// space.
+    /// Fails if the queue is full and rejects overflow, or a header that it reads is invalid. Not
+    /// called for duplicates, which need no space.
     pub(crate) fn check_capacity(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
         let queue = self.queue;
         let refuses = queue.overflow() == Some(Overflow::Reject);
         // For a dead letter, `dead_letter_target` decides whether waiting dead letters count.
-        let counts_waiting = !marks_dead_letter(new.attributes);
+        let is_new = !marks_dead_letter(new.attributes);
+        if let Some(name) = queue.settings().priority_header.as_ref().filter(|_| is_new) {
+            new.number::<u8>(name)?;
+        }
+        if let Some(name) = queue.settings().ttl_header.as_ref().filter(|_| is_new) {
+            new.number::<u64>(name)?;
+        }
         if (refuses && queue.is_full_for(new.form, new.content, 0))
-            || (counts_waiting && queue.is_full_of_dead_letters(new, 0))
+            || (is_new && queue.is_full_of_dead_letters(new, 0))
         {
             return Err(PublishError::QueueFull);
         }
@@ -204,11 +227,11 @@ const QUORUM_HIGH_PRIORITY: u8 = 5;
 impl Queue {
     /// The message's own fairness key, or else the value of the queue's `x-fairness-key` header.
     pub(crate) fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
-        let name = match &self.config().amqp {
-            _ if !new.key.is_empty() => None,
-            Some(declared) => declared.fairness_key.as_ref(),
-            None => self.policy.fairness_key(),
-        };
+        let name = self
+            .settings()
+            .fairness_key
+            .as_ref()
+            .filter(|_| new.key.is_empty());
         let content = Content::new(new.form, new.content);
         let key = match name.and_then(|name| content.header(name.as_bytes())) {
             Some(Cow::Borrowed(value)) => String::from_utf8_lossy(value),
@@ -226,24 +249,33 @@ impl Queue {
         }
     }
 
-    /// Whether a new message is transient. A quorum queue persists every message.
+    /// Whether a new message is transient.
     pub(crate) fn takes_as_transient(&self, new: &Incoming<'_>) -> bool {
-        match &self.config().amqp {
-            Some(policy) if policy.kind == QueueKind::Quorum => false,
-            Some(policy) => new.transient || policy.is_transient(),
-            None => new.transient,
+        new.transient && !self.settings().persists_all || self.is_transient()
+    }
+
+    /// The effective priority.
+    #[inline]
+    pub(crate) fn priority(&self, new: &Incoming<'_>) -> u8 {
+        let settings = self.settings();
+        let priority = match &settings.priority_header {
+            Some(name) if new.priority == 0 => new.number(name).ok().flatten().unwrap_or(0),
+            _ => new.priority,
+        };
+        match settings.max_priority {
+            Some(max) => priority.min(max),
+            None => u8::from(priority >= QUORUM_HIGH_PRIORITY),
         }
     }
 
-    /// The effective priority. Declared queues clamp it to `x-max-priority` (default 0); quorum
-    /// queues without that argument have two levels.
-    pub(crate) fn priority(&self, new: &Incoming<'_>) -> u8 {
-        match &self.config().amqp {
-            None => new.priority,
-            Some(policy) if policy.kind == QueueKind::Quorum && policy.max_priority.is_none() => {
-                u8::from(new.priority >= QUORUM_HIGH_PRIORITY)
+    /// The message's own TTL. A dead letter has used up the one in its header.
+    #[inline]
+    pub(crate) fn own_ttl_ms(&self, new: &Incoming<'_>) -> Option<u64> {
+        match &self.settings().ttl_header {
+            Some(name) if new.ttl_ms.is_none() && !marks_dead_letter(new.attributes) => {
+                new.number(name).ok().flatten()
             }
-            Some(policy) => new.priority.min(policy.max_priority.unwrap_or(0)),
+            _ => new.ttl_ms,
         }
     }
 

@@ -10,7 +10,7 @@ use super::Queue;
 use super::incoming::Incoming;
 use crate::manage::browse::Load;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{AmqpOverflow, Content, Form, Overflow, ReachedLimit};
+use crate::{Content, Form, Overflow, ReachedLimit};
 
 /// The body lengths of a queue with a byte limit.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ impl BodyLens {
 
 impl Queue {
     fn max_bytes(&self) -> Option<u64> {
-        self.config().amqp.as_ref()?.max_bytes
+        self.settings().max_bytes
     }
 
     pub(crate) fn limits_bytes(&self) -> bool {
@@ -116,14 +116,7 @@ impl Queue {
 
     /// The overflow behaviour; `None` if the queue is unlimited.
     pub(crate) fn overflow(&self) -> Option<Overflow> {
-        match &self.config().amqp {
-            None => self.config().max_length.map(|max| max.overflow),
-            Some(policy) if !policy.is_limited() => None,
-            Some(policy) => Some(match policy.overflow {
-                AmqpOverflow::DropHead => Overflow::DropHead,
-                AmqpOverflow::Reject | AmqpOverflow::RejectDeadLetter => Overflow::Reject,
-            }),
-        }
+        self.settings().overflow()
     }
 
     /// The limit that another message of average size would exceed.
@@ -135,7 +128,7 @@ impl Queue {
             bytes += waiting.body_bytes();
         }
         let next_bytes = bytes.checked_div(messages).unwrap_or(1);
-        let max_messages = self.config().max_length.map(|max| max.messages);
+        let max_messages = self.settings().max_messages;
         let by_count = max_messages.filter(|max| messages >= *max);
         let by_size = self.max_bytes().filter(|max| bytes + next_bytes > *max);
         Some(ReachedLimit {
@@ -149,25 +142,21 @@ impl Queue {
     pub(crate) fn is_over(&self, messages: u64, bytes: u64) -> bool {
         let depth = self.depth().saturating_sub(messages);
         let pending_bytes = self.body_lens.pending.saturating_sub(bytes);
-        self.config()
-            .max_length
-            .is_some_and(|max| depth > max.messages)
+        self.settings().max_messages.is_some_and(|max| depth > max)
             || self.max_bytes().is_some_and(|max| pending_bytes > max)
     }
 
     /// Whether the queue stays within its limits with `added`.
     pub(crate) fn has_room_for(&self, added: Load) -> bool {
         let (depth, bytes) = (self.depth(), self.body_lens.pending);
-        (self.config().max_length).is_none_or(|max| depth + added.messages <= max.messages)
+        (self.settings().max_messages).is_none_or(|max| depth + added.messages <= max)
             && (self.max_bytes()).is_none_or(|max| bytes + added.bytes <= max)
     }
 
     /// Whether this message, after `before` others, would exceed a limit.
     pub(crate) fn is_full_for(&self, form: Form, content: &[u8], before: u64) -> bool {
         let depth = self.depth().saturating_add(before);
-        self.config()
-            .max_length
-            .is_some_and(|max| depth >= max.messages)
+        self.settings().max_messages.is_some_and(|max| depth >= max)
             || self
                 .max_bytes()
                 .is_some_and(|max| self.body_lens.pending + body_bytes(form, content) > max)
@@ -190,8 +179,8 @@ impl Queue {
             messages += self.depth() + before;
             bytes += self.body_lens.pending;
         }
-        let max_length = self.config().max_length;
-        max_length.is_some_and(|max| messages >= max.messages)
+        let max_length = self.settings().max_messages;
+        max_length.is_some_and(|max| messages >= max)
             || (self.max_bytes()).is_some_and(|max| bytes + body_bytes(new.form, new.content) > max)
     }
 }

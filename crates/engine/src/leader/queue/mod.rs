@@ -48,6 +48,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
+use tanda_model::settings::QueueSettings;
 
 use self::activity::Activity;
 use self::awaited::Awaited;
@@ -72,13 +73,13 @@ use crate::state::lazy::{Lazy, Seed};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entry, Flags, Location, NIL, Slot};
 use crate::state::queues::QueueRole;
-use crate::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow, QueueConfig};
+use crate::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow};
 
 #[derive(Debug)]
 pub(crate) struct Queue {
     pub(crate) state: QueueState,
     pub(crate) policy: QueuePolicy,
-    /// A policy changes the ordering once the queue is empty.
+    /// The ordering changes once the queue and its dead-letter queue are empty.
     pub(crate) awaits_empty: bool,
     /// The end of the queue's newest record; replies about the queue wait for it.
     pub(crate) last_lsn: Lsn,
@@ -237,15 +238,17 @@ impl Deref for Queue {
 }
 
 impl Queue {
-    /// The effective configuration: that of [`QueueState::config`] under the queue's policies.
+    /// The effective settings: the queue's own under its policies.
     #[inline]
-    pub(crate) fn config(&self) -> &QueueConfig {
-        self.policy.config().unwrap_or_else(|| self.state.config())
+    pub(crate) fn settings(&self) -> &QueueSettings {
+        self.policy
+            .settings()
+            .unwrap_or_else(|| self.own_settings())
     }
 
     /// Drops at most `budget` deduplication keys whose window has passed.
     pub(crate) fn expire_dedup_keys(&mut self, now: Millis, budget: usize) {
-        let window_ms = self.config().dedup_window_ms;
+        let window_ms = self.settings().dedup_window_ms;
         self.state.expire_dedup_keys(window_ms, now, budget);
     }
 
@@ -335,9 +338,8 @@ impl Queue {
     /// Applies the configuration to the lanes. Ordered queues have no lane pages; redrives,
     /// drop-head and TTLs need the oldest message.
     pub(super) fn set_lane_rules(&mut self) {
-        let policy = self.config().amqp.as_ref();
-        let ttl_ms = policy.and_then(|policy| policy.message_ttl_ms);
-        self.dead_letters = policy.and_then(|policy| DeadLetterRules::of(policy));
+        let ttl_ms = self.settings().message_ttl_ms;
+        self.dead_letters = DeadLetterRules::of(self.settings());
         self.expiry.set_ttl(ttl_ms, self.state.next_position());
         let drops_head = self.overflow() == Some(Overflow::DropHead);
         let oldest = [
@@ -346,7 +348,7 @@ impl Queue {
         ];
         self.delayed.track_oldest(drops_head);
         // Lane pages do not store body lengths, which a byte limit needs.
-        let is_paged = self.config().ordering == Ordering::None && !self.limits_bytes();
+        let is_paged = self.settings().ordering == Ordering::None && !self.limits_bytes();
         let lane_hot = if is_paged { self.lane_hot } else { u32::MAX };
         self.lanes.set_rules(&self.state.entries, lane_hot, oldest);
     }

@@ -282,7 +282,7 @@ impl PopDue for BTreeSet<(Millis, u64)> {
 impl Queue {
     /// A message at `position` must wait for an unclassified one before it.
     pub(crate) fn is_stopped(&self, position: u64) -> bool {
-        self.config().ordering != Ordering::None && self.parking.is_before(position)
+        self.settings().ordering != Ordering::None && self.parking.is_before(position)
     }
 
     /// Parks a new message for classification, retaining its group and not-before time.
@@ -405,7 +405,9 @@ impl Queue {
                 | Location::DeadLettering
                 | Location::Stopped => {}
             }
-            let must_be_parked = is_unclassified && !self.is_dead_letter();
+            let must_be_parked = is_unclassified
+                && !self.is_dead_letter()
+                && entry.location != Location::DeadLettering;
             let is_parked = entry.location == Location::Parked;
             assert_eq!(is_parked, must_be_parked, "{} parked", entry.id);
         }
@@ -426,7 +428,7 @@ impl Queue {
             let redriven = !self.is_dead_letter() || entry.location == Location::HeldForRedrive;
             assert!(redriven, "{} is a dead letter with tries", entry.id);
         }
-        if self.config().ordering == Ordering::None {
+        if self.settings().ordering == Ordering::None {
             assert_eq!(self.parking.stopped(), 0, "stopped in an unordered queue");
         }
     }

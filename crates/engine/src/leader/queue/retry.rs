@@ -5,9 +5,9 @@ use tanda_model::policy::delayed_retry::{DelayedRetry, RequeueCause};
 use super::Queue;
 use crate::{Backoff, RetryPolicy, SettleItem, Settlement, Span};
 
-/// A declared queue without retry settings retries a message this often without a delay.
+/// A queue without a retry backoff retries a message this often without a delay.
 const UNPACED_FAILURES: u32 = 3;
-/// The delays after that. Such a queue has no limit on attempts that would end the loop.
+/// The delays after that. Such a queue may have no limit on attempts that would end the loop.
 const PACING: RetryPolicy = RetryPolicy {
     max_attempts: u32::MAX,
     backoff: Backoff::Exponential,
@@ -27,7 +27,7 @@ impl RetryRules<'_> {
                 self.interpret_requeue(item)
             }
             Settlement::Nack { requeue: false } => Settlement::Reject,
-            Settlement::Release if !self.is_declared() => Settlement::Requeue,
+            Settlement::Release if self.counts_attempts() => Settlement::Requeue,
             other @ (Settlement::Ack
             | Settlement::Fail { .. }
             | Settlement::Requeue
@@ -50,10 +50,18 @@ impl RetryRules<'_> {
             error: Span::default(),
             retry_after_ms,
         };
-        let has_backoff =
-            queue.policy.sets_retry() && queue.config().retry.backoff != Backoff::None;
-        if !self.is_declared() {
-            return fail((!has_backoff).then_some(0));
+        let settings = queue.settings();
+        let has_backoff = settings.requeue_backoff
+            && settings.retry.is_some_and(|it| it.backoff != Backoff::None);
+        if self.counts_attempts() {
+            let lease = queue.leases.find(item.id);
+            let failures = lease.map_or(0, |it| queue.entries.at(it.slot).failures);
+            return fail(match self.delayed_retry() {
+                Some(it) => it
+                    .delay_ms(RequeueCause::of(item.settlement), failures)
+                    .or(Some(0)),
+                None => (!has_backoff).then_some(0),
+            });
         }
         // Amaquet's NACK is paced like Fila's.
         let is_timed = queue.leases.find(item.id).is_some_and(|it| it.is_timed());
@@ -71,18 +79,21 @@ impl RetryRules<'_> {
             .and_then(|it| it.delay_ms(RequeueCause::Failed, failures))
         {
             ms
-        } else if self.is_declared() && !self.0.policy.sets_retry() && attempt > UNPACED_FAILURES {
+        } else if let Some(retry) = self.0.settings().retry {
+            retry.delay_ms(attempt)
+        } else if attempt > UNPACED_FAILURES {
             PACING.delay_ms(attempt - UNPACED_FAILURES)
         } else {
-            self.0.config().retry.delay_ms(attempt)
+            0
         }
     }
 
     pub(crate) fn delayed_retry(&self) -> Option<DelayedRetry> {
-        Some(self.0.config().amqp.as_ref()?.delayed_retry).filter(DelayedRetry::is_enabled)
+        Some(self.0.settings().delayed_retry).filter(DelayedRetry::is_enabled)
     }
 
-    fn is_declared(&self) -> bool {
-        self.0.config().amqp.is_some()
+    /// Whether every nack is a failure, because a limit or a script must see it.
+    fn counts_attempts(&self) -> bool {
+        self.0.settings().max_attempts.is_some() || self.0.decides_failures()
     }
 }

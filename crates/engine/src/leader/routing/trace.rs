@@ -14,12 +14,12 @@ impl Router<'_> {
         let route = batch.items.first().map(|it| self.search().trace(batch, it));
         let route = route.unwrap_or_default();
         let queues = route.queues()?.iter().map(|it| self.queues.at(*it));
-        if queues.clone().any(|it| it.is_dead_letter()) {
-            return Err(PublishError::ReservedQueueName);
-        }
         // The default exchange leaves the previous message's exchanges in `visited`.
         let default = ExchangeId::default_of(batch.vhost);
         let is_named = route.exchange.is_some_and(|it| it != default);
+        if !is_named && queues.clone().any(|it| it.is_dead_letter()) {
+            return Err(PublishError::ReservedQueueName);
+        }
         let visited = self.scratch.search.visited(self.topology);
         let exchanges = visited.filter(|_| is_named);
         Ok(RouteTrace {

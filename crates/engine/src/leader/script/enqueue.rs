@@ -152,7 +152,7 @@ impl EnqueueHook<'_> {
             Err(fault) => {
                 let faulted = Faulted::of(fault);
                 Classifier::new(self.store).note_script_error(index, &faulted.error);
-                match self.store.queue(index).config().script_failure {
+                match self.store.queue(index).settings().script_failure {
                     ScriptFailure::Reject if faulted.timed_out => Err(PublishError::ScriptTimedOut),
                     ScriptFailure::Reject => {
                         if waiting.item.form != Form::Fila {
@@ -191,7 +191,7 @@ impl EnqueueHook<'_> {
         new.parked = Some(parked);
         let id = self.writer().store_message(cx, index, &new, &keys, None);
         let queue = self.store.queue(index);
-        let after = queue.config().park_dead_letter_after;
+        let after = queue.settings().park_dead_letter_after;
         if after == 1
             && let Some(slot) = queue.parking.newest()
         {

@@ -22,6 +22,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::policy::arguments::refused;
+use tanda_model::settings::{QueueDefinition, Setting, Values};
 
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
@@ -29,10 +31,14 @@ use crate::leader::jobs::Job;
 use crate::leader::jobs::redrive::{Candidate, Candidates};
 use crate::leader::queue::hooks::{Failing, UnscriptedPublish};
 use crate::leader::store::QueueStore;
+use crate::manage::settings::ChangeSettings;
 use crate::state::queue::entries::Slot;
 use crate::{
-    Classification, MessageId, PublishError, PublishResult, QueueChanges, QueueId, QueueScripts,
-    QueueSpec, ReplyTo, ScriptFault, ScriptJob, ScriptOutcome, ScriptTask, SettleError, VhostId,
+    AdminReply, CheckScriptsError, CreateQueueError, DeclareQueue, Subject, UpdateQueueError,
+};
+use crate::{
+    Classification, MessageId, PublishError, PublishResult, QueueId, QueueScripts, ReplyTo,
+    ScriptFault, ScriptJob, ScriptOutcome, ScriptTask, SettleError, VhostId,
 };
 
 /// Messages handled without a script in one step.
@@ -99,8 +105,10 @@ pub(crate) struct ScriptJobs<'a> {
 impl ScriptJobs<'_> {
     /// Applies the scripts in a queue's configuration.
     pub(crate) fn set_scripts(&mut self, index: QueueIndex) {
+        let id = self.store.queue(index).identity().id;
+        self.store.agenda.policies.new_scripts.remove(&id);
         let queue = self.store.queue_mut(index);
-        let (on_enqueue, on_failure) = (&queue.config().on_enqueue, &queue.config().on_failure);
+        let (on_enqueue, on_failure) = (&queue.settings().on_enqueue, &queue.settings().on_failure);
         let needed = on_enqueue.is_some() || on_failure.is_some();
         let parked = queue.parking.unclassified() + queue.parking.stopped() > 0;
         if queue.is_dead_letter()
@@ -122,6 +130,31 @@ impl ScriptJobs<'_> {
         if old.on_enqueue != hooks.scripts.on_enqueue || old.on_failure != hooks.scripts.on_failure
         {
             hooks.last_error = None;
+        }
+    }
+
+    /// Installs changed scripts. A new `on_enqueue` tries the parked messages again.
+    pub(crate) fn replace_scripts(&mut self, index: QueueIndex, has_new_on_enqueue: bool) {
+        self.set_scripts(index);
+        if has_new_on_enqueue {
+            let queue = self.store.queue_mut(index);
+            queue.parking.try_all_soon(queue.state.next_position());
+        }
+        self.store.touch(index);
+    }
+
+    /// Installs the scripts that policies have changed.
+    #[inline]
+    pub(super) fn follow_policies(&mut self) {
+        while let Some(id) = self.store.agenda.policies.new_scripts.pop_first() {
+            if let Some(index) = self.store.index_of(id) {
+                let queue = self.store.queue(index);
+                let running = queue
+                    .hooks
+                    .as_ref()
+                    .and_then(|it| it.scripts.on_enqueue.as_ref());
+                self.replace_scripts(index, running != queue.settings().on_enqueue.as_ref());
+            }
         }
     }
 
@@ -223,25 +256,26 @@ impl ScriptJobs<'_> {
         }
     }
 
+    /// Has the host compile the scripts among `values`.
     pub(crate) fn check_scripts(
         &mut self,
-        queue_id: QueueId,
-        queue: Arc<str>,
-        on_enqueue: Option<Arc<str>>,
-        on_failure: Option<Arc<str>>,
-        purpose: ScriptPurpose,
+        (id, name): (QueueId, &str),
+        values: &Values,
+        to: ReplyTo,
+        then: AfterCheck,
     ) {
+        let text = |setting| values.get(setting)?.as_text().map(Arc::from);
         let scripts = QueueScripts {
             version: self.scripts.next_version(),
-            on_enqueue,
-            on_failure,
+            on_enqueue: text(Setting::OnEnqueue),
+            on_failure: text(Setting::OnFailure),
         };
         self.send_job(
-            queue_id,
-            queue,
+            id,
+            name.into(),
             Arc::new(scripts),
             ScriptTask::Check,
-            purpose,
+            ScriptPurpose::Check(to, then),
         );
     }
 
@@ -272,8 +306,9 @@ fn enqueue_results(outcome: ScriptOutcome) -> Vec<Result<Classification, ScriptF
 /// The action to perform once the scripts are validated.
 #[derive(Debug)]
 pub(crate) enum AfterCheck {
-    Create(Box<QueueSpec>),
-    Update((VhostId, String), Box<QueueChanges>),
+    Create(Box<NewQueue>),
+    Declare(Box<DeclareQueue>),
+    Update(ChangeSettings),
     /// Only replies. The virtual host is `None` for `fila.vhost`.
     Nothing(Option<VhostId>),
 }
@@ -282,9 +317,34 @@ impl AfterCheck {
     /// A check runs a script's top level, which can read this virtual host's configuration.
     const fn vhost(&self) -> Option<VhostId> {
         match self {
-            Self::Create(spec) => Some(spec.vhost),
-            Self::Update((vhost, _), _) => Some(*vhost),
+            Self::Create(it) => Some(it.vhost),
+            Self::Declare(it) => Some(it.vhost),
+            Self::Update(it) => Some(it.vhost),
             Self::Nothing(vhost) => *vhost,
         }
     }
+
+    fn refusal(&self, problem: String) -> AdminReply {
+        match self {
+            Self::Create(_) => {
+                AdminReply::Created(Err(CreateQueueError::ScriptRefused { problem }))
+            }
+            Self::Declare(_) => AdminReply::QueueDeclared(Err(refused(problem))),
+            Self::Update(_) => {
+                AdminReply::Updated(Err(UpdateQueueError::ScriptRefused { problem }))
+            }
+            Self::Nothing(_) => {
+                AdminReply::ScriptsChecked(Err(CheckScriptsError::Refused { problem }))
+            }
+        }
+    }
+}
+
+/// A queue to be created.
+#[derive(Debug)]
+pub(crate) struct NewQueue {
+    pub(crate) vhost: VhostId,
+    pub(crate) name: String,
+    pub(crate) definition: QueueDefinition,
+    pub(crate) creator: Option<Subject>,
 }

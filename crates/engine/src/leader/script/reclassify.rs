@@ -15,6 +15,7 @@ use crate::leader::queue::hooks::next_try;
 use crate::leader::queue::parking::NextTry;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
+use crate::leader::x_death::death::Reason;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::Slot;
@@ -230,7 +231,7 @@ impl Reclassifier<'_> {
         let known = queue.unclassified(slot);
         let next = next_try(queue, version, known.timeouts, cx.now);
         queue.parking.set_next(position, next);
-        let after = queue.config().park_dead_letter_after;
+        let after = queue.settings().park_dead_letter_after;
         if after > 0 && known.tries >= after {
             self.scripts.too_many_tries.push(slot);
         }
@@ -250,9 +251,15 @@ impl Reclassifier<'_> {
     /// Dead-letters unclassified messages with too many failed attempts.
     pub(super) fn dead_letter_unclassified(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let mut slots = core::mem::take(&mut self.scripts.too_many_tries);
-        if let Some(to) = self.store.dead_letters_of(index)
-            && !slots.is_empty()
-        {
+        // A new message may have expired already.
+        let queue = self.store.queue(index);
+        slots.retain(|it| {
+            queue
+                .entries
+                .live(*it)
+                .is_some_and(|it| queue.parking.get(it.position).is_some())
+        });
+        if queue.settings().has_dead_letter_target() && !slots.is_empty() {
             let (queue, mut causes) = (self.store.queue(index), Causes::default());
             for slot in &slots {
                 let parked = queue.parking.get(queue.entries.at(*slot).position);
@@ -265,12 +272,17 @@ impl Reclassifier<'_> {
                 DeadLetterReason::Unclassified,
             );
             self.store.metrics.on_dead_letters(queue, why, slots.len());
-            let how = Move {
-                from: index,
-                to,
-                reason: MoveReason::Unclassified,
-            };
-            self.store.messages().move_all(cx, how, &slots);
+            if let Some(to) = self.store.lookup().open_partner(index) {
+                let (from, reason) = (index, MoveReason::Undelivered);
+                self.store
+                    .messages()
+                    .move_all(cx, Move { from, to, reason }, &slots);
+            } else {
+                // Not a rejection, which would be exempt from the detection of cycles.
+                self.store
+                    .messages()
+                    .set_aside(index, &slots, Reason::DeliveryLimit);
+            }
         }
         slots.clear();
         self.scripts.too_many_tries = slots;

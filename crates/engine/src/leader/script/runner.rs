@@ -20,7 +20,7 @@ const STEP_QUEUES: usize = 64;
 /// What remains to do after a script's result is applied.
 pub(crate) enum AfterScript {
     /// The scripts of a request to create or update a queue are checked.
-    Checked(ReplyTo, AfterCheck, ScriptOutcome),
+    Checked(ReplyTo, AfterCheck),
     /// A redrive can continue.
     Resume(Box<Job>),
 }
@@ -39,6 +39,7 @@ pub(crate) struct ScriptRunner<'a> {
 impl ScriptRunner<'_> {
     /// Starts the queues' pending script work, and completes work whose script was removed.
     pub(crate) fn run_scripts(&mut self, cx: &mut Cx<'_>) {
+        super::ScriptJobs::new(self.store, self.scripts).follow_policies();
         for _ in 0..STEP_QUEUES.min(self.store.agenda.scripts.len()) {
             let Some(index) = self.store.agenda.scripts.pop_front() else {
                 break;
@@ -65,7 +66,16 @@ impl ScriptRunner<'_> {
         let purpose = self.scripts.out.remove(&job.ticket)?;
         match purpose {
             ScriptPurpose::Check(reply, wanted) => {
-                return Some(AfterScript::Checked(reply, wanted, outcome));
+                let problem = match outcome {
+                    ScriptOutcome::Checked(Ok(())) => {
+                        return Some(AfterScript::Checked(reply, wanted));
+                    }
+                    ScriptOutcome::Checked(Err(problem)) => problem,
+                    ScriptOutcome::Enqueue(_) | ScriptOutcome::Failure(_) => {
+                        "the script host returned no result".to_owned()
+                    }
+                };
+                cx.answer(reply, wanted.refusal(problem));
             }
             ScriptPurpose::Publish(queue, items) => {
                 self.enqueue_hook().on_enqueue_done(

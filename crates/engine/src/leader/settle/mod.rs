@@ -129,7 +129,7 @@ impl Settlements<'_> {
         }
         self.store.touch(index);
         let queue = self.store.queue(index);
-        if queue.is_fast() && queue.config().ordering == Ordering::None {
+        if queue.is_fast() && queue.settings().ordering == Ordering::None {
             Lsn::ZERO
         } else {
             queue.last_lsn
@@ -140,7 +140,8 @@ impl Settlements<'_> {
     fn lease_for_script(&self, index: QueueIndex, item: &SettleItem) -> Option<Lease> {
         let queue = self.store.queue(index);
         let fails = matches!(item.settlement, Settlement::Fail { .. });
-        (fails && queue.decides_failures()).then(|| queue.lease_for(item))?
+        let lease = (fails && queue.decides_failures()).then(|| queue.lease_for(item))?;
+        lease.filter(|it| !queue.is_over_delivery_limit(it.slot))
     }
 
     fn defer_nack_to_script(
@@ -205,7 +206,10 @@ impl Settlements<'_> {
             }
             self.consumers.on_lease_ended(lease.consumer);
             self.consumers.holders.on_ended(queue, id, lease);
-            if queue.decides_failures() && !lease.is_reclaim() {
+            if queue.decides_failures()
+                && !lease.is_reclaim()
+                && !queue.is_over_delivery_limit(slot)
+            {
                 queue.defer_failure_to_script(Failing {
                     slot,
                     id,

@@ -28,9 +28,7 @@ pub(crate) struct SettleScratch {
     acked: Vec<Slot>,
     dead: Vec<Slot>,
     pub(crate) causes: Causes,
-    /// Rejected messages of a queue with a dead-letter exchange; `spent` holds those over the
-    /// delivery limit.
-    rejected: Vec<Slot>,
+    /// Messages over the delivery limit.
     pub(super) spent: Vec<Slot>,
     pub(super) requeues: Requeues,
     extended: Timed,
@@ -52,7 +50,7 @@ impl SettleScratch {
         self.spent.push(slot);
         if let Settlement::Fail { error, .. } = settlement
             && error.len > 0
-            && queue.dead_letters.is_some()
+            && queue.settings().has_dead_letter_target()
         {
             self.causes
                 .push(slot, DeadLetterReason::DeliveryLimit, error.of(data));
@@ -174,18 +172,17 @@ impl LeaseOutcomes<'_> {
         error: &[u8],
         scratch: &mut SettleScratch,
     ) {
-        let queue = self.store.queue_mut(index);
+        let queue = self.store.state.queues.at_mut(index);
         queue.leases.remove(queue.state.entries.at(slot).id);
-        if self.store.dead_letters_of(index).is_some() {
-            scratch.causes.push(slot, reason, error);
-            scratch.dead.push(slot);
-            let queue = self.store.state.queues.at_mut(index);
-            self.store.metrics.on_dead_letters(queue, reason, 1);
-        } else if self.store.queue(index).dead_letters.is_some() {
-            scratch.rejected.push(slot);
-        } else {
-            scratch.acked.push(slot);
+        if !queue.settings().has_dead_letter_target() {
+            return scratch.acked.push(slot);
         }
+        // `x-death` says all about a rejection.
+        if queue.settings().moves_dead_letters() || reason != DeadLetterReason::Rejected {
+            scratch.causes.push(slot, reason, error);
+        }
+        scratch.dead.push(slot);
+        self.store.metrics.on_dead_letters(queue, reason, 1);
     }
 
     pub(crate) fn finish_settle(
@@ -204,10 +201,12 @@ impl LeaseOutcomes<'_> {
         Classifier::new(self.store).store_causes(cx, index, &mut scratch.causes);
         self.store.messages().remove_all(cx, index, &scratch.acked);
         scratch.acked.clear();
-        self.store
-            .messages()
-            .dead_letter_messages(cx, index, &scratch.rejected, Reason::Rejected);
-        scratch.rejected.clear();
+        if !scratch.dead.is_empty() && self.store.lookup().open_partner(index).is_none() {
+            self.store
+                .messages()
+                .set_aside(index, &scratch.dead, Reason::Rejected);
+            scratch.dead.clear();
+        }
         self.store.messages().dead_letter_messages(
             cx,
             index,

@@ -73,6 +73,15 @@ impl Lookup<'_> {
         queues.at(queues.dedup_owner(index)).identity().id
     }
 
+    /// The automatic dead-letter queue, if it is the target and accepts any dead letter at once.
+    pub(crate) fn open_partner(&self, index: QueueIndex) -> Option<QueueIndex> {
+        let is_open =
+            |it: &QueueIndex| self.store.queue(*it).overflow() != Some(crate::Overflow::Reject);
+        self.store
+            .dead_letters_of(index)
+            .filter(|it| self.store.queue(index).settings().moves_dead_letters() && is_open(it))
+    }
+
     pub(crate) fn with_dead_letters(
         &self,
         index: QueueIndex,
@@ -146,17 +155,16 @@ impl Lookup<'_> {
         let serves = |it| matches!(it, QueuePlacement::Here { since } if since <= as_of);
         let index = self.store.index_of(id);
         let index = index.filter(|it| serves(self.store.placement(*it)));
-        let index = index.ok_or(PublishError::QueueNotFound)?;
-        match self.store.queue(index).is_dead_letter() {
-            true => Err(PublishError::ReservedQueueName),
-            false => Ok(index),
-        }
+        index.ok_or(PublishError::QueueNotFound)
     }
 
     /// The queue's `x-consumer-timeout` replaces the broker's timeout.
     pub(crate) fn ack_timeout_ms(&self, index: QueueIndex, default_ms: Option<u64>) -> Option<u64> {
-        let policy = self.store.queue(index).config().amqp.as_ref();
-        policy.and_then(|it| it.consumer_timeout_ms).or(default_ms)
+        self.store
+            .queue(index)
+            .settings()
+            .consumer_timeout_ms
+            .or(default_ms)
     }
 }
 

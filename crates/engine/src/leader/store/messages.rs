@@ -15,6 +15,9 @@ use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, Lsn, Millis};
 
+/// Content bytes that one move reads for a byte limit.
+const MEASURED_BYTES_MAX: usize = 16 << 20;
+
 /// A move from one queue to another.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Move {
@@ -64,6 +67,13 @@ impl Messages<'_> {
     pub(crate) fn move_all(&mut self, cx: &mut Cx<'_>, how: Move, slots: &[Slot]) {
         let Move { from, to, reason } = how;
         self.store.count(to, Counter::Enqueue, slots.len());
+        let expires = self
+            .store
+            .queue(to)
+            .expiry
+            .ttl_ms
+            .map(|ms| cx.now.after_ms(ms));
+        let mut bytes_left = MEASURED_BYTES_MAX;
         for slots in slots.chunks(POSITIONS_MAX) {
             let (mut old, mut new) = (Vec::new(), Vec::new());
             for &slot in slots {
@@ -81,9 +91,11 @@ impl Messages<'_> {
                         to,
                         position,
                         reason,
+                        expires,
                     },
                 );
                 self.store.queue_mut(to).schedule(slot, cx.now);
+                self.measure(cx, to, slot, &mut bytes_left);
             }
             if old.is_empty() {
                 continue;
@@ -94,13 +106,38 @@ impl Messages<'_> {
             self.store.record.push(reason as u8);
             put_positions(&mut self.store.record, &old);
             put_positions(&mut self.store.record, &new);
+            self.store
+                .record
+                .extend(expires.iter().flat_map(|at| at.0.to_be_bytes()));
             let end = self.store.append(cx);
             self.store.queue_mut(from).last_lsn = end;
             let to = self.store.queue_mut(to);
             (to.last_lsn, to.stored_lsn) = (end, end);
         }
+        let queue = self.store.state.queues.at_mut(to);
+        if queue.is_dead_letter() && queue.is_over(0, 0) {
+            self.store.agenda.scan_later(queue);
+        }
         self.store.touch(from);
         self.store.touch(to);
+    }
+
+    /// Counts a moved message against a byte limit, now or in the background.
+    fn measure(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot, bytes_left: &mut usize) {
+        let (queue, mut content) = (self.store.state.queues.at_mut(index), Vec::new());
+        if !queue.limits_bytes() {
+            return;
+        }
+        if *bytes_left == 0 || !queue.read_whole(cx, slot, &mut content).is_read() {
+            return self.store.agenda.measure_later(queue);
+        }
+        *bytes_left = bytes_left.saturating_sub(content.len());
+        let entry = queue.entries.at(slot);
+        let (position, len) = (
+            entry.position,
+            queue.measure_body(entry.flags.form(), &content),
+        );
+        queue.note_body_len(position, len.unwrap_or(0), Some(slot));
     }
 
     /// Ends a lease without a failure; the message is ready again at its old position.
@@ -114,8 +151,11 @@ impl Messages<'_> {
     pub(crate) fn fail(&mut self, index: QueueIndex, slot: Slot, retry: Retry) -> Option<Millis> {
         let queue = self.store.queue(index);
         let failures = queue.entries.at(slot).failures.saturating_add(1);
-        let is_last = failures >= queue.config().retry.max_attempts;
-        if is_last && self.store.dead_letters_of(index).is_some() {
+        if queue
+            .settings()
+            .max_attempts
+            .is_some_and(|max| failures >= max && max < u32::MAX)
+        {
             return None;
         }
         Some(self.retry(index, slot, retry))
@@ -141,7 +181,7 @@ impl Messages<'_> {
         due
     }
 
-    /// Dead-letters messages, or removes them if the queue has no dead-letter exchange. They must
+    /// Dead-letters messages, or removes them if the queue has no target for them. They must
     /// be leased or already taken from their lane or wait list.
     pub(crate) fn dead_letter_messages(
         &mut self,
@@ -159,12 +199,23 @@ impl Messages<'_> {
                 .metrics
                 .count(queue, Counter::Expire, slots.len());
         }
-        if queue.dead_letters.is_none() {
+        let is_wanted = queue.settings().dead_letters_all
+            || matches!(reason, Reason::Rejected | Reason::DeliveryLimit);
+        if !is_wanted || !queue.settings().has_dead_letter_target() {
             return self.remove_all(cx, index, slots);
         }
         self.store
             .metrics
             .on_dead_letters(queue, reason.public(), slots.len());
+        self.set_aside(index, slots, reason);
+    }
+
+    /// Lists dead letters that have been counted for the sender.
+    pub(crate) fn set_aside(&mut self, index: QueueIndex, slots: &[Slot], reason: Reason) {
+        if slots.is_empty() {
+            return;
+        }
+        let queue = self.store.queue_mut(index);
         queue.pending_dead_letters.last_reason = Some(reason);
         for slot in slots {
             queue.set_dead_lettering(*slot);

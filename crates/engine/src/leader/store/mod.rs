@@ -258,12 +258,13 @@ impl QueueStore {
             return self.count_queue(index);
         }
         queue.sweep();
-        if queue.awaits_empty && queue.messages() == 0 {
-            self.agenda.policies.emptied.insert(queue.identity().id);
-        }
+        let may_reorder = queue.awaits_empty && queue.messages() == 0;
         self.agenda.paging.note(index, queue);
         if queue.hooks.is_some() {
             self.list_for_scripts(index);
+        }
+        if may_reorder {
+            self.note_emptied(index);
         }
         let queue = self.state.queues.at_mut(index);
         Activity::on_change(queue, self.metrics.now);
@@ -293,6 +294,21 @@ impl QueueStore {
         if self.config.is_replicated {
             let id = self.state.queues.at(index).identity().id;
             self.agenda.changed_clients.insert(id);
+        }
+    }
+
+    /// Schedules a pending change of the ordering, if the queue's partner is empty too.
+    fn note_emptied(&mut self, index: QueueIndex) {
+        let source = self.state.queues.dedup_owner(index);
+        if self
+            .lookup()
+            .with_dead_letters(source)
+            .all(|it| self.queue(it).messages() == 0)
+        {
+            self.agenda
+                .policies
+                .emptied
+                .insert(self.queue(source).identity().id);
         }
     }
 
@@ -335,7 +351,7 @@ impl QueueStore {
         index: QueueIndex,
         dedup: Option<u128>,
     ) -> Option<MessageId> {
-        let key = dedup?;
+        let (index, key) = self.state.queues.dedup_entry(index, dedup?);
         self.state
             .queues
             .at_mut(index)

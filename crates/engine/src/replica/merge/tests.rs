@@ -16,7 +16,9 @@ fn queue(id: u32, name: &str, home: QueuePlacement) -> Vec<u8> {
         name: name.to_owned(),
         next_position: 1,
         dead_letters_next_position: 1,
-        config: QueueSpec::default().resolve(&EngineConfig::default().defaults),
+        definition: crate::settings::QueueDefinition::of_fila(
+            &QueueSpec::default().resolve(&crate::Defaults::default()),
+        ),
         creator: None,
         clients: None,
     };

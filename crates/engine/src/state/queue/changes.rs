@@ -63,9 +63,7 @@ impl QueueState {
         if let Some(fields) = message.unclassified {
             self.unclassified.insert(slot, Unclassified::of(fields));
         }
-        if let Some(key) = dedup {
-            self.dedup.insert(key, id);
-        }
+
         slot
     }
 

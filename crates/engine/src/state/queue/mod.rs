@@ -8,6 +8,7 @@ pub(crate) mod keys;
 pub(crate) mod location;
 pub(crate) mod mixed;
 pub(super) mod moving;
+pub(crate) mod own_settings;
 pub(crate) mod snapshot;
 pub(crate) mod transient;
 pub(crate) mod unclassified;
@@ -16,12 +17,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
+use tanda_model::settings::{QueueDefinition, QueueSettings};
 
 use self::column::Column;
 use self::dedup::Dedup;
 use self::entries::{Entries, Flags, Slot};
 use self::keys::FairnessKeys;
 use self::mixed::MixedPages;
+use self::own_settings::OwnSettings;
 use self::snapshot::{Generation, Images};
 use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
@@ -29,7 +32,7 @@ use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, Role};
-use crate::{DeliveryDurability, EngineConfig, Millis, PageSlot, QueueConfig, ReplayError};
+use crate::{DeliveryDurability, EngineConfig, Millis, PageSlot, ReplayError};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::NIL;
 
@@ -51,8 +54,11 @@ part!(Column<u32>, (), |()| Column::new());
 #[derive(Debug)]
 pub(crate) struct QueueState {
     identity: Identity,
-    /// Shared with the dead-letter queue, and possibly with other queues.
-    config: Arc<QueueConfig>,
+    own: Arc<OwnSettings>,
+    /// Another queue had `own` first.
+    pub(super) shares_settings: bool,
+    /// Set by the leader, so that its snapshots keep the leases.
+    pub(crate) is_committed_by_policy: bool,
     next_position: u64,
     clients: Option<Box<QueueClients>>,
     /// [`crate::EngineConfig::is_replicated`]
@@ -88,7 +94,7 @@ pub(crate) enum Timing {
 impl QueueState {
     pub(super) fn new(
         identity: Identity,
-        config: Arc<QueueConfig>,
+        own: Arc<OwnSettings>,
         next_position: u64,
         engine: &EngineConfig,
         generation: &Generation,
@@ -96,7 +102,9 @@ impl QueueState {
         let seed = Seed::of(&engine.hasher());
         Self {
             identity,
-            config,
+            own,
+            shares_settings: false,
+            is_committed_by_policy: false,
             next_position,
             clients: None,
             is_replicated: engine.is_replicated,
@@ -121,8 +129,13 @@ impl QueueState {
         &self.identity
     }
 
-    pub(crate) fn config(&self) -> &QueueConfig {
-        &self.config
+    pub(crate) fn definition(&self) -> &QueueDefinition {
+        &self.own.definition
+    }
+
+    /// The settings without policies.
+    pub(crate) fn own_settings(&self) -> &QueueSettings {
+        &self.own.resolved
     }
 
     pub(crate) fn clients(&self) -> QueueClients {
@@ -168,8 +181,8 @@ impl QueueState {
     /// Whether every change of a lease is logged under this configuration. A cluster logs them all,
     /// because the next leader needs them.
     #[inline]
-    pub(crate) fn logs_leases(&self, config: &QueueConfig) -> bool {
-        config.durability == DeliveryDurability::Committed || self.is_replicated
+    pub(crate) fn logs_leases(&self, settings: &QueueSettings) -> bool {
+        settings.durability == DeliveryDurability::Committed || self.is_replicated
     }
 
     pub(crate) const fn next_position(&self) -> u64 {
@@ -191,10 +204,7 @@ impl QueueState {
 
     /// Whether the queue and its messages are gone after a restart.
     pub(crate) fn is_transient(&self) -> bool {
-        self.config
-            .amqp
-            .as_ref()
-            .is_some_and(|policy| policy.is_transient())
+        !self.own.definition.durable
     }
 
     /// The number of messages, in memory and in pages.
@@ -286,12 +296,7 @@ impl QueueState {
 
     /// Approximate memory outside of the struct itself, with the bodies of transient messages.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let config = if self.is_dead_letter() {
-            0
-        } else {
-            self.config.memory_bytes()
-        };
-        config
+        self.own.memory_bytes(self.shares_settings)
             + CATALOG_BYTES
             + self.identity.name.len()
             + self.entries.bytes()
@@ -325,14 +330,9 @@ impl QueueState {
         self.images.free_if(Images::is_empty);
     }
 
-    #[cfg(test)]
-    pub(crate) const fn set_role(&mut self, role: Role) {
-        self.identity.role = role;
-    }
-
-    pub(super) fn describe(&mut self, identity: Identity, config: Arc<QueueConfig>, next: u64) {
+    pub(super) fn describe(&mut self, identity: Identity, own: Arc<OwnSettings>, next: u64) {
         self.identity = identity;
-        self.config = config;
+        self.own = own;
         self.next_position = self.next_position.max(next);
     }
 

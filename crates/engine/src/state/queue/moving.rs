@@ -39,12 +39,13 @@ impl Moving {
         }
     }
 
-    /// The message keeps its id, content, keys and weight, and loses its expiry time.
+    /// The message keeps its id, content, keys and weight, and its TTL starts again.
     pub(in crate::state) fn put(
         self,
         queue: &mut QueueState,
         position: u64,
         reason: MoveReason,
+        expires: Option<Millis>,
     ) -> Slot {
         let Self {
             mut entry,
@@ -72,8 +73,12 @@ impl Moving {
             1,
         );
         entry.flags = entry.flags.without(Flags::EXPIRES);
+        if expires.is_some() {
+            entry.flags = entry.flags.with(Flags::EXPIRES);
+        }
         queue.next_position = position.saturating_add(1);
         let slot = queue.insert(Entry { position, ..entry });
+        queue.expiries.set(slot, expires);
         queue.timings.set(slot, due.map(Timing::Due));
         queue.groups.set(slot, self.group.map(u128::to_ne_bytes));
         if reason == MoveReason::Redrive && entry.flags.has(Flags::UNCLASSIFIED) {

@@ -108,7 +108,10 @@ fn invalid_settings_are_refused() {
     let (min, max) = ("x-delayed-retry-min", "x-delayed-retry-max");
     for (keys, problem) in [
         (arguments("some"), "use one of all, failed"),
-        (arguments("all")[..1].to_vec(), "add the first delay"),
+        (
+            arguments("all")[..1].to_vec(),
+            "delayed-retry-min' if it is",
+        ),
         (vec![(min, int(0))], "use an integer of 1"),
         (vec![(max, Value::text("5"))], "use an integer of 1"),
         (vec![(min, int(2)), (max, int(1))], "must be at least"),

@@ -73,7 +73,7 @@ fn a_dedup_window_replaces_the_queues_and_cannot_be_updated_past() {
         dedup_window_ms: Some(5),
         ..none()
     });
-    assert!(format!("{refused:?}").contains("policy 'p' sets dedup_window_ms"));
+    assert!(format!("{refused:?}").contains("change its key 'dedup-window'"));
     assert_eq!(
         update(QueueChanges {
             lease_ms: Some(7),

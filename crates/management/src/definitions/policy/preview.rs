@@ -1,6 +1,7 @@
 //! Finds the queues of the running broker that a change of policies would remove messages from.
 
 use tanda_api::policy::Loss;
+use tanda_engine::settings::QueueDefinition;
 use tanda_engine::{
     PolicyKind, PolicyPreview, QueueInfo, QueueOrigin, TopologyError, VhostInfo, admin_call,
     manage::{monitor::SampleQueue, policy::PolicyEntry},
@@ -42,7 +43,7 @@ impl Proposal {
             Err(error) => return Ok(Err(error)),
         };
         let mut losses = Vec::new();
-        for QueueInfo { name, kind, .. } in queues {
+        for QueueInfo { name, .. } in queues {
             let inspect = admin_call::InspectQueue {
                 vhost: vhost.id,
                 name: name.clone(),
@@ -57,12 +58,15 @@ impl Proposal {
                 })
                 .await?;
             let own = queue.own_config.as_deref().unwrap_or(&queue.config);
+            let Ok(own) = QueueDefinition::of_stored(own) else {
+                continue;
+            };
             let change = QueueChange {
                 vhost: &vhost.name,
                 queue: &queue,
                 age_ms: sample.and_then(|it| Some(it.oldest_at?.until(it.at))),
-                config: preview.config(&queue.name, own),
-                policies: preview.applied(&queue.name, kind),
+                config: own.to_config(&preview.settings(&queue.name, &own)),
+                policies: preview.applied(&queue.name, own.queue_type, false),
             };
             losses.extend(change.losses());
         }
@@ -85,8 +89,9 @@ impl Proposal {
         }
         let mut after = PolicyPreview::new(&policies)?;
         queues.retain(|it| {
-            let definition =
-                |preview: &mut PolicyPreview| preview.applied(&it.name, it.kind).definition;
+            let definition = |preview: &mut PolicyPreview| {
+                preview.applied(&it.name, it.queue_type(), false).definition
+            };
             it.origin != QueueOrigin::DeadLetters
                 && it.counts.depth + it.counts.in_flight + it.counts.dead_letters_waiting > 0
                 && definition(&mut before) != definition(&mut after)

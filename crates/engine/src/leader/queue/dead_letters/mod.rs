@@ -13,8 +13,7 @@ use crate::state::queue::entries::{Location, NIL, Slot};
 impl Queue {
     /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.
     pub(crate) fn is_over_delivery_limit(&self, slot: Slot) -> bool {
-        let policy = self.config().amqp.as_ref();
-        let limit = policy.and_then(|policy| policy.delivery_limit);
+        let limit = self.settings().delivery_limit;
         limit.is_some_and(|limit| self.entries.at(slot).deliveries > limit)
     }
 
@@ -28,8 +27,7 @@ impl Queue {
 
     /// Whether dead-lettering is at-least-once.
     pub(crate) fn keeps_dead_letters(&self) -> bool {
-        let rules = self.dead_letters.as_ref();
-        rules.is_some_and(|rules| rules.at_least_once)
+        self.settings().dead_letters_at_least_once && self.settings().has_dead_letter_target()
     }
 
     /// The retry entry for a dead letter.
@@ -55,8 +53,8 @@ impl Queue {
     /// any other message.
     pub(crate) fn resume_waiting(&mut self, slot: Slot, due: Millis, now: Millis) -> bool {
         // Also if the policy that made it wait is gone: it must not be delivered again.
-        let is_declared = self.config().amqp.is_some();
-        let Some(reason) = Reason::of_marker(due).filter(|_| is_declared) else {
+
+        let Some(reason) = Reason::of_marker(due) else {
             return false;
         };
         self.set_dead_lettering(slot);

@@ -1,0 +1,210 @@
+//! Creates queues, after the script host has checked their scripts.
+
+use std::sync::Arc;
+
+use tanda_model::ids::QueueIndex;
+use tanda_model::settings::{QueueDefinition, Setting, SettingError, Values};
+
+use super::validate::{check_name, check_spec, script_bytes, storable};
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::groups::directory::{Directory, Placements};
+use crate::leader::policy::Policies;
+use crate::leader::reconfigure::Reconfigurer;
+use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
+use crate::leader::store::QueueStore;
+use crate::manage::settings::DefineQueue;
+use crate::record::clients::QueueClients;
+use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
+use crate::throttle::registry::Throttles;
+use crate::{AdminReply, CheckScriptsError, CreateQueueError, QueueId, QueueSpec, ReplyTo};
+
+/// Creates queues whose name must be free.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Creator<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    policies: &'a mut Policies,
+    scripts: &'a mut Scripts,
+    directory: &'a mut Directory,
+}
+
+impl Creator<'_> {
+    pub(crate) fn on_create_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: QueueSpec) {
+        let new = check_spec(&spec, &self.store.config).map(|()| NewQueue {
+            definition: QueueDefinition::of_fila(&spec.resolve(&self.store.config.defaults)),
+            vhost: spec.vhost,
+            name: spec.name,
+            creator: spec.creator,
+        });
+        self.begin(cx, to, new);
+    }
+
+    pub(crate) fn on_define_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: DefineQueue) {
+        let (
+            DefineQueue {
+                vhost,
+                name,
+                values,
+                creator,
+            },
+            config,
+        ) = (it, &self.store.config);
+        let new = || {
+            let definition = QueueDefinition::new(&values, &config.defaults)?;
+            check_name(&name, definition.is_paired)?;
+            let definition = storable(definition, values.iter().map(|it| it.0), config)?;
+            Ok(NewQueue {
+                vhost,
+                name,
+                definition,
+                creator,
+            })
+        };
+        self.begin(cx, to, new());
+    }
+
+    /// Validates scripts without applying them.
+    pub(crate) fn on_check_scripts(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        vhost: Option<crate::VhostId>,
+        (on_enqueue, on_failure): (Option<String>, Option<String>),
+    ) {
+        let mut values = Values::default();
+        values.set(Setting::OnEnqueue, on_enqueue.as_deref().map(Into::into));
+        values.set(Setting::OnFailure, on_failure.as_deref().map(Into::into));
+        let error = match script_bytes(&values, &self.store.config) {
+            _ if !self.store.config.has_script_host => CheckScriptsError::Unsupported,
+            Err(SettingError { problem, .. }) => CheckScriptsError::Refused { problem },
+            Ok(_) => {
+                return self.script_jobs().check_scripts(
+                    (QueueId(0), ""),
+                    &values,
+                    to,
+                    AfterCheck::Nothing(vhost),
+                );
+            }
+        };
+        cx.answer(to, AdminReply::ScriptsChecked(Err(error)));
+    }
+
+    /// Creates a queue whose scripts are valid. The state may have changed while they were checked.
+    pub(crate) fn finish(&mut self, cx: &mut Cx<'_>, to: ReplyTo, new: NewQueue) {
+        if let Err(error) = self.check_create(&new) {
+            return cx.answer(to, AdminReply::Created(Err(error)));
+        }
+        let index = self.add(cx, new, None);
+        let reply = AdminReply::Created(Ok(self.store.queue(index).identity().id.to_string()));
+        if let Some(reply) = self
+            .placements()
+            .hold_until_created(cx.now, (to, reply), Some(index))
+        {
+            cx.answer(to, reply);
+        }
+    }
+
+    /// Logs and starts a checked queue, with its dead-letter queue if it has one.
+    pub(super) fn add(
+        &mut self,
+        cx: &mut Cx<'_>,
+        new: NewQueue,
+        owner: Option<crate::Origin>,
+    ) -> QueueIndex {
+        let (id, definition) = (self.store.state.queues.next_id(), new.definition);
+        let home = definition
+            .durable
+            .then(|| self.directory.choose_placement());
+        let clients = QueueClients {
+            owner,
+            home: home.unwrap_or_default(),
+            ..QueueClients::default()
+        };
+        let record = QueueRecord {
+            id,
+            dead_letters: QueueId(if definition.is_paired { id.0 + 1 } else { 0 }),
+            vhost: new.vhost,
+            name: new.name,
+            next_position: 1,
+            dead_letters_next_position: 1,
+            definition,
+            creator: new.creator.map(Arc::new),
+            clients: clients.boxed(),
+        };
+        let index = self.reconfigurer().put_queue(cx, record);
+        self.placements().on_queue_added(index);
+        self.script_jobs().set_scripts(index);
+        for index in self.store.lookup().with_dead_letters(index) {
+            self.store.note_use(index, cx.now);
+        }
+        index
+    }
+
+    fn begin(&mut self, cx: &mut Cx<'_>, to: ReplyTo, new: Result<NewQueue, CreateQueueError>) {
+        let checked = new.and_then(|new| {
+            self.check_create(&new)?;
+            Ok((
+                script_bytes(&new.definition.values, &self.store.config)?,
+                new,
+            ))
+        });
+        match checked {
+            Err(error) => cx.answer(to, AdminReply::Created(Err(error))),
+            Ok((None, new)) => self.finish(cx, to, new),
+            Ok((Some(_), new)) => {
+                let (name, values) = (new.name.clone(), new.definition.values.clone());
+                self.script_jobs().check_scripts(
+                    (QueueId(0), &name),
+                    &values,
+                    to,
+                    AfterCheck::Create(Box::new(new)),
+                );
+            }
+        }
+    }
+
+    fn check_create(&mut self, new: &NewQueue) -> Result<(), CreateQueueError> {
+        let vhost = self.store.state.topology.vhost_name(new.vhost);
+        let vhost = vhost.ok_or(CreateQueueError::VhostNotFound)?;
+        if self.store.space.is_full {
+            return Err(CreateQueueError::Storage);
+        }
+        let dead_letters_name = format!("{}{DEAD_LETTER_SUFFIX}", new.name);
+        let exists = |name: &str| self.store.find_in(new.vhost, name).is_some();
+        if exists(&new.name) || new.definition.is_paired && exists(&dead_letters_name) {
+            return Err(CreateQueueError::AlreadyExists);
+        }
+        let max = self.store.config.limits.queues_max;
+        let (limit, queues) = (
+            self.store.state.topology.shared_limit(max),
+            &self.store.state.queues,
+        );
+        if limit.check(queues.sources(), &new.vhost, 1).is_err() {
+            return Err(CreateQueueError::TooManyQueues { max });
+        }
+        let allowed = self
+            .store
+            .pressure
+            .check_topology(&self.store.state.topology, new.vhost);
+        allowed.map_err(|problem| CreateQueueError::LowMemory { problem })?;
+        let checked = self
+            .store
+            .quotas
+            .check_new_queue(vhost, new.creator.as_ref());
+        checked.map_err(CreateQueueError::OverQuota)
+    }
+
+    fn script_jobs(&mut self) -> ScriptJobs<'_> {
+        ScriptJobs::new(self.store, self.scripts)
+    }
+
+    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
+        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
+    }
+
+    fn placements(&mut self) -> Placements<'_> {
+        Placements::new(self.store, self.directory)
+    }
+}

@@ -1,0 +1,196 @@
+//! Changes the settings of a queue, after the script host has checked new scripts.
+
+use tanda_model::call::CallKind;
+use tanda_model::ids::QueueIndex;
+use tanda_model::settings::{Changes, QueueDefinition, Resolver, Setting, SettingError, Source};
+
+use super::validate::{check_changes, script_bytes, storable};
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::groups::calls::{CallPurpose, Calls};
+use crate::leader::policy::Policies;
+use crate::leader::reconfigure::Reconfigurer;
+use crate::leader::script::{AfterCheck, ScriptJobs, Scripts};
+use crate::leader::store::QueueStore;
+use crate::manage::settings::ChangeSettings;
+use crate::record::queue::QueueRecord;
+use crate::throttle::registry::Throttles;
+use crate::{AdminReply, GroupId, QueueChanges, QueueId, ReplyTo, UpdateQueueError, VhostId};
+
+/// Maximum script size accepted while disk or memory is full.
+const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;
+
+/// Updates any queue.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Updater<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    policies: &'a mut Policies,
+    scripts: &'a mut Scripts,
+    calls: &'a mut Calls,
+}
+
+impl Updater<'_> {
+    /// Handles Fila's `UpdateQueue`.
+    pub(crate) fn on_update_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        (vhost, name): (VhostId, String),
+        changes: &QueueChanges,
+    ) {
+        if self.store.find_in(vhost, &name).is_some()
+            && let Err(error) = check_changes(changes, &self.store.config)
+        {
+            return cx.answer(to, AdminReply::Updated(Err(error)));
+        }
+        let changes = changes.into();
+        self.on_change_settings(
+            cx,
+            to,
+            ChangeSettings {
+                vhost,
+                name,
+                changes,
+            },
+        );
+    }
+
+    pub(crate) fn on_change_settings(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: ChangeSettings) {
+        let scripts = it.changes.values().filtered(Setting::is_script);
+        if scripts.iter().next().is_some()
+            && let Ok((_, record)) = self.check(&it)
+        {
+            return self.script_jobs().check_scripts(
+                (record.id, &record.name),
+                &scripts,
+                to,
+                AfterCheck::Update(it),
+            );
+        }
+        self.finish(cx, to, &it);
+    }
+
+    /// Applies changes whose scripts are valid. The queue may have moved while they were checked.
+    pub(crate) fn finish(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: &ChangeSettings) {
+        if self
+            .store
+            .lookup()
+            .is_elsewhere(self.store.find_in(it.vhost, &it.name))
+        {
+            let (token, outcome) = (to.token, crate::Outcome::Elsewhere);
+            return cx.emit(
+                to.conn,
+                cx.journal.end(),
+                crate::Event::Unavailable { token, outcome },
+            );
+        }
+        let result = self
+            .check(it)
+            .map(|(index, record)| self.apply(cx, index, record, &it.changes));
+        cx.answer(to, AdminReply::Updated(result));
+    }
+
+    /// In the meta group: copies the settings that a data group has changed.
+    pub(crate) fn on_updated_elsewhere(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: QueueId,
+        definition: QueueDefinition,
+    ) {
+        if let Some(index) = self.store.index_of(id)
+            && !self.store.queue(index).is_listed()
+        {
+            let record = QueueRecord {
+                definition,
+                ..self.store.state.queues.record(index)
+            };
+            self.put(cx, record);
+        }
+    }
+
+    /// The queue whose record holds the settings, and its new record.
+    fn check(&self, it: &ChangeSettings) -> Result<(QueueIndex, QueueRecord), UpdateQueueError> {
+        let (config, changes) = (&self.store.config, &it.changes);
+        let index = self
+            .store
+            .find_in(it.vhost, &it.name)
+            .ok_or(UpdateQueueError::NotFound)?;
+        let (queue, source) = (
+            self.store.queue(index),
+            self.store.state.queues.dedup_owner(index),
+        );
+        let mut record = self.store.state.queues.record(source);
+        let next = match queue.is_dead_letter() {
+            true => record
+                .definition
+                .with_dead_letter_changes(changes, &config.defaults)?,
+            false => record.definition.changed(changes, &config.defaults)?,
+        };
+        let partner = queue.is_dead_letter().then(|| next.of_dead_letter_queue());
+        let policy = queue.policy.overlay.as_ref().map(|it| &it.matched.values);
+        let resolver = Resolver::new(partner.as_ref().unwrap_or(&next), policy, &config.defaults);
+        let values = changes.values();
+        if let Some((setting, _)) = values.iter().find(|it| resolver.is_overridden(it.0)) {
+            let applied = queue.applied_policy();
+            let name = if resolver.source(setting) == Source::Policy {
+                applied.policy
+            } else {
+                applied.operator_policy
+            };
+            let (name, key) = (name.unwrap_or_default(), setting.name());
+            let problem =
+                format!("policy '{name}' overrides the queue; change its key '{key}' instead");
+            return Err(SettingError { setting, problem }.into());
+        }
+        // A new script may release parked messages, so small ones are accepted even when full.
+        if script_bytes(&values, config)? > Some(SCRIPT_BYTES_WHEN_FULL) && self.store.space.is_full
+        {
+            return Err(UpdateQueueError::Storage);
+        }
+        record.definition = storable(next, changes.0.iter().map(|it| it.0), config)?;
+        Ok((source, record))
+    }
+
+    fn apply(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        record: QueueRecord,
+        changes: &Changes,
+    ) {
+        let may_commit = changes
+            .0
+            .iter()
+            .any(|it| it.0 == Setting::Durability && it.1 != Some("fast".into()));
+        for index in self.store.lookup().with_dead_letters(index) {
+            if may_commit && self.store.queue(index).is_fast() {
+                self.store.lease_log().write_leases_now_committed(cx, index);
+            }
+        }
+        let notice = CallKind::Updated(record.id, Box::new(record.definition.clone()));
+        self.put(cx, record);
+        if changes.0.iter().any(|it| it.0.is_script()) {
+            self.script_jobs()
+                .replace_scripts(index, changes.has(Setting::OnEnqueue));
+        }
+        // The meta group routes dead letters, and lists the queue while its group is unavailable.
+        if self.store.is_data_group() && self.store.config.has_all_settings() {
+            self.calls
+                .call(cx, GroupId::META, notice, CallPurpose::Notice);
+        }
+    }
+
+    fn put(&mut self, cx: &mut Cx<'_>, record: QueueRecord) {
+        let index = Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
+            .put_queue(cx, record);
+        for index in self.store.lookup().with_dead_letters(index) {
+            self.store.touch(index);
+        }
+    }
+
+    fn script_jobs(&mut self) -> ScriptJobs<'_> {
+        ScriptJobs::new(self.store, self.scripts)
+    }
+}

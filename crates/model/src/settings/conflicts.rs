@@ -1,0 +1,108 @@
+//! Combinations of values that no queue can have. Each error names both settings.
+
+use super::{QueueDefinition, Setting, SettingError, SettingValue, Values};
+use crate::args::quoted;
+
+/// The conflicts among the values of a queue or a policy, each with its second setting.
+pub(super) fn among(values: &Values) -> Vec<(SettingError, Setting)> {
+    use Setting::{
+        DeadLetterExchange, DeadLetterQueue, DeadLetterRoutingKey, DelayedRetryMax,
+        DelayedRetryMin, DelayedRetryType, Ordering, OrderingKey,
+    };
+    let is_not = |setting, off: SettingValue| values.get(setting).is_some_and(|it| *it != off);
+    let is_by_key = values.get(Ordering) == Some(&"key".into());
+    let mut found = Vec::new();
+    for (setting, is_on, other, needs_other) in [
+        (
+            DeadLetterQueue,
+            is_not(DeadLetterQueue, SettingValue::Flag(false)),
+            DeadLetterExchange,
+            false,
+        ),
+        (DeadLetterRoutingKey, true, DeadLetterExchange, true),
+        (Ordering, true, OrderingKey, is_by_key),
+        (
+            DelayedRetryType,
+            is_not(DelayedRetryType, "disabled".into()),
+            DelayedRetryMin,
+            true,
+        ),
+    ] {
+        if let Some(value) = values.get(setting).filter(|_| is_on)
+            && values.has(other) != needs_other
+        {
+            let (value, name) = (quoted(&value.to_amqp()), other.name());
+            let rest = match needs_other {
+                true => format!("needs '{name}' if it is {value}; set both or neither"),
+                false => format!("is {value}, which rules out '{name}'; remove one of them"),
+            };
+            found.push((SettingError::new(setting, rest), other));
+        }
+    }
+    let delays = check_order(values, DelayedRetryMin, DelayedRetryMax);
+    found.extend(delays.err().map(|it| (it, DelayedRetryMin)));
+    found
+}
+
+/// Checks a queue's values against its lifetime.
+pub(super) fn check_lifetime(queue: &QueueDefinition) -> Result<(), SettingError> {
+    let temporary = [
+        (queue.exclusive, "'exclusive'"),
+        (queue.auto_delete, "'auto-delete'"),
+        (!queue.durable, "'durable' set to false"),
+    ];
+    let Some((_, property)) = temporary.into_iter().find(|it| it.0) else {
+        return Ok(());
+    };
+    let is = |setting, value: SettingValue| queue.values.get(setting) == Some(&value);
+    let (setting, value, advice) = if queue.queue_type == super::QueueType::Quorum {
+        (Setting::QueueType, "quorum", "use the type classic")
+    } else if queue.is_paired {
+        let advice = "the dead letters would be deleted too, so name another queue or use false";
+        (Setting::DeadLetterQueue, "true", advice)
+    } else if !queue.durable && is(Setting::Durability, "committed".into()) {
+        (
+            Setting::Durability,
+            "committed",
+            "a queue that a restart deletes can only be fast",
+        )
+    } else if !queue.durable && is(Setting::PersistAll, SettingValue::Flag(true)) {
+        (
+            Setting::PersistAll,
+            "true",
+            "a restart deletes the queue, so remove one of them",
+        )
+    } else {
+        return Ok(());
+    };
+    let rest = format!("is {value}, which rules out {property}; {advice}");
+    Err(SettingError::new(setting, rest))
+}
+
+/// Checks retry delays that are given together. Otherwise the maximum caps the first delay.
+pub(super) fn check_delays(values: &Values) -> Result<(), SettingError> {
+    check_order(values, Setting::RetryInitial, Setting::RetryMax)
+}
+
+fn check_order(values: &Values, low: Setting, high: Setting) -> Result<(), SettingError> {
+    let number = |setting| values.get(setting)?.as_integer();
+    let Some((min, max)) = number(low).zip(number(high)).filter(|it| it.0 > it.1) else {
+        return Ok(());
+    };
+    let rest = format!("is {max}, but must be at least '{}', {min}", low.name());
+    Err(SettingError::new(high, rest))
+}
+
+impl Values {
+    /// Checks the values of a new policy against each other.
+    pub(crate) fn check_as_policy(&self) -> Result<(), SettingError> {
+        if self.get(Setting::DeadLetterQueue) == Some(&SettingValue::Flag(true)) {
+            let rest = "cannot be true in a policy, which creates no queues; name a queue";
+            return Err(SettingError::new(Setting::DeadLetterQueue, rest));
+        }
+        check_delays(self)?;
+        // The exchange may be the queue's own.
+        let conflicts = among(&self.filtered(|it| it != Setting::DeadLetterRoutingKey));
+        conflicts.into_iter().next().map_or(Ok(()), |it| Err(it.0))
+    }
+}

@@ -1,0 +1,269 @@
+//! What the broker stores about a queue's settings, and how requests change it.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tanda_wire::amqp::Table;
+
+use super::{
+    Changes, DefaultValue, QueueSettings, Resolver, Setting, SettingError, SettingValue, ValueType,
+    Values, conflicts,
+};
+use crate::{Defaults, MissingOrderingKey, Ordering, QueueKind};
+
+/// Replaced values that a queue remembers: the first half of them, and the latest.
+const REPLACED_MAX: usize = 64;
+
+/// A set of defaults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum QueueType {
+    /// Those of RabbitMQ's classic queues.
+    Classic,
+    /// Those of RabbitMQ's quorum queues.
+    Quorum,
+    /// Those of Fila and Amaquet.
+    #[default]
+    Fila,
+}
+
+impl QueueType {
+    /// Every type.
+    pub const ALL: [Self; 3] = [Self::Classic, Self::Quorum, Self::Fila];
+
+    /// The value of `queue-type`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Classic => "classic",
+            Self::Quorum => "quorum",
+            Self::Fila => "fila",
+        }
+    }
+
+    /// The type of this name.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.name() == name)
+    }
+
+    /// The type that RabbitMQ's tools and policies see.
+    pub const fn kind(self) -> QueueKind {
+        match self {
+            Self::Classic | Self::Fila => QueueKind::Classic,
+            Self::Quorum => QueueKind::Quorum,
+        }
+    }
+}
+
+/// A queue's own settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueDefinition {
+    /// Supplies the defaults.
+    pub queue_type: QueueType,
+    /// The queue survives a restart. Never set together with `exclusive`.
+    pub durable: bool,
+    /// The queue belongs to the declaring connection and is deleted with it.
+    pub exclusive: bool,
+    /// The queue is deleted when its last consumer ends.
+    pub auto_delete: bool,
+    /// The queue was created with an automatic dead-letter queue.
+    pub is_paired: bool,
+    /// The queue is such a dead-letter queue.
+    pub is_dead_letter_queue: bool,
+    /// The record has the layout of format version 4, which every node can read.
+    pub is_legacy: bool,
+    /// The declared arguments, for listings and redeclarations: an AMQP field table.
+    pub args: Bytes,
+    /// The values that were given, and the broker's defaults at the queue's creation.
+    pub values: Values,
+    /// The values that the automatic dead-letter queue does not take from this queue.
+    pub dead_letter_values: Values,
+    /// Values that updates have replaced, several for each setting. Applications may still declare
+    /// them.
+    pub replaced: Values,
+    /// The ordering of the stored messages. It follows the settings when the queue is empty.
+    pub ordering: Ordering,
+    /// Incremented whenever `on-enqueue` is set; identifies the script that failed on a message.
+    pub script_version: u64,
+}
+
+impl QueueDefinition {
+    /// A new queue, by default of the type `fila`. Any other type counts as declared with its
+    /// values as arguments.
+    ///
+    /// # Errors
+    /// Two values contradict each other.
+    pub fn new(values: &Values, defaults: &Defaults) -> Result<Self, SettingError> {
+        let name = values
+            .get(Setting::QueueType)
+            .and_then(SettingValue::as_text);
+        let is = |setting, flag| values.get(setting) == Some(&SettingValue::Flag(flag));
+        let mut queue = Self {
+            queue_type: name.and_then(QueueType::from_name).unwrap_or_default(),
+            durable: !is(Setting::Durable, false),
+            auto_delete: is(Setting::AutoDelete, true),
+            ..Self::default()
+        };
+        if queue.queue_type != QueueType::Fila {
+            let args = values.filtered(|it| !it.spec().is_property && !it.is_script());
+            queue.args = args.to_table("x-").into();
+        }
+        queue.with_first_values(values, defaults)
+    }
+
+    /// Completes a new queue that has its type, lifetime and arguments.
+    pub(crate) fn with_first_values(
+        mut self,
+        values: &Values,
+        defaults: &Defaults,
+    ) -> Result<Self, SettingError> {
+        self.values = values.filtered(|it| !it.spec().is_fixed);
+        self.script_version = 1;
+        self.is_paired = match values.get(Setting::DeadLetterQueue) {
+            Some(value) => *value == SettingValue::Flag(true),
+            None => self.queue_type == QueueType::Fila && !values.has(Setting::DeadLetterExchange),
+        };
+        conflicts::check_delays(values)?;
+        self.check(|_| true)?;
+        self.keep_defaults(defaults);
+        self.ordering = Resolver::new(&self, None, defaults).ordering();
+        Ok(self)
+    }
+
+    /// The definition after an update.
+    ///
+    /// # Errors
+    /// A setting cannot change, or two values contradict each other.
+    pub fn changed(&self, changes: &Changes, defaults: &Defaults) -> Result<Self, SettingError> {
+        let mut next = Self {
+            is_legacy: false,
+            ..self.clone()
+        };
+        for (setting, value) in changes.0.iter().cloned() {
+            if setting.spec().is_fixed {
+                if value != Resolver::new(self, None, defaults).get(setting) {
+                    let rest = "is fixed when a queue is created; create another queue";
+                    return Err(SettingError::new(setting, rest));
+                }
+            } else if setting.spec().is_source_only && self.is_dead_letter_queue {
+                let rest = "does not apply to an automatic dead-letter queue; set it on the source \
+                            queue, or give that another 'dead-letter-queue'";
+                return Err(SettingError::new(setting, rest));
+            } else if let Some(old) = next.values.set(setting, value) {
+                next.remember(setting, old);
+            }
+        }
+        next.script_version = self
+            .script_version
+            .saturating_add(changes.has(Setting::OnEnqueue).into());
+        next.check(|it| changes.has(it))?;
+        next.keep_defaults(defaults);
+        Ok(next)
+    }
+
+    /// The definition after an update of the automatic dead-letter queue.
+    ///
+    /// # Errors
+    /// As for [`Self::changed`].
+    pub fn with_dead_letter_changes(
+        &self,
+        changes: &Changes,
+        defaults: &Defaults,
+    ) -> Result<Self, SettingError> {
+        self.of_dead_letter_queue().changed(changes, defaults)?;
+        let mut next = Self {
+            is_legacy: false,
+            ..self.clone()
+        };
+        for (setting, value) in changes.0.iter().filter(|it| !it.0.spec().is_fixed) {
+            next.dead_letter_values.set(*setting, value.clone());
+        }
+        Ok(next)
+    }
+
+    /// The definition of the automatic dead-letter queue.
+    #[must_use]
+    pub fn of_dead_letter_queue(&self) -> Self {
+        let mut values = self.values.filtered(|it| it.spec().is_inherited);
+        values.set(Setting::MaxAttempts, Some(SettingValue::Integer(-1)));
+        for (setting, value) in self.dead_letter_values.iter() {
+            values.set(setting, Some(value.clone()));
+        }
+        // A dead letter keeps its ordering key for a redrive, but needs none.
+        let mut ordering = self.ordering.clone();
+        if let Ordering::Key { missing, .. } = &mut ordering {
+            *missing = MissingOrderingKey::Unordered;
+        }
+        Self {
+            durable: true,
+            is_dead_letter_queue: true,
+            is_legacy: self.is_legacy,
+            values,
+            dead_letter_values: self.dead_letter_values.clone(),
+            ordering,
+            script_version: 1,
+            ..Self::default()
+        }
+    }
+
+    /// The effective settings without a policy.
+    pub fn resolve(&self, defaults: &Defaults) -> QueueSettings {
+        QueueSettings::new(&Resolver::new(self, None, defaults))
+    }
+
+    /// Whether the queue was declared with this setting's argument.
+    pub fn has_argument(&self, setting: Setting) -> bool {
+        let mut entries = Table::new(&self.args)
+            .unwrap_or_default()
+            .iter()
+            .map_while(Result::ok);
+        entries.any(|it| Setting::from_argument(it.key.as_bytes()) == Some(setting))
+    }
+
+    /// Whether a setting has this value of the queue's own, or had it before an update.
+    pub fn has_had(&self, setting: Setting, value: &SettingValue) -> bool {
+        let is_key = matches!(setting.spec().value_type, ValueType::Key { .. });
+        let mut all = self.values.iter().chain(self.replaced.iter());
+        all.any(|it| {
+            it.0 == setting && (it.1 == value || is_key && it.1.to_key() == value.to_key())
+        })
+    }
+
+    /// Approximate memory outside of the struct, without scripts.
+    pub fn memory_bytes(&self) -> usize {
+        let all = [&self.values, &self.dead_letter_values, &self.replaced];
+        self.args.len() + all.map(Values::memory_bytes).iter().sum::<usize>()
+    }
+
+    fn remember(&mut self, setting: Setting, old: SettingValue) {
+        if !setting.is_script() && !self.has_had(setting, &old) {
+            if self.replaced.0.len() >= REPLACED_MAX {
+                self.replaced.0.remove(REPLACED_MAX / 2);
+            }
+            self.replaced.0.push((setting, old));
+        }
+    }
+
+    /// A later change of the broker's configuration does not change existing queues.
+    fn keep_defaults(&mut self, defaults: &Defaults) {
+        for &setting in Setting::ALL {
+            if let DefaultValue::Broker(_) = setting.default_in(self.queue_type)
+                && !self.values.has(setting)
+            {
+                self.values.set(setting, defaults.value(setting));
+            }
+        }
+    }
+
+    /// Skips conflicts among unchanged values, which an earlier release may have stored.
+    fn check(&self, is_changed: impl Fn(Setting) -> bool) -> Result<(), SettingError> {
+        let mut conflicts = conflicts::among(&self.values).into_iter();
+        if let Some((error, _)) = conflicts.find(|it| is_changed(it.0.setting) || is_changed(it.1))
+        {
+            return Err(error);
+        }
+        let setting = Setting::DeadLetterQueue;
+        if !self.is_paired && self.values.get(setting) == Some(&SettingValue::Flag(true)) {
+            let rest = "can be true only on a queue that was created with it; name a queue";
+            return Err(SettingError::new(setting, rest));
+        }
+        conflicts::check_lifetime(self)
+    }
+}

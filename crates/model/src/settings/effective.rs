@@ -1,0 +1,211 @@
+//! The effective settings of a queue, as the engine reads them.
+
+use std::sync::Arc;
+
+use sha2::{Digest, Sha256};
+
+use super::{Resolver, Setting, SettingValue, Source};
+use crate::{
+    AmqpOverflow, DelayedRetry, DeliveryDurability, KeyKind, KeyPart, Ordering, Overflow,
+    RetryPolicy, ScriptFailure, ThrottleSpec,
+};
+
+/// Where a queue's dead letters go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DeadLetterTarget {
+    /// They are dropped.
+    None,
+    /// They move to the queue's automatic dead-letter queue.
+    Paired,
+    /// They are published to an exchange. The default exchange reaches a queue by its name.
+    Exchange {
+        /// The exchange's name.
+        name: Arc<str>,
+        /// `None` = the message's own routing keys.
+        routing_key: Option<Arc<str>>,
+    },
+}
+
+/// The effective settings. They say nothing about the queue's type or creator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "a field holds the `Setting` of that name")]
+pub struct QueueSettings {
+    pub expires_ms: Option<u64>,
+    pub message_ttl_ms: Option<u64>,
+    pub ttl_header: Option<Arc<str>>,
+    pub max_messages: Option<u64>,
+    pub max_bytes: Option<u64>,
+    pub max_key_messages: Option<u64>,
+    pub overflow: AmqpOverflow,
+    pub always_checks_overflow: bool,
+    /// `None` = the two levels of RabbitMQ's quorum queues.
+    pub max_priority: Option<u8>,
+    pub priority_header: Option<Arc<str>>,
+    pub single_active_consumer: bool,
+    pub lease_ms: u64,
+    pub consumer_timeout_ms: Option<u64>,
+    pub delivery_count_header: bool,
+    pub throttles: Option<Arc<Vec<ThrottleSpec>>>,
+    pub durability: DeliveryDurability,
+    pub reclaim_grace_ms: u64,
+    pub persists_all: bool,
+    /// `None` = requeues by AMQP and FireMQ consumers are no failures.
+    pub max_attempts: Option<u32>,
+    pub delivery_limit: Option<u32>,
+    /// The retry delays.
+    pub retry: Option<RetryPolicy>,
+    pub requeue_backoff: bool,
+    pub delayed_retry: DelayedRetry,
+    pub dead_letter_target: DeadLetterTarget,
+    pub dead_letters_at_least_once: bool,
+    pub dead_letters_all: bool,
+    pub fairness_key: Option<Arc<str>>,
+    /// The ordering of the stored messages, which may lag behind the settings.
+    pub ordering: Ordering,
+    pub dedup_key: Option<Vec<KeyPart>>,
+    pub dedup_window_ms: u64,
+    pub on_enqueue: Option<Arc<str>>,
+    pub on_failure: Option<Arc<str>>,
+    /// Identifies `on_enqueue`.
+    pub script_version: u64,
+    pub script_failure: ScriptFailure,
+    pub park_dead_letter_after: u32,
+}
+
+impl QueueSettings {
+    /// Resolves every setting.
+    pub fn new(from: &Resolver<'_>) -> Self {
+        use Setting as S;
+        let number = |it| u64::try_from(from.get(it)?.as_integer()?).ok();
+        let count = |it| number(it).map(|it| u32::try_from(it).unwrap_or(u32::MAX));
+        let flag = |it| from.get(it) == Some(SettingValue::Flag(true));
+        let text = |it| text(from, it);
+        Self {
+            expires_ms: number(S::Expires),
+            message_ttl_ms: number(S::MessageTtl),
+            ttl_header: text(S::TtlHeader),
+            max_messages: number(S::MaxLength),
+            max_bytes: number(S::MaxLengthBytes),
+            max_key_messages: number(S::MaxLengthPerKey),
+            overflow: match text(S::Overflow).as_deref() {
+                Some("reject-publish") => AmqpOverflow::Reject,
+                Some("reject-publish-dlx") => AmqpOverflow::RejectDeadLetter,
+                _ => AmqpOverflow::DropHead,
+            },
+            always_checks_overflow: from.is(S::OverflowCheck, "always"),
+            max_priority: number(S::MaxPriority).and_then(|it| it.try_into().ok()),
+            priority_header: text(S::PriorityHeader),
+            single_active_consumer: flag(S::SingleActiveConsumer),
+            lease_ms: number(S::VisibilityTimeout).unwrap_or(0),
+            consumer_timeout_ms: number(S::ConsumerTimeout),
+            delivery_count_header: flag(S::DeliveryCountHeader),
+            throttles: throttles(from),
+            durability: match from.is(S::Durability, "fast") {
+                true => DeliveryDurability::Fast,
+                false => DeliveryDurability::Committed,
+            },
+            reclaim_grace_ms: number(S::ReclaimGrace).unwrap_or(0),
+            persists_all: flag(S::PersistAll),
+            max_attempts: from
+                .get(S::MaxAttempts)
+                .map(|_| count(S::MaxAttempts).unwrap_or(u32::MAX)),
+            delivery_limit: count(S::DeliveryLimit),
+            retry: from.retry(),
+            requeue_backoff: flag(S::RequeueBackoff),
+            delayed_retry: DelayedRetry::new(
+                text(S::DelayedRetryType).as_deref(),
+                number(S::DelayedRetryMin),
+                number(S::DelayedRetryMax),
+            ),
+            dead_letter_target: dead_letter_target(from),
+            dead_letters_at_least_once: from.is(S::DeadLetterStrategy, "at-least-once"),
+            dead_letters_all: from.is(S::DeadLetterOn, "all"),
+            fairness_key: text(S::FairnessKey),
+            ordering: from.queue.ordering.clone(),
+            dedup_key: from.get(S::DedupKey).and_then(|it| it.to_key()),
+            dedup_window_ms: number(S::DedupWindow).unwrap_or(0),
+            on_enqueue: text(S::OnEnqueue),
+            on_failure: text(S::OnFailure),
+            script_version: script_version(from),
+            script_failure: match from.is(S::ScriptFailure, "park") {
+                true => ScriptFailure::Park,
+                false => ScriptFailure::Reject,
+            },
+            park_dead_letter_after: count(S::ParkDeadLetterAfter).unwrap_or(0),
+        }
+    }
+
+    /// What a full queue does; `None` if it has no length limit.
+    #[inline]
+    pub const fn overflow(&self) -> Option<Overflow> {
+        match self.overflow {
+            _ if self.max_messages.is_none() && self.max_bytes.is_none() => None,
+            AmqpOverflow::DropHead => Some(Overflow::DropHead),
+            AmqpOverflow::Reject | AmqpOverflow::RejectDeadLetter => Some(Overflow::Reject),
+        }
+    }
+
+    /// Whether dead letters move to the automatic dead-letter queue.
+    pub const fn moves_dead_letters(&self) -> bool {
+        matches!(self.dead_letter_target, DeadLetterTarget::Paired)
+    }
+
+    /// Whether the queue has a dead-letter queue or exchange.
+    pub const fn has_dead_letter_target(&self) -> bool {
+        !matches!(self.dead_letter_target, DeadLetterTarget::None)
+    }
+
+    /// Whether the deduplication key depends on the result of `on_enqueue`.
+    pub fn dedup_needs_script(&self) -> bool {
+        let mut parts = self.dedup_key.iter().flatten();
+        self.on_enqueue.is_some()
+            && parts.any(|it| matches!(it.kind, KeyKind::FairnessKey | KeyKind::Attribute))
+    }
+}
+
+fn text(from: &Resolver<'_>, setting: Setting) -> Option<Arc<str>> {
+    if let SettingValue::Text(text) = from.get(setting)? {
+        Some(text)
+    } else {
+        None
+    }
+}
+
+fn dead_letter_target(from: &Resolver<'_>) -> DeadLetterTarget {
+    let (name, routing_key) = match (
+        from.get(Setting::DeadLetterQueue),
+        text(from, Setting::DeadLetterExchange),
+    ) {
+        (Some(SettingValue::Flag(true)), _) => return DeadLetterTarget::Paired,
+        (Some(SettingValue::Text(queue)), _) => ("".into(), Some(queue)),
+        (_, Some(exchange)) => (exchange, text(from, Setting::DeadLetterRoutingKey)),
+        (_, None) => return DeadLetterTarget::None,
+    };
+    DeadLetterTarget::Exchange { name, routing_key }
+}
+
+/// The policy's throttles and the queue's. One name has one key, so the policy's key counts.
+fn throttles(from: &Resolver<'_>) -> Option<Arc<Vec<ThrottleSpec>>> {
+    let mut all = from
+        .policy
+        .map(|it| it.throttles.clone())
+        .unwrap_or_default();
+    let own = from.queue.values.get(Setting::Throttles);
+    for own in own.into_iter().flat_map(SettingValue::to_throttles) {
+        match all.iter_mut().find(|it| it.name == own.name) {
+            Some(namesake) => namesake.limits.extend(own.limits),
+            None => all.push(own),
+        }
+    }
+    (!all.is_empty()).then(|| Arc::new(all))
+}
+
+/// No record counts the changes of a policy's script, so its hash stands in for the count.
+fn script_version(from: &Resolver<'_>) -> u64 {
+    let script = text(from, Setting::OnEnqueue);
+    let script = script.filter(|_| from.source(Setting::OnEnqueue) == Source::Policy);
+    let hash = script.and_then(|it| Sha256::digest(&*it).first_chunk().copied());
+    hash.map_or(from.queue.script_version, |it| {
+        u64::from_be_bytes(it) | 1 << 63
+    })
+}

@@ -1,0 +1,372 @@
+//! The declaration of every queue setting. Flags, arguments, policy keys, HTTP fields, forms and
+//! the reference page come from it.
+
+use serde::{Deserialize, Serialize};
+
+use self::DefaultValue::{Broker, Derived, Flag as Is, Integer as Number, Text as Word, Unset};
+use super::QueueType;
+use super::ValueType::{self, Choice, Flag, Script, Text, Throttles};
+
+/// All that is known about a setting.
+#[derive(Clone, Copy, Debug)]
+pub struct Spec {
+    /// The flag, policy key and HTTP field. The queue argument has `x-` before it.
+    pub name: &'static str,
+    /// The heading under which lists show the setting.
+    pub group: &'static str,
+    /// What the setting does.
+    pub help: &'static str,
+    /// The valid values.
+    pub value_type: ValueType,
+    /// The defaults of `classic`, `quorum` and `fila`.
+    pub defaults: [DefaultValue; 3],
+    /// Only a new queue can get the setting, so no policy can set it.
+    pub is_fixed: bool,
+    /// AMQP and FireMQ have a field for the setting instead of an argument.
+    pub is_property: bool,
+    /// Which value applies if both the queue and its policy have one.
+    pub precedence: Precedence,
+    /// The queues on which the policy key has an effect without `apply-to: fila_queues`.
+    pub reach: Reach,
+    /// An operator policy can have the key.
+    pub is_operator_key: bool,
+    /// An automatic dead-letter queue cannot have the setting.
+    pub is_source_only: bool,
+    /// An automatic dead-letter queue takes its default from its source queue.
+    pub is_inherited: bool,
+    /// Release 0.1.1 reads the argument, so its queue records can hold the setting.
+    pub(crate) is_legacy_argument: bool,
+}
+
+/// The value of a setting that neither the queue nor a policy sets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DefaultValue {
+    /// The feature is off.
+    Unset,
+    /// This number.
+    Integer(i64),
+    /// This flag.
+    Flag(bool),
+    /// This text.
+    Text(&'static str),
+    /// The value that this configuration key had when the queue was created.
+    Broker(&'static str),
+    /// The value follows from other settings, as described.
+    Derived(&'static str),
+}
+
+/// Which of a queue's and a policy's values applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Precedence {
+    /// The queue's.
+    Queue,
+    /// The queue's, but the policy's on a quorum queue.
+    QueueUnlessQuorum,
+    /// The queue's if it was declared with the argument, and otherwise the policy's.
+    Argument,
+    /// The policy's.
+    Policy,
+    /// The lower one. A negative limit is unlimited.
+    Lower,
+    /// Both.
+    Both,
+}
+
+/// The queue types that a policy key affects. Stored policies rely on these limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Every type.
+    All,
+    /// `classic` and `quorum`.
+    ClassicAndQuorum,
+    /// `quorum`.
+    Quorum,
+}
+
+impl Reach {
+    /// Whether the key affects a queue of this type.
+    pub const fn includes(self, queue_type: QueueType) -> bool {
+        match self {
+            Self::All => true,
+            Self::ClassicAndQuorum => !matches!(queue_type, QueueType::Fila),
+            Self::Quorum => matches!(queue_type, QueueType::Quorum),
+        }
+    }
+}
+
+const PLAIN: Spec = Spec {
+    name: "",
+    group: "",
+    help: "",
+    value_type: Flag,
+    defaults: [Unset; 3],
+    is_fixed: false,
+    is_property: false,
+    precedence: Precedence::Queue,
+    reach: Reach::All,
+    is_operator_key: false,
+    is_source_only: false,
+    is_inherited: false,
+    is_legacy_argument: false,
+};
+const SOURCE_ONLY: Spec = Spec {
+    is_source_only: true,
+    ..PLAIN
+};
+const FIXED: Spec = Spec {
+    is_fixed: true,
+    ..SOURCE_ONLY
+};
+const INHERITED: Spec = Spec {
+    is_inherited: true,
+    precedence: Precedence::Argument,
+    ..PLAIN
+};
+const RABBITMQ: Spec = Spec {
+    is_legacy_argument: true,
+    reach: Reach::ClassicAndQuorum,
+    ..PLAIN
+};
+const LIMIT: Spec = Spec {
+    precedence: Precedence::Lower,
+    is_operator_key: true,
+    ..RABBITMQ
+};
+
+/// About 317 years, far from overflowing a timestamp.
+const DURATION_MS_MAX: i64 = 10_000_000_000_000;
+const COUNT_MAX: i64 = u32::MAX as i64;
+
+const fn duration(min: i64) -> ValueType {
+    ValueType::Duration {
+        min,
+        max: DURATION_MS_MAX,
+    }
+}
+
+const fn integer(min: i64, max: i64) -> ValueType {
+    ValueType::Integer { min, max }
+}
+
+macro_rules! settings {
+    ($($group:literal {$(
+        $(#[doc = $help:literal])+
+        $variant:ident = $name:literal, $type:expr, $base:ident $(, $field:ident: $value:expr)*;
+    )+})+) => {
+        /// A setting of a queue. Records and packets hold its name.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[serde(into = "String", try_from = "String")]
+        pub enum Setting {
+            $($($(#[doc = $help])+ $variant,)+)+
+        }
+
+        impl Setting {
+            /// Every setting, in the order of the manual.
+            pub const ALL: &[Self] = &[$($(Self::$variant,)+)+];
+
+            /// The declaration.
+            pub const fn spec(self) -> &'static Spec {
+                match self {$($(
+                    Self::$variant => &const { Spec {
+                        name: $name,
+                        group: $group,
+                        help: concat!($($help),+).trim_ascii(),
+                        value_type: $type,
+                        $($field: $value,)*
+                        ..$base
+                    } },
+                )+)+}
+            }
+
+            /// The setting of this name.
+            pub fn from_name(name: &str) -> Option<Self> {
+                match name {
+                    $($($name => Some(Self::$variant),)+)+
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+settings! {
+    "Type and lifetime" {
+        /// Selects the defaults of the other settings.
+        QueueType = "queue-type", Choice(&["classic", "quorum", "fila"]), FIXED,
+            defaults: [Word("classic"), Word("quorum"), Word("fila")];
+        /// The queue survives a restart.
+        Durable = "durable", Flag, FIXED, defaults: [Is(true); 3], is_property: true;
+        /// The queue is deleted when its last consumer ends.
+        AutoDelete = "auto-delete", Flag, FIXED, defaults: [Is(false); 3], is_property: true;
+        /// The queue is deleted after this time without a consumer, get or declaration.
+        Expires = "expires", duration(1), LIMIT, is_source_only: true;
+    }
+    "Limits" {
+        /// A message expires after this time.
+        MessageTtl = "message-ttl", duration(0), LIMIT;
+        /// The header with a message's own TTL, in milliseconds.
+        TtlHeader = "ttl-header", Text { bytes_min: 1 }, PLAIN;
+        /// The most messages that may wait.
+        MaxLength = "max-length", integer(0, i64::MAX), LIMIT, reach: Reach::All;
+        /// The most bytes that the bodies of waiting messages may have.
+        MaxLengthBytes = "max-length-bytes", ValueType::Bytes, LIMIT;
+        /// The most messages of one fairness key, including those in flight.
+        MaxLengthPerKey = "max-length-per-key", integer(1, i64::MAX), LIMIT,
+            reach: Reach::All, is_source_only: true;
+        /// A full queue drops its oldest message, rejects the new one, or rejects and dead-letters
+        /// it.
+        Overflow = "overflow", Choice(&["drop-head", "reject-publish", "reject-publish-dlx"]),
+            LIMIT, defaults: [Word("drop-head"); 3], reach: Reach::All,
+            precedence: Precedence::QueueUnlessQuorum;
+        /// `drop-head` acts on each publish, or always: also after a requeue, and only on what
+        /// consumers cannot take.
+        OverflowCheck = "overflow-check", Choice(&["publish", "always"]), PLAIN,
+            defaults: [Word("always"), Word("always"), Word("publish")];
+    }
+    "Delivery" {
+        /// The highest priority of a message; higher ones count as this.
+        MaxPriority = "max-priority", integer(0, 255), PLAIN, is_legacy_argument: true,
+            defaults: [Number(0), Derived("two levels, from 0 and from 5"), Number(255)];
+        /// The header with a message's priority, from 0 to 255.
+        PriorityHeader = "priority-header", Text { bytes_min: 1 }, PLAIN;
+        /// Only one consumer at a time receives messages.
+        SingleActiveConsumer = "single-active-consumer", Flag, SOURCE_ONLY,
+            defaults: [Is(false); 3], is_legacy_argument: true;
+        /// How long a Fila or Amaquet consumer may hold a message without extending its lease.
+        VisibilityTimeout = "visibility-timeout", duration(1), INHERITED,
+            defaults: [Broker("queue.visibility_timeout"); 3];
+        /// How long an AMQP or FireMQ consumer may hold a message, instead of `limits.ack_timeout`.
+        ConsumerTimeout = "consumer-timeout", duration(1), RABBITMQ, precedence: Precedence::Lower;
+        /// AMQP and FireMQ consumers receive the header `x-delivery-count`.
+        DeliveryCountHeader = "delivery-count-header", Flag, PLAIN,
+            defaults: [Is(false), Is(true), Is(false)];
+        /// Rate limits for all consumers of the queue.
+        Throttles = "throttles", Throttles, PLAIN, precedence: Precedence::Both;
+    }
+    "Durability" {
+        /// A `committed` queue syncs each lease before it delivers; a `fast` one does not.
+        Durability = "durability", Choice(&["committed", "fast"]), PLAIN, is_inherited: true,
+            defaults: [Word("fast"), Word("fast"), Word("committed")];
+        /// How long a `fast` queue waits after a restart for consumers to settle their messages.
+        ReclaimGrace = "reclaim-grace", duration(0), INHERITED,
+            defaults: [Number(0), Number(0), Broker("queue.reclaim_grace")];
+        /// Messages that are published as transient survive a restart too.
+        PersistAll = "persist-all", Flag, PLAIN, defaults: [Is(false), Is(true), Is(false)];
+    }
+    "Retries" {
+        /// A message is dead-lettered after this many nacks and expired leases.
+        MaxAttempts = "max-attempts", ValueType::Limit { min: 1 }, PLAIN,
+            defaults: [Unset, Unset, Broker("queue.max_attempts")],
+            precedence: Precedence::Argument;
+        /// A message is dead-lettered instead of being requeued more often, for any cause.
+        DeliveryLimit = "delivery-limit", ValueType::Limit { min: 0 }, LIMIT,
+            defaults: [Unset, Number(20), Unset];
+        /// How the delay before a retry grows.
+        RetryBackoff = "retry-backoff", Choice(&["none", "fixed", "exponential"]), INHERITED,
+            defaults: [Unset, Unset, Broker("queue.backoff")];
+        /// The delay before the first retry.
+        RetryInitial = "retry-initial-ms", duration(1), INHERITED,
+            defaults: [Unset, Unset, Broker("queue.backoff_initial")];
+        /// The longest delay before a retry.
+        RetryMax = "retry-max-ms", duration(1), INHERITED,
+            defaults: [Unset, Unset, Broker("queue.backoff_max")];
+        /// The retry backoff also delays what AMQP and FireMQ consumers requeue.
+        RequeueBackoff = "requeue-backoff", Flag, PLAIN,
+            defaults: [Is(true), Is(true), Derived("if a policy has a `retry-*` key")];
+        /// Which requeues get RabbitMQ's delayed retry, which replaces the retry backoff.
+        DelayedRetryType = "delayed-retry-type", Choice(&["all", "failed", "returned", "disabled"]),
+            LIMIT, reach: Reach::Quorum, precedence: Precedence::Policy;
+        /// The delay of delayed retry for each failure of the message.
+        DelayedRetryMin = "delayed-retry-min", duration(1), LIMIT, reach: Reach::Quorum;
+        /// The longest delay of delayed retry, instead of `delayed-retry-min`.
+        DelayedRetryMax = "delayed-retry-max", duration(1), LIMIT, reach: Reach::Quorum;
+    }
+    "Dead letters" {
+        /// Dead letters go to this queue, or with `true` to the automatic queue `NAME.dlq`.
+        DeadLetterQueue = "dead-letter-queue", ValueType::Queue, PLAIN,
+            defaults: [Is(false), Is(false), Derived("true, without an exchange")];
+        /// Dead letters go to this exchange.
+        DeadLetterExchange = "dead-letter-exchange", Text { bytes_min: 0 }, RABBITMQ;
+        /// The routing key for that exchange, instead of the message's.
+        DeadLetterRoutingKey = "dead-letter-routing-key", Text { bytes_min: 0 }, RABBITMQ;
+        /// A dead letter that its target cannot take is dropped, or waits (`at-least-once`).
+        DeadLetterStrategy = "dead-letter-strategy", Choice(&["at-most-once", "at-least-once"]),
+            RABBITMQ, defaults: [Derived("at-least-once to a queue, otherwise at-most-once"); 3];
+        /// Only failed messages are dead-lettered, or also those that expire or overflow.
+        DeadLetterOn = "dead-letter-on", Choice(&["failure", "all"]), PLAIN,
+            defaults: [Word("all"), Word("all"),
+                Derived("all with a TTL, length limit or other target, otherwise failure")];
+    }
+    "Fairness, ordering and deduplication" {
+        /// The header with the fairness key of a message that has none.
+        FairnessKey = "fairness-key", Text { bytes_min: 1 }, PLAIN, is_legacy_argument: true;
+        /// One message at a time is in flight for the whole `queue`, or for each `key`.
+        Ordering = "ordering", Choice(&["none", "queue", "key"]), SOURCE_ONLY,
+            defaults: [Derived("key with an ordering key, otherwise none"); 3];
+        /// Messages with the same value of this key are delivered in order.
+        OrderingKey = "ordering-key", ValueType::Key { is_dedup: false }, RABBITMQ,
+            is_source_only: true;
+        /// What happens to a message that lacks a part of the ordering key.
+        MissingOrderingKey = "missing-ordering-key", Choice(&["reject", "unordered"]), SOURCE_ONLY,
+            defaults: [Word("unordered"), Word("unordered"), Word("reject")];
+        /// This key identifies duplicates, instead of the publisher's idempotency key.
+        DedupKey = "dedup-key", ValueType::Key { is_dedup: true }, SOURCE_ONLY;
+        /// How long a deduplication key is remembered after its message has left.
+        DedupWindow = "dedup-window", duration(1), INHERITED, is_source_only: true,
+            defaults: [Broker("queue.dedup_window"); 3], is_legacy_argument: true;
+    }
+    "Scripts" {
+        /// The Lua script that classifies each new message.
+        OnEnqueue = "on-enqueue", Script, SOURCE_ONLY;
+        /// The Lua script that decides whether a failed message is retried.
+        OnFailure = "on-failure", Script, SOURCE_ONLY;
+        /// A message on which `on-enqueue` fails is rejected, or parked until a script accepts it.
+        ScriptFailure = "script-failure", Choice(&["reject", "park"]), SOURCE_ONLY,
+            defaults: [Word("reject"); 3];
+        /// A parked message goes to the dead-letter target after this many failures; 0 is never.
+        ParkDeadLetterAfter = "park-dead-letter-after", integer(0, COUNT_MAX), SOURCE_ONLY,
+            defaults: [Number(0); 3];
+    }
+}
+
+impl Setting {
+    /// [`Spec::name`]
+    pub const fn name(self) -> &'static str {
+        self.spec().name
+    }
+
+    /// The setting of a queue argument, such as `x-max-length`.
+    pub fn from_argument(key: &[u8]) -> Option<Self> {
+        let name = core::str::from_utf8(key.strip_prefix(b"x-")?).ok()?;
+        Self::from_name(name).filter(|it| !it.spec().is_property)
+    }
+
+    /// Whether the value is code, which only an administrator may install.
+    pub const fn is_script(self) -> bool {
+        matches!(self.spec().value_type, Script)
+    }
+
+    /// The default in queues of this type.
+    pub const fn default_in(self, queue_type: QueueType) -> DefaultValue {
+        let [classic, quorum, fila] = self.spec().defaults;
+        match queue_type {
+            QueueType::Classic => classic,
+            QueueType::Quorum => quorum,
+            QueueType::Fila => fila,
+        }
+    }
+}
+
+impl From<Setting> for String {
+    fn from(setting: Setting) -> Self {
+        setting.name().to_owned()
+    }
+}
+
+impl TryFrom<String> for Setting {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        Self::from_name(&name).ok_or(name)
+    }
+}
