@@ -113,7 +113,13 @@ impl Creator<'_> {
         new: NewQueue,
         owner: Option<crate::Origin>,
     ) -> QueueIndex {
-        let (id, definition) = (self.store.state.queues.next_id(), new.definition);
+        let (id, mut definition) = (self.store.state.queues.next_id(), new.definition);
+        // The older layout would give the scripts the runtime configuration of `fila.vhost`.
+        if self.store.config.has_all_settings()
+            && definition.values.iter().any(|it| it.0.is_script())
+        {
+            definition.is_legacy = false;
+        }
         let home = definition
             .durable
             .then(|| self.directory.choose_placement());

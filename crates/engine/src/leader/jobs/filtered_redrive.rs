@@ -185,7 +185,11 @@ impl Redriving {
         let to = self.request.to.as_ref();
         let parent = (self.parent.clone()).filter(|(_, name)| to.is_none_or(|to| to == name));
         let mut bytes = Vec::new();
-        if parent.is_none() || Matcher(filter).needs_content() {
+        if parent
+            .as_ref()
+            .is_none_or(|it| queues.at(it.0).limits_bytes())
+            || Matcher(filter).needs_content()
+        {
             let read = self.scan.read(cx, queue, found);
             bytes = read.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
         }
@@ -198,7 +202,7 @@ impl Redriving {
             return Err(Stay::Skipped(Skip::InUse, None));
         }
         match parent {
-            Some((index, name)) => self.return_to_parent(parts, cx, found, (index, &name)),
+            Some((index, name)) => self.return_to_parent(parts, cx, found, (index, &name), content),
             None => self.transfer(parts, cx, found, content),
         }
     }
@@ -209,11 +213,11 @@ impl Redriving {
         cx: &mut Cx<'_>,
         found: &Found,
         to: (QueueIndex, &str),
+        content: Content<'_>,
     ) -> Result<(), Stay> {
-        let limits_bytes = parts.store.queue(to.0).limits_bytes();
         let load = Load {
             messages: 1,
-            bytes: u64::from(found.message.len) * u64::from(limits_bytes),
+            bytes: content.payload().map_or(0, |it| it.len() as u64),
         };
         self.check_destination(parts.store, to, load)?;
         let is_unclassified = Flags::from_bits(found.message.flags).has(Flags::UNCLASSIFIED);
@@ -230,6 +234,7 @@ impl Redriving {
         queue.hold_for_redrive(slot, queue.due(slot).filter(|_| is_delayed));
         let queues = &parts.store.state.queues;
         let (from, to) = (queues.at(self.from), queues.at(to.0));
+        self.batch.body_bytes += load.bytes;
         self.batch.push(from, to, slot, self.request.reclassify);
         Ok(())
     }
@@ -407,7 +412,7 @@ impl Redriving {
     ) -> Result<(), Stay> {
         let is_permitted = self.is_permitted(name)?;
         added.messages += self.batch.len();
-        added.bytes += self.batch.content_bytes;
+        added.bytes += self.batch.body_bytes;
         if let Some(earlier) = &self.request.dry_run {
             for moved in [earlier, &self.progress.moved] {
                 added.add(moved.get(name).copied().unwrap_or_default());

@@ -14,6 +14,7 @@ use crate::leader::context::Cx;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
+use crate::leader::queue::limits::body_bytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::manage::browse::Load;
@@ -42,8 +43,8 @@ pub(crate) struct Candidates {
     /// The script calls that they need, and the content bytes of those.
     calls: usize,
     bytes: usize,
-    /// The content bytes of all, which are at least those of their bodies.
-    pub(crate) content_bytes: u64,
+    /// The bytes of their bodies, if the source queue has a byte limit.
+    pub(crate) body_bytes: u64,
 }
 
 impl Candidates {
@@ -60,7 +61,7 @@ impl Candidates {
             self.calls += 1;
             self.bytes += entry.len as usize;
         }
-        self.content_bytes += u64::from(entry.len);
+
         self.list.push(Candidate {
             slot,
             id: entry.id,
@@ -74,7 +75,7 @@ impl Candidates {
 
     /// Whether they fill a script job.
     pub(crate) const fn is_full(&self) -> bool {
-        self.calls >= JOB_CALLS || self.bytes >= JOB_BYTES
+        self.calls >= JOB_CALLS || self.bytes >= JOB_BYTES || self.body_bytes >= JOB_BYTES as u64
     }
 }
 
@@ -175,7 +176,11 @@ impl Redriver<'_> {
                 continue;
             }
             let queues = &self.store.state.queues;
-            let bytes = candidates.content_bytes + u64::from(queues.at(from).entries.at(slot).len);
+            let (queue, mut content) = (queues.at(from), Vec::new());
+            if queues.at(to).limits_bytes() && queue.read_whole(cx, slot, &mut content).is_read() {
+                candidates.body_bytes += body_bytes(queue.entries.at(slot).flags.form(), &content);
+            }
+            let bytes = candidates.body_bytes;
             if !queues.at(to).has_room_for(Load { messages: 0, bytes }) {
                 work.held_for_redrive.push_back(slot);
                 finished = true;

@@ -105,10 +105,9 @@ impl FailureHook<'_> {
             );
         }
         self.outcomes().finish_settle(cx, index, &mut scratch);
-        let queue = self.store.state.queues.at_mut(index);
-        if queue.settings().always_checks_overflow && queue.is_over(0, 0) {
-            self.store.agenda.scan_later(queue);
-        }
+        self.store
+            .agenda
+            .check_overflow_later(self.store.state.queues.at_mut(index));
 
         self.store.touch(index);
         let after = self.store.queue(index).last_lsn;

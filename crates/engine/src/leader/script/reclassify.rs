@@ -245,6 +245,9 @@ impl Reclassifier<'_> {
         self.store
             .messages()
             .remove_all(cx, index, &tried.duplicates);
+        self.store
+            .agenda
+            .check_overflow_later(self.store.state.queues.at_mut(index));
         self.store.touch(index);
     }
 

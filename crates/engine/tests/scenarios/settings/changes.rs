@@ -1,0 +1,143 @@
+//! Refusals, sources, redeclarations and older clusters.
+
+use tanda_engine::settings::{Setting, Source};
+use tanda_engine::{ApplyTo, PolicyKind};
+
+use super::scripted;
+use crate::scenarios::broker::{Broker, job};
+
+const ALL: (PolicyKind, ApplyTo) = (PolicyKind::Regular, ApplyTo::All);
+const FILA: (PolicyKind, ApplyTo) = (PolicyKind::Regular, ApplyTo::FilaQueues);
+
+fn number(b: &mut Broker, queue: &str, setting: Setting) -> (Option<i64>, Source) {
+    let (_, value, source) = b
+        .settings(queue)
+        .into_iter()
+        .find(|it| it.0 == setting)
+        .unwrap();
+    (value.and_then(|it| it.as_integer()), source)
+}
+
+#[test]
+fn an_impossible_combination_names_both_settings_and_changes_nothing() {
+    for pairs in [
+        "dead-letter-queue=q dead-letter-exchange=x",
+        "ordering=queue ordering-key=k",
+        "retry-initial-ms=9 retry-max-ms=1",
+        "delayed-retry-min=9 delayed-retry-max=1",
+        "dead-letter-queue=true auto-delete=true",
+        "queue-type=quorum durable=false",
+    ] {
+        let mut b = scripted();
+        let mut errors = vec![b.define_queue("jobs", pairs)];
+        let names = || pairs.split(' ').map(|it| it.split('=').next().unwrap());
+        if names().all(|it| !Setting::from_name(it).unwrap().spec().is_fixed) {
+            errors.push(b.declare_jobs(pairs));
+            b.h.create_plain("jobs");
+            let before = b.settings("jobs");
+            errors.extend([
+                b.change("jobs", &format!("max-length=1 {pairs}")),
+                b.apply_policy(FILA, "", pairs),
+            ]);
+            assert_eq!(b.settings("jobs"), before);
+        }
+        for error in errors.into_iter().map(Result::unwrap_err) {
+            assert!(names().all(|it| error.contains(it)), "{error}");
+        }
+    }
+}
+
+#[test]
+fn other_refusals_say_what_to_do() {
+    let mut b = scripted();
+    assert!(
+        b.declare_jobs("on-enqueue=syntax")
+            .unwrap_err()
+            .contains("line 1")
+    );
+    b.declare_jobs("priority-header=p ttl-header=t").unwrap();
+    for (pairs, advice) in [
+        ("durable=false", "create another queue"),
+        ("max_length=1", "use 'max-length'"),
+        ("max-attempts=0", "-1 for no limit"),
+        ("dead-letter-queue=true", "name a queue"),
+        ("ordering-key=[payload]", "header:NAME"),
+        ("on-failure=syntax", "line 1"),
+    ] {
+        let error = b.change("jobs", pairs).unwrap_err();
+        assert!(error.contains(advice), "{error}");
+    }
+    for (name, value) in [("p", "256"), ("p", "high"), ("t", "-1"), ("t", "")] {
+        assert_eq!(b.offer(job("a").header(name, value)), "InvalidHeader");
+    }
+}
+
+#[test]
+fn a_redeclaration_may_repeat_any_value_that_the_queue_has_had() {
+    for name in ["message-ttl", "max-attempts"] {
+        for is_declared in [true, false] {
+            let (mut b, with) = (scripted(), |value: &str| format!("{name}={value}"));
+            if is_declared {
+                b.declare_jobs(&with("5"))
+            } else {
+                b.define_queue("jobs", &with("5"))
+            }
+            .unwrap();
+            b.change("jobs", &with("6")).unwrap();
+            b.change("jobs", &with("7 max-length=1")).unwrap();
+            b.restart(0);
+            let results = ["5", "6", "7", "8"].map(|it| b.declare_jobs(&with(it)).is_ok());
+            assert_eq!(results, [true, true, true, false]);
+            assert_eq!(
+                number(&mut b, "jobs", Setting::from_name(name).unwrap()),
+                (Some(7), Source::Queue)
+            );
+        }
+    }
+}
+
+#[test]
+fn a_ttl_reaches_the_type_fila_only_from_a_policy_for_it() {
+    let mut b = scripted();
+    b.h.create_plain("jobs");
+    b.define_queue("classic", "queue-type=classic").unwrap();
+    let ttls = |b: &mut Broker| {
+        ["jobs", "jobs.dlq", "classic"].map(|it| number(b, it, Setting::MessageTtl))
+    };
+    b.apply_policy((PolicyKind::Operator, ApplyTo::Queues), "", "message-ttl=1")
+        .unwrap();
+    b.apply_policy(ALL, "", "message-ttl=2").unwrap();
+    let (none, capped) = ((None, Source::Default), (Some(1), Source::OperatorPolicy));
+    assert_eq!(ttls(&mut b), [none, none, capped]);
+    b.apply_policy(FILA, "", "message-ttl=9").unwrap();
+    b.change("jobs", "message-ttl=5").unwrap();
+    assert_eq!(
+        ttls(&mut b),
+        [(Some(5), Source::Queue), (Some(9), Source::Policy), capped]
+    );
+}
+
+#[test]
+fn cluster_version_1_takes_only_what_every_node_can_store() {
+    let mut b = scripted();
+    b.h.engine.conditions().set_cluster_version(1);
+    let mut refused = vec![
+        b.declare_jobs("max-attempts=2"),
+        b.define_queue("q", "message-ttl=1"),
+    ];
+    b.declare_jobs("message-ttl=9").unwrap();
+    b.change("jobs", "visibility-timeout=9").unwrap();
+    b.define_queue("q", "max-attempts=2 on-failure=dlq ordering-key=k")
+        .unwrap();
+    b.change("q", "durability=fast on-enqueue=v1 max-attempts=null")
+        .unwrap();
+    refused.extend([
+        b.change("jobs", "max-attempts=2"),
+        b.change("q.dlq", "max-length=1"),
+        b.apply_policy(FILA, "", "max-length=1"),
+        b.apply_policy(ALL, "", "max-priority=1"),
+    ]);
+    for error in refused.into_iter().map(Result::unwrap_err) {
+        assert!(error.contains("cluster finalize"), "{error}");
+    }
+}
