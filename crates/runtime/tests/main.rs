@@ -4,3 +4,4 @@
 mod configuration;
 mod deployment;
 mod disk;
+mod queue_settings;

@@ -59,7 +59,8 @@ impl Reconfigurer<'_> {
         index
     }
 
-    /// Gives a queue these policies. `before` has its effective settings if its own have just changed.
+    /// Gives a queue these policies. `before` has its effective settings if its own have just
+    /// changed.
     fn set_policies(
         &mut self,
         cx: &mut Cx<'_>,

@@ -1,10 +1,7 @@
 //! The settings of queues ([ADR 17](../../../../docs/adr/0017-queue-settings.md)).
 //!
-//! ```text
-//!  arguments, Fila frames, HTTP ─► Changes ─► QueueDefinition (stored) ─┐
-//!                                     policies ─► PolicyValues ─────────┼─► Resolver ─► QueueSettings
-//!                                     the type's defaults ──────────────┘
-//! ```
+//! Requests change a stored [`QueueDefinition`]. A [`Resolver`] combines it with the queue's
+//! policies and defaults into the [`QueueSettings`] that the engine reads.
 
 mod conflicts;
 mod definition;

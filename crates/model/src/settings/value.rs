@@ -81,8 +81,8 @@ impl ValueType {
             Self::Choice(words) => format!("one of {}", words.join(", ")),
             Self::Queue => "true, false or the name of a queue".to_owned(),
             Self::Key { is_dedup } => format!(
-                "a string of 1 to {NAME_BYTES_MAX} bytes that names a header, or an array of 1 to {} \
-                 of header:NAME, attribute:NAME, fairness-key{}",
+                "a string of 1 to {NAME_BYTES_MAX} bytes that names a header, or an array of 1 \
+                 to {} of header:NAME, attribute:NAME, fairness-key{}",
                 Limits::default().key_parts_max,
                 if is_dedup {
                     ", idempotency-key, payload, headers"

@@ -459,10 +459,8 @@ impl Topology {
     /// The auto-delete exchanges that deleting a queue removes.
     pub fn cascade_of_queues(&self, queues: impl Iterator<Item = QueueId>) -> Vec<ExchangeId> {
         let mut lost = BTreeMap::new();
-        for (source, count) in queues
-            .filter_map(|it| self.sources.get(&Target::Queue(it)))
-            .flatten()
-        {
+        let sources = queues.filter_map(|it| self.sources.get(&Target::Queue(it)));
+        for (source, count) in sources.flatten() {
             *lost.entry(*source).or_default() += count;
         }
         self.cascade(lost, Vec::new())

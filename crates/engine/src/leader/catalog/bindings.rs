@@ -208,7 +208,8 @@ impl BindingAdmin<'_> {
         format!("queue '{name}' in vhost '{}'", vhost.map_or("", |it| it))
     }
 
-    /// Rejects bindings to another connection's exclusive queue, and those that a node cannot store.
+    /// Rejects bindings to another connection's exclusive queue, and those that a node cannot
+    /// store.
     fn check_access(&self, conn: ConnId, target: Target) -> Result<(), TopologyError> {
         let Target::Queue(id) = target else {
             return Ok(());

@@ -43,7 +43,8 @@ impl Transfer {
             let value = content.header(name.as_bytes())?;
             Some(String::from_utf8_lossy(&value).into_owned())
         };
-        // The key, priority and TTL that the source derived by its settings do not follow the message.
+        // The key, priority and TTL that the source derived by its settings do not follow the
+        // message.
         let (lane, settings) = (source.keys.at(found.lane), source.settings());
         let key = match settings.fairness_key.as_deref().and_then(header) {
             Some(derived) if *derived == *lane.name => header("x-fairness-key").unwrap_or_default(),

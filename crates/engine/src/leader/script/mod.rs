@@ -170,7 +170,8 @@ impl ScriptJobs<'_> {
             next.vhost()
         } else {
             let index = self.store.index_of(queue_id);
-            // Scripts from release 0.1.1 keep its only configuration, which is that of `fila.vhost`.
+            // Scripts from release 0.1.1 keep its only configuration, which is that of
+            // `fila.vhost`.
             let queue = index.map(|it| self.store.queue(it)).filter(|it| {
                 let own = it.own_settings();
                 !it.definition().is_legacy
