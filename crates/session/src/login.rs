@@ -209,6 +209,11 @@ pub trait Identity: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Whether the identity may install and remove the scripts of queues that it may configure.
+    fn may_set_scripts(&self) -> bool {
+        self.is_unrestricted()
+    }
+
     /// Whether the identity never expires. That holds for users, but not for all API keys.
     fn needs_no_renewal(&self) -> bool {
         false

@@ -98,6 +98,10 @@ impl<W: Awaited> Pending<W> {
         self.first.wrapping_add(offset) & !CONSUMER_BIT
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &W> {
+        self.entries.iter().flatten()
+    }
+
     pub(crate) fn remove(&mut self, token: u32) -> Option<W> {
         if token & CONSUMER_BIT != 0 {
             return None;

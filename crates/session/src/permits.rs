@@ -1,5 +1,6 @@
 //! Permission checks on exchanges and queues. Each error is the text to send to the peer.
 
+use tanda_model::settings::Setting;
 use tanda_model::{BindingSpec, Destination};
 use tanda_wire::amqp::Table;
 
@@ -91,7 +92,7 @@ impl Permits<'_> {
         Ok(())
     }
 
-    /// Checks a queue declaration, including forwarding to its dead-letter exchange. An empty name
+    /// Checks a queue declaration, including its scripts and its dead-letter target. An empty name
     /// means a server-named queue.
     ///
     /// # Errors
@@ -103,12 +104,49 @@ impl Permits<'_> {
             name
         };
         self.authorize(Permission::Configure, "queue", name)?;
-        if let Some(exchange) = text_argument(arguments, b"x-dead-letter-exchange") {
-            self.authorize(Permission::Read, "queue", name)?;
+        if has_script(arguments) {
+            self.authorize_scripts(name)?;
+        }
+        self.authorize_dead_letters([name], arguments)
+    }
+
+    /// Checks a change of the scripts of a queue that the identity may configure.
+    ///
+    /// # Errors
+    /// Access is denied.
+    pub fn authorize_scripts(&self, name: &str) -> Result<(), String> {
+        let Self { identity, vhost } = self;
+        if identity.may_set_scripts() {
+            return Ok(());
+        }
+        Err(format!(
+            "a script of queue '{name}' in vhost '{vhost}' needs the administrator tag, which user \
+             '{}' lacks",
+            identity.name()
+        ))
+    }
+
+    /// Checks forwarding from `queues` to the dead-letter exchange or queue that `arguments` name.
+    ///
+    /// # Errors
+    /// Access is denied.
+    pub fn authorize_dead_letters<'q>(
+        &self,
+        queues: impl IntoIterator<Item = &'q str>,
+        arguments: Table<'_>,
+    ) -> Result<(), String> {
+        let exchange = text_argument(arguments, b"x-dead-letter-exchange");
+        let target = text_argument(arguments, b"x-dead-letter-queue");
+        if exchange.is_some() || target.is_some() {
+            for name in queues {
+                self.authorize(Permission::Read, "queue", name)?;
+            }
+        }
+        if let Some(exchange) = exchange {
             let key = text_argument(arguments, b"x-dead-letter-routing-key");
             self.authorize_forwarding(&exchange, key.as_deref())?;
         }
-        Ok(())
+        target.map_or(Ok(()), |name| self.authorize_forwarding("", Some(&name)))
     }
 
     /// Checks forwarding to an exchange, with `key` or the messages' own keys. On the default
@@ -181,6 +219,12 @@ impl Permits<'_> {
         let key = String::from_utf8_lossy(key);
         self.authorize_key(Permission::Write, &exchange, &key)
     }
+}
+
+/// Whether the arguments of a queue have a script.
+pub(crate) fn has_script(arguments: Table<'_>) -> bool {
+    let mut entries = arguments.iter().map_while(Result::ok);
+    entries.any(|it| Setting::from_argument(it.key.as_bytes()).is_some_and(Setting::is_script))
 }
 
 /// A string argument. The engine rejects other types.

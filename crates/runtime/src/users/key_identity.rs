@@ -60,6 +60,10 @@ impl Identity for KeyIdentity {
         self.key.is_superadmin
     }
 
+    fn may_set_scripts(&self) -> bool {
+        true
+    }
+
     fn subject(&self) -> Option<Subject> {
         Some(Subject::Key(self.key.id))
     }

@@ -21,6 +21,7 @@
 //! - Before `welcome` every error is fatal.
 //! - The peer's `close` is answered after all earlier requests.
 //! - A request or `ping` waits for the results of earlier publishes without confirms.
+//! - Every frame waits for the reply to an earlier declaration with a script.
 //! - A second `hello` or a server-only op is a non-fatal 503.
 //! - A `publish` with an out-of-sequence `seq` is a fatal 503, because the two sides would count
 //!   differently. A malformed one is nacked with 502 if its `seq` is readable, and gets an `error`

@@ -47,6 +47,8 @@ pub(crate) struct Open {
     pub(super) written: Option<WritableExchange>,
     /// The peer was asked to pause publishing.
     pub(super) is_paused: bool,
+    /// A declaration with a script may be unanswered.
+    pub(super) awaits_script_check: bool,
     /// The input contains the peer's `close`.
     pub(super) is_leaving: bool,
 }

@@ -27,6 +27,8 @@ pub(crate) enum Blocker {
     Unsubscribe,
     /// The results of earlier publishes without confirms.
     Publishes,
+    /// A declaration with a script, whose queue exists only once the script is checked.
+    ScriptCheck,
 }
 
 impl Protocol for Fire {
@@ -171,6 +173,10 @@ impl OpenState<Fire> for Open {
         match blocker {
             Blocker::Unsubscribe => self.subs.are_ending(),
             Blocker::Publishes => link.pending.delays_requests(),
+            Blocker::ScriptCheck => link
+                .pending
+                .iter()
+                .any(|it| matches!(it, Waiting::Call(_, Call::DeclareQueue))),
         }
     }
 
@@ -192,6 +198,12 @@ fn read_frames(open: &mut Open, link: &mut Link, input: &[u8], at: &mut usize) -
             Ok(None) => return Transition::Stall(Stall::None),
             Err(fault) => return Transition::Close(CloseReason::Aborted(fault)),
         };
+        if open.awaits_script_check {
+            if open.is_blocked_by(link, Blocker::ScriptCheck) {
+                return Transition::Stall(Stall::Engine(Blocker::ScriptCheck));
+            }
+            open.awaits_script_check = false;
+        }
         if frame.op == Op::Publish && open.must_pause(rest, link.frame_max) {
             return Transition::Stall(Stall::Alarm);
         }

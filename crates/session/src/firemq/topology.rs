@@ -4,6 +4,7 @@ use bytes::Bytes;
 use tanda_model::{
     AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeKind, ExchangeSpec,
 };
+use tanda_wire::amqp::Table;
 use tanda_wire::firemq::RawMap;
 use tanda_wire::firemq::topology::{
     Bind, DeclareExchange, DeclareQueue as Declare, DeleteExchange, DeleteQueue, PurgeQueue, Unbind,
@@ -17,6 +18,7 @@ use super::open::Open;
 use super::pending::{Call, Waiting};
 use crate::amqp_family::{AmqpFamily, topology};
 use crate::login::Permission;
+use crate::permits::has_script;
 
 /// AMQP's limit for exchange and queue names, routing keys and consumer tags, in bytes.
 pub(super) const NAME_BYTES_MAX: usize = 255;
@@ -87,6 +89,7 @@ impl Open {
             args,
             creator: link.access.identity.subject(),
         };
+        self.awaits_script_check = Table::new(&spec.args).is_ok_and(has_script);
         let request = topology::declare_queue(link, spec)?;
         self.call(link, declare.rid, Call::DeclareQueue, request);
         Ok(())

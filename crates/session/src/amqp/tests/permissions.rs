@@ -327,3 +327,29 @@ fn cc_and_bcc_keys_are_authorized_like_the_routing_key() {
         peer.expect_channel_close(1, 403, text, (60, 40));
     }
 }
+
+#[test]
+fn a_script_and_a_dead_letter_queue_need_more_than_configure() {
+    for (argument, reason) in [
+        ("x-on-enqueue", "administrator tag"),
+        ("x-on-failure", "administrator tag"),
+        ("x-dead-letter-queue", "write access to exchange"),
+    ] {
+        let arguments = table(&[(argument, Value::text("text"))]);
+        let mut peer = peer_of(RecordingIdentity {
+            may: vec![(Permission::Configure, "q"), (Permission::Read, "q")],
+            ..RecordingIdentity::default()
+        });
+        peer.say(
+            1,
+            queue::Declare {
+                queue: short("q"),
+                arguments: Table::new(&arguments).unwrap(),
+                ..queue::Declare::default()
+            },
+        );
+        let lines = peer.lines();
+        assert!(lines[0].contains(reason), "{lines:?}");
+        assert!(peer.requests().is_empty());
+    }
+}

@@ -374,3 +374,22 @@ fn no_wait_suppresses_replies_but_not_errors() {
     let text = "PRECONDITION_FAILED - inequivalent arg";
     peer.expect_channel_close(1, 406, text, (50, 10));
 }
+
+/// A queue with a script exists only once the script is checked.
+#[test]
+fn a_publish_waits_for_a_no_wait_declaration() {
+    let mut peer = Peer::open();
+    peer.say(
+        1,
+        queue::Declare {
+            queue: short("q"),
+            no_wait: true,
+            ..queue::Declare::default()
+        },
+    );
+    let (token, _) = peer.asked();
+    peer.send(&super::plain(1, "q", b"x"));
+    assert!(peer.requests().is_empty());
+    peer.admin(token, declared("q", 0, 0));
+    assert_eq!(peer.requests().len(), 1);
+}

@@ -455,3 +455,25 @@ fn a_rid_that_is_left_out_is_0_and_not_repeated() {
     peer.admin(token, AdminReply::QueuePurged(Ok(0)));
     assert_eq!(peer.lines(), ["ok"]);
 }
+
+#[test]
+fn a_publish_waits_only_for_a_declaration_with_a_script() {
+    for (argument, waits) in [
+        ("x-on-enqueue", true),
+        ("x-on-failure", true),
+        ("x-other", false),
+    ] {
+        let (mut peer, args) = (Peer::open(), map(&[(argument, Value::Str("script"))]));
+        peer.say(&DeclareQueue {
+            rid: 1,
+            name: "q",
+            args: RawMap::decode(&args).unwrap(),
+            ..DeclareQueue::default()
+        });
+        let (token, _) = peer.asked();
+        peer.send(&message(1, "q", b"x"));
+        assert_eq!(peer.requests().is_empty(), waits);
+        peer.admin(token, declared("q", 0, 0));
+        assert_eq!(peer.requests().is_empty(), !waits);
+    }
+}
