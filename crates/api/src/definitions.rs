@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::{
     Error,
@@ -45,6 +45,12 @@ pub struct Export {
     /// The operator policies, and the limits of virtual hosts.
     pub parameters: Vec<Parameter>,
     pub policies: Vec<Policy>,
+    /// Policies with `fila_queues` or another queue setting. RabbitMQ ignores this list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tanda_policies: Vec<Policy>,
+    /// Operator policies with `fila_queues`. RabbitMQ ignores this list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tanda_operator_policies: Vec<Policy>,
     pub exchanges: Vec<Exchange>,
     pub queues: Vec<Queue>,
     pub bindings: Vec<Binding>,
@@ -67,7 +73,8 @@ pub struct User {
     pub limits: BTreeMap<String, i64>,
 }
 
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+/// RabbitMQ ignores the fields after `arguments`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Queue {
     pub name: String,
     /// Absent in the definitions of one virtual host.
@@ -75,10 +82,20 @@ pub struct Queue {
     pub vhost: Option<String>,
     pub durable: bool,
     pub auto_delete: bool,
+    /// As they were declared.
     pub arguments: Value,
-    /// Only for a queue that was created over Fila or Amaquet. RabbitMQ ignores this field.
+    /// For a queue of the type `fila` whose settings Fila's `CreateQueue` can express.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fila: Option<FilaSettings>,
+    /// The settings that differ from what the fields above give; `null` restores a default.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub settings: Map<String, Value>,
+    /// The own settings of the automatic dead-letter queue.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub dead_letter_queue_settings: Map<String, Value>,
+    /// The queue is an automatic dead-letter queue, and is listed because it has bindings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
 }
 
 /// The settings of a Fila queue, named as in [`crate::queue::Config`]. An absent field or a zero

@@ -62,6 +62,7 @@ pub mod rates;
 pub mod redrive;
 pub mod routing;
 pub mod session;
+pub mod settings;
 pub mod store;
 #[cfg(test)]
 mod tests;

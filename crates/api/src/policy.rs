@@ -14,7 +14,7 @@ pub struct Policy {
     pub name: String,
     /// A regular expression, which may match anywhere in a name.
     pub pattern: String,
-    /// `all`, `queues`, `classic_queues`, `quorum_queues`, `streams` or `exchanges`.
+    /// `all`, `queues`, `classic_queues`, `quorum_queues`, `fila_queues`, `streams` or `exchanges`.
     #[serde(rename = "apply-to")]
     pub apply_to: String,
     /// Of the policies that match, only the one with the highest priority applies.
@@ -92,8 +92,10 @@ pub struct Loss {
     pub messages: u64,
     /// False if the loss depends on later events, such as messages that stay unconsumed.
     pub immediate: bool,
-    /// The exchange that would receive the messages; `null` if they would be discarded.
+    /// The exchange that would receive the messages.
     pub dead_letter_exchange: Option<String>,
+    /// The queue that would receive them. If both are `null`, the messages would be discarded.
+    pub dead_letter_queue: Option<String>,
     /// The queue's policy after the change.
     pub policy: Option<String>,
     pub operator_policy: Option<String>,

@@ -34,4 +34,10 @@ pub struct Access {
     pub read: bool,
     /// May publish to a queue of this name through the default exchange.
     pub publish_to_queue: bool,
+    /// May install and remove the scripts of a queue of this name.
+    #[serde(default)]
+    pub scripts: bool,
+    /// The name is that of an automatic dead-letter queue, which refuses a publish and a delete.
+    #[serde(default)]
+    pub automatic_dead_letter_queue: bool,
 }

@@ -7,3 +7,4 @@ pub mod definitions;
 mod explain;
 pub mod http;
 mod listing;
+mod settings;

@@ -80,7 +80,8 @@ pub fn node(config: &Config, log_id: u128) -> NodeConfig {
     node
 }
 
-fn defaults(config: &Config) -> Defaults {
+/// The configured defaults of queue settings.
+pub fn defaults(config: &Config) -> Defaults {
     Defaults {
         lease_ms: ms(config.queue_visibility_timeout),
         dedup_window_ms: ms(config.queue_dedup_window),

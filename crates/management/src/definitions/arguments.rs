@@ -101,7 +101,7 @@ fn plain(scalar: &Json) -> Value<'_> {
 }
 
 /// Some generators write every number as a float: `60000.0`.
-pub(super) fn whole_floats_to_integers(value: &mut Json) {
+pub(crate) fn whole_floats_to_integers(value: &mut Json) {
     match value {
         Json::Array(items) => items.iter_mut().for_each(whole_floats_to_integers),
         Json::Object(fields) => fields.values_mut().for_each(whole_floats_to_integers),
@@ -142,7 +142,7 @@ fn text(bytes: LongStr<'_>) -> Json {
     json!(String::from_utf8_lossy(bytes.as_bytes()))
 }
 
-fn json_of(value: &Value<'_>) -> Json {
+pub(crate) fn json_of(value: &Value<'_>) -> Json {
     match value {
         Value::Bool(is) => json!(is),
         Value::I8(n) => json!(n),

@@ -7,17 +7,17 @@ use std::{
 
 use tanda_api::definitions::{Export, Queue, User, Vhost};
 use tanda_engine::{
-    Destination, PolicyKind, QueueInfo, QueueKind, QueueOrigin, Subject, VhostId, VhostInfo,
-    VhostMetadata, admin_call,
+    Defaults, Destination, PolicyKind, QueueInfo, QueueOrigin, Subject, VhostInfo, VhostMetadata,
     manage::{policy::ListVhostMetadata, quotas::ListQuotas},
+    settings::SETTINGS_VERSION,
 };
 use tanda_runtime::{
     client::{ClientError, LocalClient},
     users::{Principals, password},
 };
 
-use super::{RABBITMQ_VERSION, arguments, fila, global, limits, metadata, policy};
-use crate::listing;
+use super::{RABBITMQ_VERSION, global, limits, metadata, policy, queue::export::QueueExport};
+use crate::{listing, settings};
 
 /// Exports the whole broker, with password hashes, in the format that [`super::read()`] reads.
 ///
@@ -26,11 +26,12 @@ use crate::listing;
 pub(crate) async fn export(
     client: &LocalClient,
     newest: &Principals,
+    defaults: &Defaults,
 ) -> Result<Export, ClientError> {
     let mut document = empty();
     let mut vhosts = Vec::new();
     for (vhost, metadata) in client.ask(ListVhostMetadata {}).await? {
-        add_vhost(client, &vhost, &metadata, &mut document).await?;
+        add_vhost(client, &vhost, &metadata, defaults, &mut document).await?;
         let (name, metadata) = (vhost.name, metadata::to_json(&metadata));
         vhosts.push(Vhost { name, metadata });
     }
@@ -60,6 +61,7 @@ pub(crate) async fn export(
 pub(crate) async fn export_vhost(
     client: &LocalClient,
     vhost: &VhostInfo,
+    defaults: &Defaults,
 ) -> Result<Export, ClientError> {
     let mut all = client.ask(ListVhostMetadata {}).await?.into_iter();
     let metadata = all.find(|(it, _)| it.id == vhost.id);
@@ -69,7 +71,7 @@ pub(crate) async fn export_vhost(
         original_vhost_name: Some(vhost.name.clone()),
         ..empty()
     };
-    add_vhost(client, vhost, &metadata, &mut document).await?;
+    add_vhost(client, vhost, &metadata, defaults, &mut document).await?;
     Ok(document)
 }
 
@@ -89,13 +91,17 @@ async fn add_vhost(
     client: &LocalClient,
     vhost: &VhostInfo,
     metadata: &VhostMetadata,
+    defaults: &Defaults,
     document: &mut Export,
 ) -> Result<(), ClientError> {
     let is_single_vhost = document.original_vhost_name.is_some();
     let name = (!is_single_vhost).then_some(vhost.name.as_str());
     for it in policy::store::list(&mut client.clone(), vhost.id).await? {
         let json = policy::to_json(name, &it);
+        let is_tandas = it.policy.needs_settings_version();
         match it.kind {
+            PolicyKind::Regular if is_tandas => document.tanda_policies.push(json),
+            PolicyKind::Operator if is_tandas => document.tanda_operator_policies.push(json),
             PolicyKind::Regular => document.policies.push(json),
             PolicyKind::Operator => document.parameters.push(policy::to_parameter(json)),
         }
@@ -115,65 +121,66 @@ async fn add_vhost(
             ends.insert(Destination::Exchange(it.name));
         }
     }
+    let mut bindings = listing::bindings(client, vhost.id).await?;
+    bindings.retain(|it| {
+        !it.source.is_empty() && ends.contains(&Destination::Exchange(it.source.clone()))
+    });
+    let bound: BTreeSet<_> = bindings.iter().map(|it| &it.destination).collect();
     for it in listing::queues(client, vhost.id).await? {
-        if it.durable && !it.exclusive {
-            document
-                .queues
-                .extend(queue(client, vhost.id, name, metadata, &it).await?);
-            ends.insert(Destination::Queue(it.name));
+        let end = Destination::Queue(it.name.clone());
+        // RabbitMQ needs an entry for the destination of each binding.
+        let is_needed = it.origin != QueueOrigin::DeadLetters || bound.contains(&end);
+        if it.durable
+            && !it.exclusive
+            && is_needed
+            && let Some(entry) = queue(client, vhost, metadata, defaults, &it).await?
+        {
+            document.queues.push(Queue {
+                name: it.name,
+                vhost: name.map(str::to_owned),
+                ..entry
+            });
+            ends.insert(end);
         }
     }
-    for it in listing::bindings(client, vhost.id).await? {
-        let source = Destination::Exchange(it.source.clone());
-        let is_default = it.source.is_empty();
-        if !is_default && ends.contains(&source) && ends.contains(&it.destination) {
-            document.bindings.push(listing::binding_json(name, &it));
-        }
-    }
+    let bindings = bindings.iter().filter(|it| ends.contains(&it.destination));
+    document
+        .bindings
+        .extend(bindings.map(|it| listing::binding_json(name, it)));
     Ok(())
 }
 
-/// A queue's entry. A dead-letter queue has none, because it is created with its parent.
+/// `None` if the queue has just been deleted.
 async fn queue(
     client: &LocalClient,
-    vhost: VhostId,
-    vhost_name: Option<&str>,
+    vhost: &VhostInfo,
     metadata: &VhostMetadata,
+    defaults: &Defaults,
     it: &QueueInfo,
 ) -> Result<Option<Queue>, ClientError> {
-    let fila = match it.origin {
-        QueueOrigin::Declared => None,
-        QueueOrigin::DeadLetters => return Ok(None),
-        QueueOrigin::Created => {
-            let name = it.name.clone();
-            let Ok(details) = client.ask(admin_call::InspectQueue { vhost, name }).await? else {
-                return Ok(None);
-            };
-            Some(fila::export(
-                details.own_config.as_deref().unwrap_or(&details.config),
-            ))
-        }
-    };
-    let mut arguments = arguments::decode(&it.args);
-    // Without the argument, an import would give the queue the default type of its virtual host.
-    let needs_type = it.kind != QueueKind::Classic || metadata.default_queue_type.is_some();
-    if needs_type
-        && fila.is_none()
-        && let Some(arguments) = arguments.as_object_mut()
-    {
-        arguments.insert(
-            "x-queue-type".to_owned(),
-            metadata::kind_name(it.kind).into(),
-        );
+    if it.origin == QueueOrigin::DeadLetters {
+        return Ok(Some(Queue {
+            durable: true,
+            arguments: serde_json::json!({}),
+            automatic: true,
+            ..Queue::default()
+        }));
     }
-    Ok(Some(Queue {
-        name: it.name.clone(),
-        vhost: vhost_name.map(str::to_owned),
-        durable: it.durable,
-        auto_delete: it.auto_delete,
-        arguments,
-        fila,
-    }))
+    let Some(own) = &settings::definition(&mut client.clone(), vhost.id, &it.name).await? else {
+        return Ok(None);
+    };
+    let needs_type = metadata.default_queue_type.is_some();
+    let mut entry = QueueExport {
+        own,
+        defaults,
+        needs_type,
+    }
+    .entry();
+    // Such a cluster must be able to import its own export.
+    if client.cluster_version() < SETTINGS_VERSION {
+        entry.settings.clear();
+    }
+    Ok(Some(entry))
 }
 
 async fn users(client: &LocalClient, newest: &Principals) -> Result<Vec<User>, ClientError> {

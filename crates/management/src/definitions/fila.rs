@@ -4,8 +4,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tanda_api::{definitions::FilaSettings, queue};
 use tanda_engine::{
-    Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey, Ordering,
-    Overflow, QueueConfig, QueueSpec, ScriptFailure,
+    Backoff, Defaults, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey,
+    Ordering, Overflow, QueueSpec, ScriptFailure,
+    settings::{QueueDefinition, QueueType, Resolver},
 };
 
 use super::arguments::whole_floats_to_integers;
@@ -26,7 +27,7 @@ impl FilaQueue {
         }
         whole_floats_to_integers(&mut given);
         let settings = FilaSettings::deserialize(&given).map_err(|it| format!("fila: {it}"))?;
-        // Most settings cannot be changed later, so a misspelled one must not create the queue.
+        // An import changes no existing queue, so a misspelled setting must not create one.
         if let Some(path) = difference("fila", &given, &json!(settings)) {
             return Err(format!("{path} is not a setting; correct or remove it"));
         }
@@ -35,9 +36,10 @@ impl FilaQueue {
     }
 
     /// Checks that the existing queue of this name has the given settings.
-    pub(super) fn check_same(&self, current: &QueueConfig) -> Result<(), String> {
-        if current.amqp.is_some() {
-            return Err("a queue of this name was declared over AMQP or FireMQ".to_owned());
+    pub(super) fn check_same(&self, current: &QueueDefinition) -> Result<(), String> {
+        if current.queue_type != QueueType::Fila {
+            let name = current.queue_type.name();
+            return Err(format!("a queue of this name has the type {name}"));
         }
         difference("fila", &self.given, &json!(export(current))).map_or(Ok(()), |path| {
             Err(format!(
@@ -48,8 +50,13 @@ impl FilaQueue {
     }
 }
 
-pub(super) fn export(config: &QueueConfig) -> FilaSettings {
-    let it = queue_config(config);
+pub(super) fn export(own: &QueueDefinition) -> FilaSettings {
+    // A queue of this type holds a copy of every configured default.
+    let defaults = Defaults::default();
+    let mut config = own.to_config(&own.resolve(&defaults));
+    // The ordering of the stored messages may be a policy's, or an earlier one.
+    config.ordering = Resolver::new(own, None, &defaults).ordering();
+    let it = queue_config(&config);
     FilaSettings {
         visibility_timeout_ms: it.visibility_timeout_ms,
         ordering: Some(it.ordering),
@@ -83,7 +90,7 @@ fn difference(path: &str, given: &Value, other: &Value) -> Option<String> {
     }
 }
 
-fn spec(name: String, it: FilaSettings) -> Result<QueueSpec, String> {
+pub(super) fn spec(name: String, it: FilaSettings) -> Result<QueueSpec, String> {
     Ok(QueueSpec {
         name,
         lease_ms: it.visibility_timeout_ms,

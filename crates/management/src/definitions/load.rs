@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use tanda_engine::{
-    AdminCall, BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions,
-    NewVhostPermissions, PermissionError, QueueSpec, Resource, Subject, TopologyError, VhostId,
-    admin_call,
+    AdminCall, BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewVhostPermissions,
+    PermissionError, Resource, Subject, TopologyError, VhostId, admin_call,
     manage::{
         policy::{ListVhostMetadata, PolicyEntry, SetVhostMetadata},
         quotas::ChangeQuota,
@@ -15,12 +14,13 @@ use tanda_runtime::client::ClientError;
 
 use super::{
     Broker, Definitions, FailedEntries, InVhost, Item, Queue, ReadUser,
-    fila::FilaQueue,
     metadata::MetadataChange,
     policy::{
         import::{Origin, PolicyImport},
+        scope::Scope,
         store,
     },
+    queue::import::QueueImport,
     refusal::{Outcome, Refusal},
     report::{Report, quote},
     routes::BrokenRoutes,
@@ -277,55 +277,27 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn queues(&mut self, items: Vec<Item<InVhost<Queue>>>) -> Result<(), ClientError> {
+    async fn queues(&mut self, mut items: Vec<Item<InVhost<Queue>>>) -> Result<(), ClientError> {
+        items.sort_by_key(|it| it.value.1.is_automatic());
         for Item { label, value } in items {
-            let name = match &value.1 {
-                Queue::Declared(it) => it.name.clone(),
-                Queue::Fila(it) => it.spec.name.clone(),
-            };
-            let outcome = match (self.vhosts.get(&value.0), value.1) {
-                (None, _) => Err(PermissionError::VhostNotFound.into()),
-                (Some(&vhost), Queue::Fila(queue)) => self.fila_queue(vhost, &queue).await?,
-                (Some(&vhost), Queue::Declared(it)) => {
-                    let spec = DeclareQueue { vhost, ..it };
-                    self.change(admin_call::DeclareQueue { spec }).await?
+            let (target, queue) = (&mut *self.target, &value.1);
+            let outcome = match self.vhosts.get(&value.0) {
+                None => Err(PermissionError::VhostNotFound.into()),
+                Some(&vhost) => {
+                    QueueImport {
+                        target,
+                        vhost,
+                        queue,
+                    }
+                    .run()
+                    .await?
                 }
             };
             if !self.record("queues", &label, outcome) {
-                self.routes.add((value.0, Destination::Queue(name)));
+                self.routes.add((value.0, Destination::Queue(value.1.name)));
             }
         }
         Ok(())
-    }
-
-    async fn fila_queue(&mut self, vhost: VhostId, it: &FilaQueue) -> Result<Outcome, ClientError> {
-        if let Some(outcome) = self.compare_queue(vhost, it).await? {
-            return Ok(outcome);
-        }
-        let spec = QueueSpec {
-            vhost,
-            ..it.spec.clone()
-        };
-        let created = self.change(admin_call::CreateQueue { spec }).await?;
-        if created.is_ok() {
-            return Ok(created);
-        }
-        // Another node may just have created the queue from the same file.
-        Ok(self.compare_queue(vhost, it).await?.unwrap_or(created))
-    }
-
-    /// `None` if the queue does not exist.
-    async fn compare_queue(
-        &mut self,
-        vhost: VhostId,
-        it: &FilaQueue,
-    ) -> Result<Option<Outcome>, ClientError> {
-        let name = it.spec.name.clone();
-        let found = self.target.ask(admin_call::InspectQueue { vhost, name });
-        Ok(found.await?.ok().map(|current| {
-            let own = current.own_config.as_deref().unwrap_or(&current.config);
-            it.check_same(own).map_err(Refusal::Invalid)
-        }))
     }
 
     async fn policies(
@@ -336,18 +308,23 @@ impl<T: Target> Import<'_, T> {
         let mut by_vhost = BTreeMap::<_, Vec<_>>::new();
         for Item { label, value } in items {
             let (vhost, value) = value;
-            match self.vhosts.get(&vhost) {
-                Some(id) => by_vhost
-                    .entry((vhost, *id))
+            let Some(&id) = self.vhosts.get(&vhost) else {
+                self.record(
+                    "policies",
+                    &label,
+                    Err(PermissionError::VhostNotFound.into()),
+                );
+                continue;
+            };
+            if let Err(problem) = store::check(self.target, id, &value).await? {
+                self.report.refused.add(&label, problem);
+                let value = (Some(vhost), Scope::of(&value));
+                self.failed.policies.push(Item { label, value });
+            } else {
+                by_vhost
+                    .entry((vhost, id))
                     .or_default()
-                    .push(Item { label, value }),
-                None => {
-                    _ = self.record(
-                        "policies",
-                        &label,
-                        Err(PermissionError::VhostNotFound.into()),
-                    )
-                }
+                    .push(Item { label, value });
             }
         }
         for ((vhost, id), items) in by_vhost {

@@ -5,7 +5,7 @@
 //! the same document can be loaded again. A bad entry fails with those that are unsafe without it,
 //! and everything that is not applied is named in the `Report`.
 
-mod arguments;
+pub(crate) mod arguments;
 mod configured;
 mod document;
 mod dry_run;
@@ -18,6 +18,7 @@ pub(crate) mod limits;
 mod load;
 pub(crate) mod metadata;
 pub(crate) mod policy;
+mod queue;
 mod read;
 mod refusal;
 mod report;
@@ -36,23 +37,24 @@ pub use file::load_file;
 pub use file::{DefinitionsCheck, check_definitions};
 pub(crate) use load::load;
 pub(crate) use read::read;
+pub(crate) use refusal::Refusal;
 pub(crate) use report::Report;
+pub(crate) use target::Admin;
 pub use target::Broker;
 
 use std::collections::BTreeSet;
 
 use tanda_engine::{
-    BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions, NewUser,
-    NewVhostPermissions,
+    BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
     manage::{
         policy::{PolicyEntry, SetParameter},
         quotas::ChangeQuota,
     },
 };
 
-use fila::FilaQueue;
 use metadata::MetadataChange;
 use policy::{import::Origin, scope::Scope};
+use queue::Queue;
 
 /// The version of RabbitMQ whose formats Tanda follows.
 pub(crate) const RABBITMQ_VERSION: &str = "4.1.0";
@@ -85,13 +87,6 @@ struct Item<T> {
 
 /// An object with the name of its virtual host, whose id is not known yet.
 type InVhost<T> = (String, T);
-
-/// A queue entry.
-#[derive(Debug)]
-enum Queue {
-    Declared(DeclareQueue),
-    Fila(Box<FilaQueue>),
-}
 
 /// A user entry.
 #[derive(Debug)]

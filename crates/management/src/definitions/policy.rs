@@ -4,7 +4,7 @@ pub(super) mod import;
 mod loss;
 pub(crate) mod preview;
 pub(super) mod reach;
-pub(super) mod scope;
+pub(crate) mod scope;
 pub(crate) mod store;
 
 use serde_json::{Value, json};

@@ -67,9 +67,15 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
         .policies
         .extend(reader.list("parameters", objects::parameter));
     definitions.global_parameters = reader.list("global_parameters", objects::global_parameter);
-    let operator = |it: &mut Entry| objects::policy(it, PolicyKind::Operator);
-    let listed = reader.list("operator_policies", operator);
-    definitions.policies.extend(listed);
+    for (list, kind) in [
+        ("operator_policies", PolicyKind::Operator),
+        ("tanda_policies", PolicyKind::Regular),
+        ("tanda_operator_policies", PolicyKind::Operator),
+    ] {
+        definitions
+            .policies
+            .extend(reader.list(list, |it| objects::policy(it, kind)));
+    }
     definitions.vhosts.extend(reader.own_vhost());
     reader.other_keys()?;
     Ok(Definitions {
@@ -154,6 +160,7 @@ impl Reader<'_> {
             .or_else(|| entry.peek("vhost"))
             .is_some();
         let vhost = entry.text_or("vhost", "/").ok().filter(|_| is_known);
+        let list = list.strip_prefix("tanda_").unwrap_or(list);
         let object = match list {
             "exchanges" => entry.text("name").map(Destination::Exchange),
             "bindings" => entry.text("source").map(Destination::Exchange),

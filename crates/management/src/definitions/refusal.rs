@@ -1,13 +1,17 @@
 //! The engine's errors as the reasons in an import's report.
 
-use tanda_engine::{CreateQueueError, PermissionError, PutUserError, TopologyCode, TopologyError};
+use tanda_engine::{
+    CreateQueueError, PermissionError, PutUserError, TopologyCode, TopologyError, UpdateQueueError,
+};
+
+use crate::settings::NO_SCRIPT_HOST;
 
 const STORAGE: &str = "the broker is out of memory or storage";
 
 pub(super) type Outcome = Result<(), Refusal>;
 
 /// Why the engine refused an entry.
-pub(super) enum Refusal {
+pub(crate) enum Refusal {
     /// The entry refers to an object that does not exist.
     Missing(String),
     Invalid(String),
@@ -61,12 +65,25 @@ impl From<CreateQueueError> for Refusal {
             CreateQueueError::InvalidSetting { problem, .. }
             | CreateQueueError::LowMemory { problem }
             | CreateQueueError::ScriptRefused { problem } => problem,
-            CreateQueueError::ScriptsUnsupported => "this broker runs no scripts".to_owned(),
+            CreateQueueError::ScriptsUnsupported => NO_SCRIPT_HOST.to_owned(),
             CreateQueueError::TooManyQueues { max } => {
                 format!("limits.queues_max ({max}) is reached")
             }
             CreateQueueError::OverQuota(error) => error.to_string(),
             CreateQueueError::Storage => STORAGE.to_owned(),
         })
+    }
+}
+
+impl From<UpdateQueueError> for Refusal {
+    fn from(error: UpdateQueueError) -> Self {
+        match error {
+            UpdateQueueError::NotFound => Self::Missing("there is no such queue".to_owned()),
+            UpdateQueueError::InvalidSetting { problem, .. }
+            | UpdateQueueError::ScriptRefused { problem } => Self::Invalid(problem),
+            UpdateQueueError::ReservedName => CreateQueueError::ReservedName.into(),
+            UpdateQueueError::ScriptsUnsupported => CreateQueueError::ScriptsUnsupported.into(),
+            UpdateQueueError::Storage => CreateQueueError::Storage.into(),
+        }
     }
 }

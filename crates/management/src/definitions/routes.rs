@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use tanda_engine::Destination;
 
-use super::{Definitions, InVhost, Queue, arguments};
+use super::{Definitions, InVhost, arguments};
 
 /// The exchanges and queues that would not receive or route messages as the document describes.
 #[derive(Debug, Default)]
@@ -40,14 +40,14 @@ impl BrokenRoutes {
             }
         }
         for (vhost, queue) in definitions.queues.iter().map(|it| &it.value) {
-            if let Queue::Declared(it) = queue
-                && let Some(to) = dead_letter_destination(&it.args, "x-")
-            {
+            for (name, arguments) in queue.arguments() {
+                let targets =
+                    dead_letter_destinations(&arguments, "x-").map(|to| (name.clone(), to));
                 routes
                     .declared
                     .entry(vhost.clone())
                     .or_default()
-                    .push((it.name.clone(), to));
+                    .extend(targets);
             }
         }
         for object in &definitions.failed.topology {
@@ -68,7 +68,7 @@ impl BrokenRoutes {
 
     /// Whether a policy with this definition dead-letters to a broken route.
     pub(super) fn affects(&self, vhost: &str, definition: &Bytes) -> bool {
-        dead_letter_destination(definition, "").is_some_and(|to| self.is_broken(vhost, to))
+        dead_letter_destinations(definition, "").any(|to| self.is_broken(vhost, to))
     }
 
     /// The document's queues whose arguments dead-letter to a broken route.
@@ -84,13 +84,16 @@ impl BrokenRoutes {
     }
 }
 
-fn dead_letter_destination(table: &Bytes, prefix: &str) -> Option<Destination> {
+fn dead_letter_destinations(table: &[u8], prefix: &str) -> impl Iterator<Item = Destination> {
     let table = arguments::decode(table);
-    let exchange = text(&table, &format!("{prefix}dead-letter-exchange"))?;
-    if exchange.is_empty() {
-        return text(&table, &format!("{prefix}dead-letter-routing-key")).map(Destination::Queue);
-    }
-    Some(Destination::Exchange(exchange))
+    let setting = |name| text(&table, &format!("{prefix}dead-letter-{name}"));
+    let routed = match setting("exchange") {
+        Some(name) if name.is_empty() => setting("routing-key").map(Destination::Queue),
+        name => name.map(Destination::Exchange),
+    };
+    routed
+        .into_iter()
+        .chain(setting("queue").map(Destination::Queue))
 }
 
 fn text(table: &Value, key: &str) -> Option<String> {

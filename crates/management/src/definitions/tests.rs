@@ -1,4 +1,5 @@
 mod policies;
+mod settings;
 
 use serde_json::{Value, json};
 use tanda_engine::EngineConfig;
@@ -359,7 +360,7 @@ fn an_existing_queue_must_have_the_fila_settings_that_are_given() {
         {"name": "amqp"}, queue("amqp", json!({})),
     ]});
     let report = import_into(&mut broker, &document, None);
-    let expected = ["fila.retry.max_attempts differs", "declared over AMQP"];
+    let expected = ["fila.retry.max_attempts differs", "has the type classic"];
     assert_says(&report.refused.lines(), &expected);
 }
 

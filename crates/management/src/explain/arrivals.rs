@@ -1,16 +1,14 @@
-//! Findings about messages that do not enter the queue, or enter it unclassified.
+//! Findings about messages that do not enter the queue, or are parked in it.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
 use tanda_engine::{
     Overflow, ReachedLimit,
     manage::routing::{RecentKey, UnroutableAt},
+    settings::Setting,
 };
 use tanda_text::{counted, durations::rough, utc};
 
-use super::{
-    Draft, Facts,
-    text::{command, quoted},
-};
+use super::{Draft, Facts, dead_letters::Target, text::quoted};
 
 /// Unroutable messages older than this are no longer a warning.
 const RECENT_MS: u64 = 10 * 60_000;
@@ -58,15 +56,28 @@ fn alarm(resource: &str) -> Finding {
 
 fn length_limit(facts: &Facts<'_>, limit: ReachedLimit) -> Finding {
     let max = counted(limit.max, if limit.is_bytes { "byte" } else { "message" });
-    let effect = match (limit.overflow, &facts.details().dead_letter_exchange) {
+    let is_kept = Target::of(facts).is_some() && facts.text(Setting::DeadLetterOn) == Some("all");
+    let setting = if limit.is_bytes {
+        Setting::MaxLengthBytes
+    } else {
+        Setting::MaxLength
+    };
+    let relief = match facts.details().is_dead_letter_queue {
+        true => "Redrive or consume the dead letters",
+        false => "Start more consumers",
+    };
+    let effect = match (limit.overflow, is_kept) {
         (Overflow::Reject, _) => "rejects new messages",
-        (Overflow::DropHead, Some(_)) => "dead-letters its oldest message for each new one",
-        (Overflow::DropHead, None) => "discards its oldest message for each new one",
+        (Overflow::DropHead, true) => "dead-letters its oldest message for each new one",
+        (Overflow::DropHead, false) => "discards its oldest message for each new one",
     };
     let cause = format!("The queue has reached its length limit of {max}, and {effect}.");
     Draft::new("length_limit", Severity::Warning, cause)
         .object(ObjectKind::Queue, &facts.queue.name)
-        .advice("Start more consumers, or raise the limit.")
+        .advice(format!(
+            "{relief}, or raise the limit {}.",
+            facts.where_to_set(setting, "N")
+        ))
         .ends("The queue has room again when consumers take messages.")
 }
 
@@ -109,15 +120,14 @@ fn script(facts: &Facts<'_>) -> Option<Finding> {
 /// The start of a finding about parked messages.
 pub(super) fn parked(facts: &Facts<'_>, cause: &str, error: Option<&str>) -> Draft {
     let error = error.map(|it| format!(" The last error was {}.", quoted(it)));
-    // Only the virtual host that Fila serves has queues with scripts.
-    let update = command("queue update", &[&facts.queue.name], " --on-enqueue FILE");
+    let place = facts.where_to_set(Setting::OnEnqueue, "FILE");
     Draft::new(
         "parked",
         Severity::Warning,
         [cause, &error.unwrap_or_default()].concat(),
     )
     .object(ObjectKind::Script, "on_enqueue")
-    .advice(format!("Correct the script, and install it with {update}."))
+    .advice(format!("Correct the script, and install it {place}."))
 }
 
 fn unroutable(facts: &Facts<'_>, at: &UnroutableAt) -> Finding {

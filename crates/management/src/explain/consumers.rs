@@ -155,10 +155,10 @@ fn not_reading(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
 
 /// Also applies to a queue without subscriptions, whose clients get or pop messages.
 fn at_unacked_share(facts: &Facts<'_>) -> Finding {
-    let held = counted(facts.queue.counts.in_flight, "unacknowledged message");
+    let held = counted(facts.queue.counts.in_flight, "message");
     let mut cause = format!(
-        "The queue has {held}, which is its share of memory.limit. Only consumers that hold few \
-         messages may receive more."
+        "The queue has {held} in flight, which is its share of memory.limit. Only consumers that \
+         hold few messages may receive more."
     );
     let all = facts.details().consumers.iter();
     let most = all.filter(|it| it.unacked > 0).max_by_key(|it| it.unacked);
@@ -200,8 +200,8 @@ fn blocked(facts: &Facts<'_>, code: &str, consumer: &ConsumerInfo, state: &str) 
         age_ms = facts.age_ms(oldest.since);
         let least = if consumer.is_partial { "at least " } else { "" };
         cause.push_str(&format!(
-            " It holds {least}{}; the oldest is {}, delivered {} ago.",
-            counted(consumer.unacked.into(), "unacknowledged message"),
+            " It has {least}{} in flight; the oldest is {}, delivered {} ago.",
+            counted(consumer.unacked.into(), "message"),
             oldest.id,
             rough(age_ms),
         ));
@@ -253,7 +253,7 @@ pub(super) fn standby(facts: &Facts<'_>) -> Option<Finding> {
     );
     let settled = "A standby consumer becomes active when those messages are settled or requeued.";
     let Some(active) = active else {
-        let cause = format!("The last single active consumer left leased messages. {waiting}");
+        let cause = format!("The last single active consumer left messages in flight. {waiting}");
         let draft = Draft::new("consumer_handover", Severity::Warning, cause);
         return Some(draft.ends_at(facts.queue.next_lease_end_at).ends(settled));
     };
@@ -264,9 +264,10 @@ pub(super) fn standby(facts: &Facts<'_>) -> Option<Finding> {
             .object(ObjectKind::Consumer, &active.tag)
             .ends("A standby consumer takes over when the active one is cancelled or disconnects.")
     } else {
-        let held = counted(active.unacked.into(), "unacknowledged message");
+        let held = counted(active.unacked.into(), "message");
         let cause = format!(
-            "The single active consumer {name} was cancelled and still holds {held}. {waiting}"
+            "The single active consumer {name} was cancelled and still has {held} in flight. \
+             {waiting}"
         );
         Draft::new("consumer_handover", Severity::Warning, cause)
             .object(ObjectKind::Consumer, &active.tag)

@@ -1,10 +1,46 @@
 //! Findings about dead letters: those of a source queue, and those that a queue holds.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{DeadLetterProblem, DeadLetterReason};
+use tanda_engine::{
+    DeadLetterProblem, DeadLetterReason,
+    settings::{Setting, SettingValue},
+};
 use tanda_text::{counted, grouped};
 
 use super::{Draft, Facts, text::quoted};
+
+/// Where a queue's dead letters go.
+#[derive(Clone, Copy)]
+pub(super) enum Target<'a> {
+    Queue(&'a str),
+    Exchange(&'a str),
+}
+
+impl<'a> Target<'a> {
+    pub(super) fn of(facts: &'a Facts<'_>) -> Option<Self> {
+        match facts.setting(Setting::DeadLetterQueue) {
+            Some(SettingValue::Flag(true)) => {
+                Some(Self::Queue(&facts.details().dead_letter_queue.as_ref()?.0))
+            }
+            Some(SettingValue::Text(name)) => Some(Self::Queue(name)),
+            _ => facts.text(Setting::DeadLetterExchange).map(Self::Exchange),
+        }
+    }
+
+    fn describe(self) -> String {
+        match self {
+            Self::Queue(name) => format!("queue {}", quoted(name)),
+            Self::Exchange(name) => format!("exchange {}", quoted(name)),
+        }
+    }
+
+    fn set_object(self, draft: Draft) -> Draft {
+        match self {
+            Self::Queue(name) => draft.object(ObjectKind::Queue, name),
+            Self::Exchange(name) => draft.object(ObjectKind::Exchange, name),
+        }
+    }
+}
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let (counts, details) = (&facts.queue.counts, facts.details());
@@ -66,7 +102,7 @@ pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Findi
             "{peek} shows each message with its reason. Once the cause is fixed, {redrive} shows \
              what a redrive would move back."
         ))
-        .ends("Dead letters stay until they are redriven or consumed.")
+        .ends("Dead letters stay until they are redriven or consumed, or a limit removes them.")
 }
 
 /// The redrive that takes messages from the queue or from its dead-letter queue.
@@ -106,20 +142,16 @@ fn redrive_command(facts: &Facts<'_>, queue: &str, flag: &str) -> String {
         .queue("redrive", &[queue], &format!("{exact} {flag}"))
 }
 
-/// `held` names messages that wait for the dead-letter exchange.
+/// `held` names messages that wait for the dead-letter target.
 pub(super) fn unsent(facts: &Facts<'_>, held: &str) -> Finding {
-    let exchange = facts.details().dead_letter_exchange.as_deref();
-    let exchange = exchange.unwrap_or_default();
+    let target = Target::of(facts).map(|it| format!(" to {}", it.describe()));
     let cause = format!(
-        "The queue has not yet sent {held} to exchange {}.",
-        quoted(exchange)
+        "The queue has not yet sent {held}{}.",
+        target.unwrap_or_default()
     );
     let draft = Draft::new("dead_letters_waiting", Severity::Warning, cause);
-    with_problem(
-        draft.object(ObjectKind::Exchange, exchange),
-        facts.queue.dead_letter_problem,
-    )
-    .ends("The broker keeps each dead letter and retries until its target queues accept it.")
+    with_problem(facts, draft, facts.queue.dead_letter_problem)
+        .ends("The broker keeps each dead letter and retries until its target queues accept it.")
 }
 
 fn dropped(facts: &Facts<'_>) -> Option<Finding> {
@@ -128,42 +160,66 @@ fn dropped(facts: &Facts<'_>) -> Option<Finding> {
         "Since the broker started, {} did not reach every target queue.",
         counted(count, "dead letter")
     );
-    let exchange = details.dead_letter_exchange.as_deref().unwrap_or_default();
     let draft = Draft::new("dead_letters_dropped", Severity::Warning, cause);
-    let finding = with_problem(
-        draft.object(ObjectKind::Exchange, exchange),
-        details.last_dead_letter_drop,
-    )
-    .ends("Those messages are lost, and so are later ones until the cause is fixed.");
+    let finding = with_problem(facts, draft, details.last_dead_letter_drop)
+        .ends("Those messages are lost, and so are later ones until the cause is fixed.");
     (count > 0).then_some(finding)
 }
 
-fn with_problem(draft: Draft, problem: Option<DeadLetterProblem>) -> Draft {
-    match problem {
-        Some(problem) => draft.advice(format!("Fix the cause: {}.", problem.advice())),
-        None => draft,
-    }
+fn with_problem(facts: &Facts<'_>, draft: Draft, problem: Option<DeadLetterProblem>) -> Draft {
+    let Some(target) = Target::of(facts) else {
+        return draft;
+    };
+    let (draft, commands) = (target.set_object(draft), facts.commands());
+    let advice = match (target, problem) {
+        (_, None) => return draft,
+        (Target::Queue(name), Some(DeadLetterProblem::Refused)) => format!(
+            "That queue is full or refuses them, and {} shows why. Redrive or consume its \
+             messages, or raise its limit.",
+            commands.queue("queue explain", &[name], "")
+        ),
+        (Target::Queue(name), Some(DeadLetterProblem::NoRoute)) => format!(
+            "The queue {} does not exist. Create it, or name another {}.",
+            quoted(name),
+            facts.where_to_set(Setting::DeadLetterQueue, "NAME")
+        ),
+        (Target::Queue(_), Some(DeadLetterProblem::Cycle | DeadLetterProblem::Limit)) => format!(
+            "The dead-letter targets form a loop. Name another queue {}.",
+            facts.where_to_set(Setting::DeadLetterQueue, "NAME")
+        ),
+        (_, Some(problem)) => format!("Fix the cause: {}.", problem.advice()),
+    };
+    draft.advice(advice)
 }
 
-/// What the queue has sent to its dead-letter exchange.
+/// What the queue has sent to a target other than its automatic dead-letter queue.
 fn sent(facts: &Facts<'_>) -> Option<Finding> {
     let (count, details) = (facts.queue.counts.dead_lettered, facts.details());
-    let exchange = details.dead_letter_exchange.as_deref()?;
+    let target =
+        Target::of(facts).filter(|_| count > 0 && details.dead_letter_exchange.is_some())?;
     let cause = format!(
-        "Since the broker started, the queue has sent {} to the dead-letter exchange {}, the last \
-         one {}.",
+        "Since the broker started, the queue has sent {} to the dead-letter {}, the last one {}.",
         counted(count, "message"),
-        quoted(exchange),
+        target.describe(),
         because(details.last_dead_letter_reason?)
     );
-    let bindings = facts.commands().bindings(exchange);
-    let finding = Draft::new("dead_lettered", Severity::Info, cause)
-        .object(ObjectKind::Exchange, exchange)
-        .advice(format!(
-            "{bindings} shows the queues that the exchange can route to."
-        ))
-        .ends("The dead letters stay in the queues that the exchange routed them to.");
-    (count > 0).then_some(finding)
+    let draft = target.set_object(Draft::new("dead_lettered", Severity::Info, cause));
+    Some(match target {
+        Target::Queue(name) => {
+            let peek = facts.commands().queue("queue peek", &[name], "");
+            draft
+                .advice(format!("{peek} shows each message with its reason."))
+                .ends("The dead letters stay in that queue.")
+        }
+        Target::Exchange(name) => {
+            let bindings = facts.commands().bindings(name);
+            draft
+                .advice(format!(
+                    "{bindings} shows the queues that the exchange can route to."
+                ))
+                .ends("The dead letters stay in the queues that the exchange routed them to.")
+        }
+    })
 }
 
 /// A clause about one message, with the reason's code.

@@ -135,7 +135,7 @@ fn parts(memory: QueueMemory) -> [MemoryCategory; 5] {
             "Raise the throttle's limit, or raise memory.limit.",
         ),
         (
-            "unacknowledged messages",
+            "messages in flight",
             memory.unacknowledged,
             "Check that the consumers acknowledge their messages, and set a prefetch limit.",
         ),

@@ -73,7 +73,8 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
             place,
         } => {
             let mut first = state(facts, *first_unclassified, place);
-            let own = "waits behind a parked message, whose ordering group is unknown";
+            let own =
+                "is waiting for order after a parked message, whose ordering group is unknown";
             first.cause = format!("Message {id} {own}. {}", first.cause);
             first
         }
@@ -105,7 +106,7 @@ fn ready(fairness_key: &str, ahead: u64, keys: u64) -> String {
         keys => format!("; {} fairness keys take turns", grouped(keys)),
     };
     format!(
-        "is ready, behind {} {lane}{turns}",
+        "is ready, after {} {lane}{turns}",
         counted(ahead, "message")
     )
 }

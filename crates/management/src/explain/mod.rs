@@ -8,14 +8,18 @@ mod consumers;
 mod dead_letters;
 pub(crate) mod memory;
 mod message;
-mod policy;
+mod pending;
 mod quotas;
 mod text;
 mod waiting;
 
 use tanda_api::explain::{Finding, Object, ObjectKind, Severity};
 use tanda_api::redrive::Job;
-use tanda_engine::{ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation};
+use tanda_engine::{
+    ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation,
+    manage::settings::SettingsReport,
+    settings::{Setting, SettingValue, Source},
+};
 use tanda_runtime::alarms::Alarms;
 use tanda_text::{ahead, counted, grouped};
 
@@ -33,6 +37,7 @@ pub(crate) trait Visibility {
 /// Everything that findings are derived from.
 pub(crate) struct Facts<'a> {
     pub(crate) queue: &'a QueueExplanation,
+    pub(crate) settings: &'a SettingsReport,
     pub(crate) vhost: &'a str,
     /// Whether the CLI's queue commands select the virtual host without `--vhost`.
     pub(crate) is_default_vhost: bool,
@@ -57,7 +62,7 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         arrivals::findings(facts),
         quotas::findings(facts),
         dead_letters::findings(facts),
-        policy::findings(facts),
+        pending::findings(facts),
     ];
     let mut findings = parts.concat();
     findings.sort_by_key(|it| match it.severity {
@@ -79,9 +84,9 @@ pub(crate) fn summary(queue: &QueueExplanation) -> String {
         (counts.in_flight, "in flight"),
         (counts.delayed, "delayed"),
         (counts.throttled, "throttled"),
-        (counts.behind, "behind the head of an ordering group"),
+        (counts.behind, "waiting for order"),
         (counts.unclassified, "parked"),
-        (counts.stopped, "behind a parked message"),
+        (counts.stopped, "waiting for order after a parked message"),
         (counts.dead_lettering, "being dead-lettered"),
     ];
     let states = states.into_iter().filter(|(count, _)| *count > 0);
@@ -96,6 +101,45 @@ pub(crate) fn summary(queue: &QueueExplanation) -> String {
 impl Facts<'_> {
     fn details(&self) -> &ExplanationDetails {
         &self.queue.details
+    }
+
+    /// The effective value of a setting.
+    fn setting(&self, setting: Setting) -> Option<&SettingValue> {
+        self.settings
+            .effective
+            .iter()
+            .find(|it| it.0 == setting)?
+            .1
+            .as_ref()
+    }
+
+    fn text(&self, setting: Setting) -> Option<&str> {
+        self.setting(setting)?.as_text()
+    }
+
+    /// The policy or operator policy that supplies a setting.
+    fn policy_of(&self, setting: Setting) -> Option<&str> {
+        let SettingsReport {
+            effective, policy, ..
+        } = self.settings;
+        match effective.iter().find(|it| it.0 == setting)?.2 {
+            Source::Policy => policy.policy.as_deref(),
+            Source::OperatorPolicy => policy.operator_policy.as_deref(),
+            Source::Default | Source::Queue => None,
+        }
+    }
+
+    /// Where a setting is changed: "in policy ...", or "with" and a command.
+    fn where_to_set(&self, setting: Setting, placeholder: &str) -> String {
+        if let Some(name) = self.policy_of(setting) {
+            return format!("in policy {}", quoted(name));
+        }
+        let flag = format!(" --{} {placeholder}", setting.name());
+        format!(
+            "with {}",
+            self.commands()
+                .queue("queue update", &[&self.queue.name], &flag)
+        )
     }
 
     const fn commands(&self) -> Commands<'_> {

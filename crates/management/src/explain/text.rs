@@ -51,7 +51,7 @@ impl Commands<'_> {
 }
 
 /// A command that takes no virtual host.
-pub(super) fn command(verb: &str, arguments: &[&str], flags: &str) -> String {
+fn command(verb: &str, arguments: &[&str], flags: &str) -> String {
     let words = arguments.iter().map(|it| format!(" {}", shell_word(it)));
     let words: String = words.collect();
     match arguments.iter().any(|it| it.starts_with('-')) {

@@ -1,13 +1,15 @@
 //! Findings about messages that are not ready, or that no consumer can receive.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{BucketStats, HeldGroup, KeyKind, KeyPart, MessageId, ThrottleLimit};
+use tanda_engine::{
+    BucketStats, HeldGroup, KeyKind, KeyPart, MessageId, ThrottleLimit, settings::Setting,
+};
 use tanda_text::{counted, durations::exact, grouped};
 
 use super::{Draft, Facts, message, text::quoted};
 
 const PACING_ADVICE: &str = "The broker paces the retries of a message that Fila or Amaquet \
-    consumers keep failing. A policy's `retry-backoff` sets the delays, and its `delivery-limit` \
+    consumers keep failing. The setting `retry-backoff` sets the delays, and `max-attempts` \
     ends the retries.";
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
@@ -36,7 +38,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         let delayed = counted(queue.counts.delayed, "message");
         let cause = format!("A publisher's delay or a retry backoff holds back {delayed}.");
         let mut draft = Draft::new("delayed", Severity::Info, cause).ends_at(Some(due));
-        if details.dead_letter_queue.is_none() && !details.is_dead_letter_queue {
+        if facts.setting(Setting::RetryBackoff).is_none() {
             draft = draft.advice(PACING_ADVICE);
         }
         findings.push(draft.ends(format!("The next one is due {}.", facts.when(due))));
@@ -146,16 +148,10 @@ pub(super) fn behind(
         (part, value.as_deref().filter(|_| is_shown))
     }));
     let (subject, name) = match name.as_str() {
-        "" => (
-            "The order of the queue".to_owned(),
-            facts.queue.name.clone(),
-        ),
+        "" => ("The queue".to_owned(), facts.queue.name.clone()),
         _ => (format!("The ordering group with {name}"), name),
     };
-    let cause = format!(
-        "{subject} holds back {held} behind its first. {}",
-        head.cause
-    );
+    let cause = format!("{subject} has {held} waiting for order. {}", head.cause);
     let ends = "The group advances when its first message is acknowledged or dead-lettered.";
     let finding = Draft::new("ordering_group", head.severity, cause)
         .object(ObjectKind::OrderingGroup, name)

@@ -10,7 +10,7 @@ use axum::{
 };
 use serde_json::Value;
 use tanda_api::queue::{CheckScripts, ScriptsChecked};
-use tanda_engine::{CheckScriptsError, admin_call};
+use tanda_engine::admin_call;
 
 use super::{
     Answer, Api, ApiState,
@@ -47,6 +47,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     permissions::routes,
     policies::routes,
     super::queue_list::routes,
+    super::queue_settings::routes,
     queues::routes,
     super::runtime_config::routes,
     store::routes,
@@ -117,10 +118,7 @@ async fn check_scripts(
         };
         state.client.ask(request).await?
     };
-    let problem = outcome.err().map(|error| match error {
-        CheckScriptsError::Unsupported => "this broker does not support scripts".to_owned(),
-        CheckScriptsError::Refused { problem } => problem,
-    });
+    let problem = outcome.err().map(crate::settings::script_problem);
     Ok(Json(ScriptsChecked {
         ok: problem.is_none(),
         problem,

@@ -60,9 +60,12 @@ pub(super) fn routes(routes: &mut Routes) {
 async fn export(state: Api, auth: AuthContext, vhost: Option<Path<String>>) -> Answer<Export> {
     auth.require_superadmin("ExportDefinitions")?;
     let vhost = find_vhost(&state, vhost).await?;
+    let defaults = state.queue_defaults();
     let document = match &vhost {
-        Some(vhost) => definitions::export_vhost(&state.client, vhost).await?,
-        None => definitions::export(&state.client, &state.authenticator.newest()).await?,
+        Some(vhost) => definitions::export_vhost(&state.client, vhost, &defaults).await?,
+        None => {
+            definitions::export(&state.client, &state.authenticator.newest(), &defaults).await?
+        }
     };
     auth.audit_success(
         "ExportDefinitions",
@@ -110,7 +113,12 @@ async fn dry_run(
     let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
     let document = read(request, vhost).await?;
     let running = RUNNING.lock().await;
-    let current = definitions::export(&state.client, &state.authenticator.newest()).await?;
+    let current = definitions::export(
+        &state.client,
+        &state.authenticator.newest(),
+        &state.queue_defaults(),
+    )
+    .await?;
     let client = state.client.clone();
     let report = spawn_blocking(move || {
         let _running = running;

@@ -15,7 +15,10 @@ use super::{
     principal::Principal,
     problem::Problem,
 };
-use crate::explain::{self, Facts, Visibility};
+use crate::{
+    explain::{self, Facts, Visibility},
+    settings,
+};
 
 /// A caller's request about a queue of `vhost`.
 pub(super) struct Viewer<'a> {
@@ -36,9 +39,13 @@ impl Viewer<'_> {
             ListRedrives::Moving(self.vhost_id).on(self.state, Nodes::All),
         )?;
         missing.extend(also_missing);
+        let (client, defaults) = (&mut self.state.client.clone(), self.state.queue_defaults());
+        let settings = settings::report(client, self.vhost_id, &queue.name, &defaults).await?;
+        let settings = settings.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
         let now = self.state.clock.wall_now();
         let facts = Facts {
             queue,
+            settings: &settings,
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
             alarms: self.state.node.alarms(),

@@ -154,7 +154,11 @@ fn account(state: &ApiState, principal: &Principal) -> Account {
 }
 
 /// Evaluates patterns only, so the answer does not reveal whether the object exists.
-async fn access(auth: AuthContext, Path((vhost, name)): Path<(String, String)>) -> Json<Access> {
+async fn access(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<(String, String)>,
+) -> Json<Access> {
     let may = |permission, name: &str| auth.principal.has_permission(permission, &vhost, name);
     let publishes_to = match auth.principal {
         Principal::Caller(..) => &name,
@@ -165,5 +169,15 @@ async fn access(auth: AuthContext, Path((vhost, name)): Path<(String, String)>) 
         write: may(Permission::Produce, &name),
         read: may(Permission::Consume, &name),
         publish_to_queue: may(Permission::Produce, publishes_to),
+        scripts: may(Permission::Admin, &name) && auth.principal.can_set_scripts(),
+        automatic_dead_letter_queue: name.ends_with(".dlq")
+            && auth.principal.has_any_permission(&vhost, &name)
+            && parent_of(&state, &vhost, name.clone()).await.is_some(),
     })
+}
+
+async fn parent_of(state: &ApiState, vhost: &str, name: String) -> Option<String> {
+    let vhost = super::vhosts::id_of(state, vhost).await.ok()?;
+    let request = tanda_engine::admin_call::InspectQueue { vhost, name };
+    state.client.ask(request).await.ok()?.ok()?.parent
 }

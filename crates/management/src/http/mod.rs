@@ -43,6 +43,7 @@ mod principal;
 mod probe;
 mod problem;
 mod queue_list;
+mod queue_settings;
 mod queues;
 mod quotas;
 mod routes;

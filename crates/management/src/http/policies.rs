@@ -1,5 +1,7 @@
 //! Policies and operator policies, at the paths of RabbitMQ's management API.
 
+mod authority;
+
 use std::sync::Arc;
 
 use axum::{
@@ -25,7 +27,11 @@ use super::{
     users::{no_vhost, put_status},
     vhosts,
 };
-use crate::definitions::policy::{self, preview::Proposal, store};
+use crate::{
+    definitions::policy::{self, preview::Proposal, store},
+    settings::json::hide_scripts,
+};
+use authority::Authority;
 
 /// The virtual host and the policy's name.
 type PolicyPath = Path<(String, String)>;
@@ -100,7 +106,7 @@ impl Policies {
         for it in vhosts.iter().filter(|it| self.can_read(&it.name)) {
             let found = store::list(&mut state.client.clone(), it.id).await?;
             let found = found.iter().filter(|one| one.kind == kind);
-            all.extend(found.map(|one| policy::to_json(Some(&it.name), one)));
+            all.extend(found.map(|one| self.visible(&it.name, one)));
         }
         Ok(all)
     }
@@ -117,7 +123,7 @@ impl Policies {
         let info = vhosts::find(state, vhost).await?;
         let entry = self.stored(info.id, name).await?;
         let unused = entry.policy.keys_without_effect();
-        let policy = policy::to_json(Some(vhost), &entry);
+        let policy = self.visible(vhost, &entry);
         let keys = policy
             .definition
             .keys()
@@ -152,6 +158,14 @@ impl Policies {
         })
     }
 
+    fn visible(&self, vhost: &str, entry: &PolicyEntry) -> Policy {
+        let mut json = policy::to_json(Some(vhost), entry);
+        if !self.auth.principal.can_monitor_vhost(vhost) {
+            hide_scripts(&mut json.definition);
+        }
+        json
+    }
+
     async fn stored(&self, vhost: VhostId, name: &str) -> Result<PolicyEntry, Problem> {
         let all = store::list(&mut self.state.client.clone(), vhost).await?;
         all.into_iter()
@@ -175,9 +189,10 @@ impl Policies {
         body: Map<String, Value>,
     ) -> EmptyAnswer {
         let (action, object) = self.authorize("Set", vhost, &name)?;
-        let id = vhosts::find(&self.state, vhost).await?.id;
+        let info = vhosts::find(&self.state, vhost).await?;
         let entry = policy::from_body(name, self.kind, body).map_err(bad)?;
-        let result = store::set(&mut self.state.client.clone(), id, vec![entry]).await?;
+        self.check_entry(&action, &info, &entry).await?;
+        let result = store::set(&mut self.state.client.clone(), info.id, vec![entry]).await?;
         let is_new = result.map_err(|error| refused(error, || no_vhost(vhost)))?;
         self.auth.audit_success(&action, &object);
         Ok(put_status(is_new))
@@ -185,8 +200,10 @@ impl Policies {
 
     pub(super) async fn clear(&self, vhost: &str, name: String) -> EmptyAnswer {
         let (action, object) = self.authorize("Clear", vhost, &name)?;
+        let info = vhosts::find(&self.state, vhost).await?;
+        self.authority(&action, &info).check(&name, None).await?;
         let request = ClearPolicy {
-            vhost: vhosts::find(&self.state, vhost).await?.id,
+            vhost: info.id,
             kind: self.kind,
             name: name.clone(),
         };
@@ -203,16 +220,18 @@ impl Policies {
         name: String,
         body: Map<String, Value>,
     ) -> Result<PolicyDryRun, Problem> {
-        self.authorize("Check", vhost, &name)?;
+        let (action, _) = self.authorize("Check", vhost, &name)?;
         let vhost = vhosts::find(&self.state, vhost).await?;
         let entry = policy::from_body(name, self.kind, body).map_err(bad)?;
+        self.check_entry(&action, &vhost, &entry).await?;
         self.dry_run(&vhost, Proposal::Set(vec![entry])).await
     }
 
     async fn try_clear(&self, vhost: &str, name: String) -> Result<PolicyDryRun, Problem> {
-        self.authorize("Check", vhost, &name)?;
+        let (action, _) = self.authorize("Check", vhost, &name)?;
         let vhost = vhosts::find(&self.state, vhost).await?;
         self.stored(vhost.id, &name).await?;
+        self.authority(&action, &vhost).check(&name, None).await?;
         self.dry_run(&vhost, Proposal::Clear(self.kind, name)).await
     }
 
@@ -232,6 +251,29 @@ impl Policies {
             losses,
             hidden_queues: hidden.len() as u64,
         })
+    }
+
+    async fn check_entry(
+        &self,
+        action: &str,
+        vhost: &VhostInfo,
+        entry: &PolicyEntry,
+    ) -> Result<(), Problem> {
+        self.authority(action, vhost)
+            .check(&entry.policy.name, Some(entry))
+            .await?;
+        store::check(&mut self.state.client.clone(), vhost.id, entry)
+            .await?
+            .map_err(bad)
+    }
+
+    fn authority<'a>(&'a self, action: &'a str, vhost: &'a VhostInfo) -> Authority<'a> {
+        Authority {
+            state: &self.state,
+            auth: &self.auth,
+            action,
+            vhost,
+        }
     }
 
     /// Checks a write, and returns its action and object for the audit log.

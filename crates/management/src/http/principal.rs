@@ -70,6 +70,16 @@ impl Principal {
         }
     }
 
+    /// Whether the principal may change the scripts of the queues that it may configure.
+    pub(super) fn can_set_scripts(&self) -> bool {
+        matches!(self, Self::Caller(..)) || self.is_superadmin()
+    }
+
+    /// Whether the principal may see a queue's settings, with its scripts.
+    pub(super) fn can_inspect(&self, vhost: &str, queue: &str) -> bool {
+        self.can_monitor_vhost(vhost) || self.has_permission(Permission::Admin, vhost, queue)
+    }
+
     /// Whether the principal may know of a virtual host.
     pub(super) fn can_see_vhost(&self, vhost: &str) -> bool {
         self.can_monitor()

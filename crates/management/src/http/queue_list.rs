@@ -29,7 +29,7 @@ use super::{
     scan::{self, QueueRow},
     users::no_vhost,
 };
-use crate::{definitions::arguments_json, listing};
+use crate::{definitions::arguments_json, listing, settings::json::hide_scripts};
 
 /// A queue is idle once all its rates have fallen to 0.
 const IDLE_MS: u64 = 10_000;
@@ -89,10 +89,10 @@ impl QueueRow<'_> {
             durable: it.durable,
             auto_delete: it.auto_delete,
             exclusive: it.exclusive,
-            arguments: arguments_json(&it.args),
+            arguments: self.visible(&it.args),
             policy: it.policy.policy.as_deref().map(str::to_owned),
             operator_policy: it.policy.operator_policy.as_deref().map(str::to_owned),
-            effective_policy_definition: arguments_json(&it.policy.definition),
+            effective_policy_definition: self.visible(&it.policy.definition),
             pending_policy_keys: it.policy.pending.clone(),
             leader: self.cluster.map(|_| node.clone()),
             node,
@@ -123,6 +123,17 @@ impl QueueRow<'_> {
             consumer_capacity: it.utilisation,
             message_stats: message_stats(it.readings()),
         }
+    }
+
+    /// Arguments or a policy's definition, without the scripts that the viewer may not see.
+    fn visible(&self, table: &[u8]) -> serde_json::Value {
+        let mut json = arguments_json(table);
+        if let Some(object) = json.as_object_mut().filter(|it| !it.is_empty())
+            && !self.viewer.can_inspect(self.vhost, &self.sample.name)
+        {
+            hide_scripts(object);
+        }
+        json
     }
 
     fn down(&self, view: &ClusterView) -> DownQueue {

@@ -28,6 +28,7 @@ use super::{
     fairness, json,
     pagination::{Columns, Query, Row},
     peers::Missing,
+    principal::Principal,
     problem::Problem,
     routes::Routes,
     scan::{self, QueueRow, QueueScan},
@@ -158,7 +159,11 @@ impl<'a> QueueRef<'a> {
         sample.ok_or_else(|| self.not_found())
     }
 
-    async fn describe(&self, vhost: &str) -> Result<(Missing, ListedQueue), Problem> {
+    async fn describe(
+        &self,
+        vhost: &str,
+        viewer: &Principal,
+    ) -> Result<(Missing, ListedQueue), Problem> {
         let state = self.state;
         let scan = QueueScan::begin(&state.client).await;
         let unavailable = scan.unavailable_queues(Some(self.vhost)).await?;
@@ -172,6 +177,7 @@ impl<'a> QueueRef<'a> {
             vhost,
             cluster: view.as_deref(),
             sample: &sample,
+            viewer,
             is_unavailable,
         };
         if is_unavailable {
@@ -342,7 +348,7 @@ async fn one(
         return Err(Problem::queue_not_found(&name));
     }
     let queue = QueueRef::open(&state, &vhost, &name).await?;
-    let (missing, json) = queue.describe(&vhost).await?;
+    let (missing, json) = queue.describe(&vhost, &auth.principal).await?;
     let response = match Columns::read(&Query::read(query.as_deref())?) {
         Some(columns) => Json(columns.of(&json)).into_response(),
         None => Json(json).into_response(),

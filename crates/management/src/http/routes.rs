@@ -65,7 +65,7 @@ macro_rules! methods {
 }
 
 impl Routes {
-    methods!(get: GET, put: PUT, post: POST, delete: DELETE);
+    methods!(get: GET, put: PUT, post: POST, patch: PATCH, delete: DELETE);
 
     fn add(
         &mut self,

@@ -40,6 +40,7 @@ pub(super) struct QueueRow<'a> {
     /// `None` on a single node.
     pub(super) cluster: Option<&'a ClusterView>,
     pub(super) sample: &'a QueueSample,
+    pub(super) viewer: &'a Principal,
     /// The queue's group has not answered, so the sample has no counts.
     pub(super) is_unavailable: bool,
 }
@@ -82,6 +83,7 @@ pub(super) async fn with_queues<T: Send + 'static>(
                 vhost,
                 cluster: view.as_deref(),
                 sample,
+                viewer: &principal,
                 is_unavailable,
             })
         });

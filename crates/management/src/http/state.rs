@@ -88,6 +88,10 @@ impl ApiState {
         }
     }
 
+    pub(super) fn queue_defaults(&self) -> tanda_engine::Defaults {
+        tanda_runtime::settings::defaults(&self.config)
+    }
+
     pub(super) async fn status(&self) -> Result<ShardStatus, Problem> {
         self.node.status().await.ok_or_else(Problem::stopped)
     }

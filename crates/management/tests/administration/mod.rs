@@ -8,6 +8,7 @@ mod monitors;
 mod policies;
 mod quotas;
 mod routing;
+mod settings;
 mod users;
 
 use serde_json::{Value, json};

@@ -51,7 +51,7 @@ fn a_consumer_at_its_prefetch_is_named_with_its_oldest_message() {
     let mut peer = peer(&broker);
     prefetch(&mut peer, 2, false);
     consume(&mut peer, "q", "slow");
-    let oldest = format!("2 unacknowledged messages; the oldest is {}", &ids[..36]);
+    let oldest = format!("2 messages in flight; the oldest is {}", &ids[..36]);
     let texts = [
         "\"slow\" (connection 127.0.0.1:",
         "channel 1",
@@ -103,7 +103,7 @@ fn a_standby_consumer_does_not_count_and_the_active_one_is_named() {
         &broker,
         "q",
         "consumer_handover",
-        &["\"one\"", "holds 1 unack"],
+        &["\"one\"", "has 1 message in flight"],
     );
 }
 

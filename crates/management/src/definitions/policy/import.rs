@@ -196,9 +196,7 @@ impl<'a> PolicyImport<'a> {
             let relation = if it.scope.kind != refused.kind {
                 (refused.sets_outcome && it.has_limit() && overlaps(&it.scope))
                     .then_some("its limits would apply without")?
-            } else if it.scope.name == refused.name
-                || refused.rank() < it.scope.rank() && overlaps(&it.scope)
-            {
+            } else if it.scope.name == refused.name || refused.may_displace(&it.scope) {
                 "it could take the place of"
             } else {
                 it.former

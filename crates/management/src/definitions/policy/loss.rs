@@ -1,18 +1,24 @@
-//! The messages that one queue would lose under another configuration.
+//! The messages that one queue would lose under other settings.
 
 use tanda_api::policy::Loss;
-use tanda_engine::{AmqpOverflow, AmqpPolicy, AppliedPolicy, Overflow, QueueConfig, QueueDetails};
+use tanda_engine::{
+    AmqpOverflow, AppliedPolicy, QueueInfo,
+    settings::{DeadLetterTarget, QueueSettings},
+};
 use tanda_text::{counted, durations, grouped};
 
 use crate::definitions::report::quote;
 
-/// A queue as it is, and the configuration that it would get.
+/// A queue as it is, and the settings that it would get.
 pub(super) struct QueueChange<'a> {
     pub(super) vhost: &'a str,
-    pub(super) queue: &'a QueueDetails,
+    pub(super) queue: &'a QueueInfo,
+    /// The messages in its automatic dead-letter queue.
+    pub(super) dead_letters: u64,
     /// The age of the oldest ready message.
     pub(super) age_ms: Option<u64>,
-    pub(super) config: QueueConfig,
+    pub(super) old: QueueSettings,
+    pub(super) new: QueueSettings,
     pub(super) policies: AppliedPolicy,
 }
 
@@ -31,14 +37,18 @@ impl QueueChange<'_> {
             self.bytes(),
             self.expiry(),
             self.deliveries(),
+            self.attempts(),
+            self.failure_script(),
+            self.parking(),
             self.dead_letters(),
+            self.only_failures(),
         ];
         let causes = causes.into_iter().flatten().filter(|it| it.messages > 0);
         causes.map(|it| self.describe(&it)).collect()
     }
 
     fn ttl(&self) -> Option<Cause> {
-        let ms = self.lowered(|it| declared(it)?.message_ttl_ms)?;
+        let ms = self.lowered(|it| it.message_ttl_ms)?;
         Some(Cause {
             key: "message-ttl",
             messages: self.held(),
@@ -48,7 +58,7 @@ impl QueueChange<'_> {
     }
 
     fn length(&self) -> Option<Cause> {
-        let max = self.lowered(length_limit)?;
+        let max = self.enforced(length_limit)?;
         Some(Cause {
             key: "max-length",
             // Unacknowledged messages count once they are requeued.
@@ -60,7 +70,7 @@ impl QueueChange<'_> {
 
     /// The counter includes properties and the limit does not, so this can report too much.
     fn bytes(&self) -> Option<Cause> {
-        let (max, counts) = (self.lowered(byte_limit)?, &self.queue.counts);
+        let (max, counts) = (self.enforced(byte_limit)?, &self.queue.counts);
         (counts.bytes > max).then(|| Cause {
             key: "max-length-bytes",
             messages: self.held(),
@@ -74,20 +84,25 @@ impl QueueChange<'_> {
     }
 
     fn expiry(&self) -> Option<Cause> {
-        let ms = self.lowered(|it| declared(it)?.expires_ms)?;
+        let ms = self.lowered(|it| it.expires_ms)?;
         Some(Cause {
             key: "expires",
-            messages: self.held(),
+            messages: self.held() + self.dead_letters,
             is_immediate: false,
             text: format!(
-                "deletes the queue once it is unused for {}",
+                "deletes the queue{} once it is unused for {}",
+                if self.dead_letters > 0 {
+                    " with its dead-letter queue"
+                } else {
+                    ""
+                },
                 durations::exact(ms)
             ),
         })
     }
 
     fn deliveries(&self) -> Option<Cause> {
-        let max = self.lowered(|it| declared(it)?.delivery_limit.map(u64::from))?;
+        let max = self.lowered(|it| it.delivery_limit.map(u64::from))?;
         Some(Cause {
             key: "delivery-limit",
             messages: self.held(),
@@ -96,22 +111,53 @@ impl QueueChange<'_> {
         })
     }
 
+    fn attempts(&self) -> Option<Cause> {
+        let max = self.lowered(attempt_limit)?;
+        Some(Cause {
+            key: "max-attempts",
+            messages: self.held(),
+            is_immediate: false,
+            text: format!("removes those that have failed {}", counted(max, "time")),
+        })
+    }
+
+    fn failure_script(&self) -> Option<Cause> {
+        (self.new.on_failure.is_some() && self.new.on_failure != self.old.on_failure).then(|| {
+            Cause {
+                key: "on-failure",
+                messages: self.held(),
+                is_immediate: false,
+                text: "decides which failed messages are removed".to_owned(),
+            }
+        })
+    }
+
+    fn parking(&self) -> Option<Cause> {
+        let max = self.lowered(parking_limit)?;
+        Some(Cause {
+            key: "park-dead-letter-after",
+            messages: self.queue.counts.unclassified,
+            is_immediate: false,
+            text: format!("removes parked ones after {}", counted(max, "failure")),
+        })
+    }
+
     fn dead_letters(&self) -> Option<Cause> {
-        let (old, new) = (declared(&self.queue.config)?, declared(&self.config)?);
-        old.dead_letter_exchange.as_ref()?;
+        let (old, new) = (&self.old, &self.new);
+        let target = match self.target(old) {
+            (None, None) => return None,
+            (_, Some(_)) => "dead-letter-queue",
+            (Some(_), None) => "dead-letter-exchange",
+        };
         let waiting = self.queue.counts.dead_letters_waiting;
-        let (key, messages, text) = if new.dead_letter_exchange.is_none() {
-            let has_limit = new.message_ttl_ms.is_some()
+        let (key, messages, text) = if !new.has_dead_letter_target() {
+            let has_limit = expires_or_overflows(new)
                 || new.delivery_limit.is_some()
-                || length_limit(&self.config)
-                    .or_else(|| byte_limit(&self.config))
-                    .is_some();
+                || attempt_limit(new).is_some()
+                || parking_limit(new).is_some()
+                || new.on_failure.is_some();
             let messages = waiting + if has_limit { self.held() } else { 0 };
-            (
-                "dead-letter-exchange",
-                messages,
-                "no longer receives the dead letters",
-            )
+            (target, messages, "no longer receives the dead letters")
         } else if old.dead_letters_at_least_once && !new.dead_letters_at_least_once {
             (
                 "dead-letter-strategy",
@@ -129,9 +175,41 @@ impl QueueChange<'_> {
         })
     }
 
+    fn only_failures(&self) -> Option<Cause> {
+        let (old, new) = (&self.old, &self.new);
+        let has_target = old.has_dead_letter_target() && new.has_dead_letter_target();
+        (has_target && old.dead_letters_all && !new.dead_letters_all && expires_or_overflows(new))
+            .then(|| Cause {
+                key: "dead-letter-on",
+                messages: self.held(),
+                is_immediate: false,
+                text: "discards those that expire or overflow".to_owned(),
+            })
+    }
+
     /// The new value of a limit, if it is stricter than the present one.
-    fn lowered(&self, limit: impl Fn(&QueueConfig) -> Option<u64>) -> Option<u64> {
-        limit(&self.config).filter(|new| limit(&self.queue.config).is_none_or(|old| *new < old))
+    fn lowered(&self, limit: fn(&QueueSettings) -> Option<u64>) -> Option<u64> {
+        limit(&self.new).filter(|new| limit(&self.old).is_none_or(|old| *new < old))
+    }
+
+    /// The new value of a length limit, if it is stricter or is checked more often.
+    fn enforced(&self, limit: fn(&QueueSettings) -> Option<u64>) -> Option<u64> {
+        if self.new.always_checks_overflow && !self.old.always_checks_overflow {
+            return limit(&self.new);
+        }
+        self.lowered(limit)
+    }
+
+    /// The exchange and the queue that receive dead letters, as far as the settings name them.
+    fn target(&self, settings: &QueueSettings) -> (Option<String>, Option<String>) {
+        match &settings.dead_letter_target {
+            DeadLetterTarget::None => (None, None),
+            DeadLetterTarget::Paired => (None, Some(format!("{}.dlq", self.queue.name))),
+            DeadLetterTarget::Exchange { name, routing_key } => {
+                let queue = routing_key.as_deref().filter(|_| name.is_empty());
+                (Some(name.to_string()), queue.map(str::to_owned))
+            }
+        }
     }
 
     const fn held(&self) -> u64 {
@@ -139,15 +217,24 @@ impl QueueChange<'_> {
     }
 
     fn describe(&self, cause: &Cause) -> Loss {
-        let exchange = declared(&self.config).and_then(|it| it.dead_letter_exchange.clone());
-        let exchange =
-            exchange.filter(|_| !matches!(cause.key, "expires" | "dead-letter-strategy"));
-        let outcome = exchange.as_ref().map_or_else(String::new, |name| {
-            format!(
+        let is_dead_lettered = match cause.key {
+            "expires" | "dead-letter-strategy" | "dead-letter-on" => false,
+            "message-ttl" | "max-length" | "max-length-bytes" => self.new.dead_letters_all,
+            _ => true,
+        };
+        let (exchange, queue) = if is_dead_lettered {
+            self.target(&self.new)
+        } else {
+            (None, None)
+        };
+        let outcome = match (&exchange, &queue) {
+            (_, Some(name)) => format!("; they go to the queue {}", quote(name)),
+            (Some(name), None) => format!(
                 "; they go to the exchange {}, which needs a route for them",
                 quote(name)
-            )
-        });
+            ),
+            (None, None) => String::new(),
+        };
         let (verb, time) = if cause.is_immediate {
             ("would", "at once")
         } else {
@@ -168,28 +255,39 @@ impl QueueChange<'_> {
             messages: cause.messages,
             immediate: cause.is_immediate,
             dead_letter_exchange: exchange,
+            dead_letter_queue: queue,
             policy: self.policies.policy.as_deref().map(str::to_owned),
             operator_policy: self.policies.operator_policy.as_deref().map(str::to_owned),
         }
     }
 }
 
-fn declared(config: &QueueConfig) -> Option<&AmqpPolicy> {
-    config.amqp.as_deref()
+pub(super) const fn stored_messages(queue: &QueueInfo) -> u64 {
+    queue.counts.depth + queue.counts.in_flight + queue.counts.dead_letters_waiting
 }
 
 /// A limit that rejects publishes removes no message.
-fn length_limit(config: &QueueConfig) -> Option<u64> {
-    Some(
-        config
-            .max_length
-            .filter(|it| it.overflow == Overflow::DropHead)?
-            .messages,
-    )
+fn length_limit(it: &QueueSettings) -> Option<u64> {
+    it.max_messages
+        .filter(|_| it.overflow == AmqpOverflow::DropHead)
 }
 
-fn byte_limit(config: &QueueConfig) -> Option<u64> {
-    declared(config)
-        .filter(|it| it.overflow == AmqpOverflow::DropHead)?
-        .max_bytes
+fn byte_limit(it: &QueueSettings) -> Option<u64> {
+    it.max_bytes
+        .filter(|_| it.overflow == AmqpOverflow::DropHead)
+}
+
+fn attempt_limit(it: &QueueSettings) -> Option<u64> {
+    it.max_attempts.filter(|max| *max < u32::MAX).map(u64::from)
+}
+
+fn parking_limit(it: &QueueSettings) -> Option<u64> {
+    Some(it.park_dead_letter_after.into()).filter(|max| *max > 0)
+}
+
+fn expires_or_overflows(it: &QueueSettings) -> bool {
+    it.message_ttl_ms.is_some()
+        || it.ttl_header.is_some()
+        || length_limit(it).is_some()
+        || byte_limit(it).is_some()
 }

@@ -1,20 +1,23 @@
 //! Finds the queues of the running broker that a change of policies would remove messages from.
 
+use std::collections::BTreeMap;
+
 use tanda_api::policy::Loss;
-use tanda_engine::settings::QueueDefinition;
 use tanda_engine::{
-    PolicyKind, PolicyPreview, QueueInfo, QueueOrigin, TopologyError, VhostInfo, admin_call,
+    PolicyKind, PolicyPreview, QueueInfo, QueueOrigin, TopologyError, VhostId, VhostInfo,
     manage::{monitor::SampleQueue, policy::PolicyEntry},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
-use tokio::{sync::Mutex, task::spawn_blocking};
+use tokio::{
+    sync::{Mutex, MutexGuard},
+    task::spawn_blocking,
+};
 
-use super::{loss::QueueChange, store};
-use crate::listing;
-
-/// A preview holds a list of its virtual host's queues. Each virtual host waits for one of these
-/// locks, so it can neither multiply that memory nor occupy all of them.
-static RUNNING: [Mutex<()>; 8] = [const { Mutex::const_new(()) }; 8];
+use super::{
+    loss::{QueueChange, stored_messages},
+    store,
+};
+use crate::{listing, settings};
 
 /// A change to the policies of one virtual host.
 pub(crate) enum Proposal {
@@ -32,70 +35,107 @@ impl Proposal {
         client: &LocalClient,
         vhost: &VhostInfo,
     ) -> Result<Result<Vec<Loss>, TopologyError>, ClientError> {
-        #[expect(clippy::indexing_slicing, reason = "the remainder is in range")]
-        let running = RUNNING[vhost.id.0 as usize % RUNNING.len()].lock().await;
+        let running = wait_for_turn(vhost.id).await;
         let stored = store::list(&mut client.clone(), vhost.id).await?;
         let queues = listing::queues(client, vhost.id).await?;
         let compared = spawn_blocking(move || (self.affected(stored, queues), running));
         let (compared, _running) = compared.await.map_err(|_cancelled| ClientError::Stopped)?;
-        let (mut preview, queues) = match compared {
+        let Comparison {
+            mut before,
+            mut after,
+            queues,
+        } = match compared {
             Ok(it) => it,
             Err(error) => return Ok(Err(error)),
         };
         let mut losses = Vec::new();
-        for QueueInfo { name, .. } in queues {
-            let inspect = admin_call::InspectQueue {
+        for (queue, dead_letters) in &queues {
+            let name = &queue.name;
+            let Some(own) = settings::definition(&mut client.clone(), vhost.id, name).await? else {
+                continue;
+            };
+            let sample = SampleQueue {
                 vhost: vhost.id,
                 name: name.clone(),
             };
-            let Ok(queue) = client.ask(inspect).await? else {
-                continue;
-            };
-            let sample = client
-                .ask(SampleQueue {
-                    vhost: vhost.id,
-                    name,
-                })
-                .await?;
-            let own = queue.own_config.as_deref().unwrap_or(&queue.config);
-            let Ok(own) = QueueDefinition::of_stored(own) else {
-                continue;
-            };
+            let sample = client.ask(sample).await?;
             let change = QueueChange {
                 vhost: &vhost.name,
-                queue: &queue,
+                queue,
+                dead_letters: *dead_letters,
                 age_ms: sample.and_then(|it| Some(it.oldest_at?.until(it.at))),
-                config: own.to_config(&preview.settings(&queue.name, &own)),
-                policies: preview.applied(&queue.name, own.queue_type, false),
+                old: before.settings(name, &own),
+                new: after.settings(name, &own),
+                policies: after.applied(name, own.queue_type, own.is_dead_letter_queue),
             };
             losses.extend(change.losses());
         }
         Ok(Ok(losses))
     }
 
-    /// The new policies, and the queues with messages whose definition they change.
     fn affected(
         self,
         mut policies: Vec<PolicyEntry>,
-        mut queues: Vec<QueueInfo>,
-    ) -> Result<(PolicyPreview, Vec<QueueInfo>), TopologyError> {
+        queues: Vec<QueueInfo>,
+    ) -> Result<Comparison, TopologyError> {
         let mut before = PolicyPreview::new(&policies)?;
-        match self {
-            Self::Set(entries) => {
-                policies.retain(|it| entries.iter().all(|new| new.id() != it.id()));
-                policies.extend(entries);
-            }
-            Self::Clear(kind, name) => policies.retain(|it| it.id() != (kind, name.as_str())),
+        policies.retain(|it| !self.changes(it.id()));
+        if let Self::Set(entries) = &self {
+            policies.extend(entries.iter().cloned());
         }
         let mut after = PolicyPreview::new(&policies)?;
-        queues.retain(|it| {
-            let definition = |preview: &mut PolicyPreview| {
-                preview.applied(&it.name, it.queue_type(), false).definition
+        let is_automatic = |it: &QueueInfo| it.origin == QueueOrigin::DeadLetters;
+        let dead_letters: BTreeMap<_, _> = queues
+            .iter()
+            .filter(|it| is_automatic(it))
+            .filter_map(|it| {
+                Some((
+                    it.name.strip_suffix(".dlq")?.to_owned(),
+                    stored_messages(it),
+                ))
+            })
+            .collect();
+        let queues = queues.into_iter().filter_map(|it| {
+            // Equal definitions can differ in effect, because `apply-to` decides which keys apply.
+            let is_changed = |preview: &mut PolicyPreview| {
+                let applied = preview.applied(&it.name, it.queue_type(), is_automatic(&it));
+                let has =
+                    |kind, name: Option<&str>| name.is_some_and(|it| self.changes((kind, it)));
+                has(PolicyKind::Regular, applied.policy.as_deref())
+                    || has(PolicyKind::Operator, applied.operator_policy.as_deref())
             };
-            it.origin != QueueOrigin::DeadLetters
-                && it.counts.depth + it.counts.in_flight + it.counts.dead_letters_waiting > 0
-                && definition(&mut before) != definition(&mut after)
+            let dead_letters = dead_letters.get(&it.name).copied().unwrap_or(0);
+            let is_affected = stored_messages(&it) + dead_letters > 0
+                && (is_changed(&mut before) || is_changed(&mut after));
+            is_affected.then_some((it, dead_letters))
         });
-        Ok((after, queues))
+        Ok(Comparison {
+            queues: queues.collect(),
+            before,
+            after,
+        })
     }
+
+    fn changes(&self, id: (PolicyKind, &str)) -> bool {
+        match self {
+            Self::Set(entries) => entries.iter().any(|it| it.id() == id),
+            Self::Clear(kind, name) => id == (*kind, name.as_str()),
+        }
+    }
+}
+
+/// The policies of a virtual host before and after a change.
+struct Comparison {
+    before: PolicyPreview,
+    after: PolicyPreview,
+    /// The queues under a changed policy, with the messages in their automatic dead-letter queues.
+    queues: Vec<(QueueInfo, u64)>,
+}
+
+/// Matching a policy holds a list of its virtual host's queues. Each virtual host waits for one of
+/// a few locks, so it can neither multiply that memory nor occupy all of them.
+#[expect(clippy::indexing_slicing, reason = "the remainder is in range")]
+pub(crate) async fn wait_for_turn(vhost: VhostId) -> MutexGuard<'static, ()> {
+    static RUNNING: [Mutex<()>; 8] = [const { Mutex::const_new(()) }; 8];
+    RUNNING[vhost.0 as usize % RUNNING.len()].lock().await
 }

@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 use tanda_engine::{
-    QueueKind,
+    ApplyTo, QueueKind,
     manage::policy::{PolicyEntry, QueueTypes},
 };
 
@@ -71,7 +71,8 @@ impl RabbitVersion {
             quorum: quorum.is_none(),
         };
         let reach = types.intersection(entry.policy.apply_to.queue_types());
-        if entry.queue_types.is_some() || reach == entry.reach() {
+        let is_tandas = entry.queue_types.is_some() || entry.policy.apply_to == ApplyTo::FilaQueues;
+        if is_tandas || reach == entry.reach() {
             return None;
         }
         entry.queue_types = Some(types);

@@ -3,22 +3,29 @@
 use std::{cmp::Reverse, sync::OnceLock};
 
 use tanda_engine::{
-    Policy, PolicyKind,
+    ApplyTo, Policy, PolicyKind,
     manage::policy::{NameSet, PolicyEntry, QueueTypes},
 };
 
 use crate::definitions::entry::Entry;
 
 /// The keys that remove messages from a queue.
-pub(super) const LIMIT_KEYS: [&str; 5] = [
+pub(super) const LIMIT_KEYS: [&str; 10] = [
     "message-ttl",
     "expires",
     "max-length",
     "max-length-bytes",
     "delivery-limit",
+    "ttl-header",
+    "overflow-check",
+    "max-attempts",
+    "park-dead-letter-after",
+    "on-failure",
 ];
 /// The keys that decide what happens to a message at a limit.
-pub(super) const OUTCOME_KEYS: [&str; 4] = [
+pub(super) const OUTCOME_KEYS: [&str; 6] = [
+    "dead-letter-queue",
+    "dead-letter-on",
     "overflow",
     "dead-letter-exchange",
     "dead-letter-routing-key",
@@ -27,12 +34,14 @@ pub(super) const OUTCOME_KEYS: [&str; 4] = [
 
 /// Where a policy applies, now and for objects that are declared later.
 #[derive(Debug)]
-pub(in crate::definitions) struct Scope {
+pub(crate) struct Scope {
     pub(super) kind: PolicyKind,
     pub(super) name: String,
     priority: i64,
     pattern: String,
     queue_types: QueueTypes,
+    /// `fila_queues` overlaps the classic type, but selects other queues and applies more keys.
+    is_for_fila: bool,
     selects_exchanges: bool,
     /// Whether the policy has one of the [`OUTCOME_KEYS`].
     pub(super) sets_outcome: bool,
@@ -41,7 +50,7 @@ pub(in crate::definitions) struct Scope {
 }
 
 impl Scope {
-    pub(super) fn of(entry: &PolicyEntry) -> Self {
+    pub(crate) fn of(entry: &PolicyEntry) -> Self {
         let (kind, policy) = (entry.kind, &entry.policy);
         Self {
             kind,
@@ -49,6 +58,7 @@ impl Scope {
             priority: policy.priority,
             pattern: policy.pattern.clone(),
             queue_types: entry.reach(),
+            is_for_fila: policy.apply_to == ApplyTo::FilaQueues,
             selects_exchanges: policy.apply_to.selects_exchanges(kind),
             sets_outcome: policy.has_any(&OUTCOME_KEYS),
             names: OnceLock::new(),
@@ -85,10 +95,16 @@ impl Scope {
     }
 
     /// Whether both have the same rank and match the same objects.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
         (self.rank(), &self.pattern) == (other.rank(), &other.pattern)
+            && self.is_for_fila == other.is_for_fila
             && (self.queue_types, self.selects_exchanges)
                 == (other.queue_types, other.selects_exchanges)
+    }
+
+    /// Whether this policy can apply to an object instead of `other`.
+    pub(crate) fn may_displace(&self, other: &Self) -> bool {
+        self.kind == other.kind && self.rank() < other.rank() && self.may_overlap(other)
     }
 
     /// False only if no object can match both.

@@ -3,10 +3,11 @@
 use tanda_engine::{
     PolicyKind, TopologyCode, TopologyError, VhostId,
     manage::policy::{ListPolicies, ListPolicyEntries, PolicyEntry, SetPolicies, SetPolicy},
+    settings::{NEEDS_FINALIZE, SETTINGS_VERSION},
 };
 use tanda_runtime::client::ClientError;
 
-use crate::definitions::target::Admin;
+use crate::{definitions::target::Admin, settings};
 
 /// The cluster version that stores queue types, and several policies at once.
 pub(super) const ENTRIES_VERSION: u16 = 2;
@@ -30,7 +31,31 @@ pub(crate) async fn list(
     Ok(all)
 }
 
-/// Stores all of the policies or none, and returns whether one is new.
+/// Checks that every node can read a policy, and that its scripts compile.
+///
+/// # Errors
+/// If the broker does not reply.
+pub(crate) async fn check(
+    client: &mut impl Admin,
+    vhost: VhostId,
+    entry: &PolicyEntry,
+) -> Result<Result<(), String>, ClientError> {
+    let policy = &entry.policy;
+    let values = settings::of_policy(&policy.definition);
+    let outcome = if client.cluster_version() < SETTINGS_VERSION && policy.needs_settings_version()
+    {
+        let keys: Vec<_> = values.iter().map(|it| it.0.name()).collect();
+        let (keys, objects) = (keys.join(", "), policy.apply_to.name());
+        Err(format!(
+            "setting {keys} with apply-to {objects} {NEEDS_FINALIZE}"
+        ))
+    } else {
+        settings::check_scripts(client, vhost, &values).await?
+    };
+    Ok(outcome.map_err(|problem| policy.invalid(entry.kind, problem).text))
+}
+
+/// Stores all of the [checked](check) policies or none, and returns whether one is new.
 ///
 /// # Errors
 /// If the broker does not reply.

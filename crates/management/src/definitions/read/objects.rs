@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    BindingSpec, DeclareQueue, Destination, ExchangeSpec, NewTopicPermissions, NewUser,
-    NewVhostPermissions, PasswordChange, PasswordHash, PolicyKind, TopicPermissions, VhostId,
-    VhostPermissions,
+    BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
+    PasswordChange, PasswordHash, PolicyKind, TopicPermissions, VhostId, VhostPermissions,
     manage::policy::{PolicyEntry, SetParameter},
 };
 use tanda_runtime::users::{Pattern, PatternOf, password, tag_warning};
 
 use crate::definitions::{
     InVhost, Queue, ReadUser, arguments,
-    entry::{Entry, Object, Rejection},
-    fila::FilaQueue,
+    entry::{Entry, Rejection},
     global,
     metadata::MetadataChange,
     policy,
@@ -172,49 +170,8 @@ pub(super) fn queue(entry: &mut Entry) -> Result<InVhost<Queue>, Rejection> {
         let reason = "the prefix amq. is reserved for server-named queues";
         return Err(Rejection::Skipped(reason.into()));
     }
-    let mut args = entry.object("arguments")?;
-    args.values_mut()
-        .for_each(arguments::whole_floats_to_integers);
-    apply_queue_type(entry, &mut args)?;
-    let declare = DeclareQueue {
-        name,
-        durable: entry.flag("durable")?.unwrap_or(true),
-        auto_delete: entry.flag("auto_delete")?.unwrap_or(false),
-        args: arguments::encode(&args)?,
-        ..DeclareQueue::default()
-    };
-    let queue = match entry.take("fila") {
-        None => Queue::Declared(declare),
-        Some(settings) if declare.durable && !declare.auto_delete && args.is_empty() => {
-            Queue::Fila(Box::new(FilaQueue::read(declare.name, settings)?))
-        }
-        Some(_) => {
-            let problem = "a queue with the field \"fila\" must be durable, and takes neither \
-                           auto_delete, a type nor arguments";
-            return Err(problem.to_owned().into());
-        }
-    };
+    let queue = Queue::read(name, entry)?;
     Ok((entry.text_or("vhost", "/")?, queue))
-}
-
-/// Maps the field `type` to the argument `x-queue-type`.
-fn apply_queue_type(entry: &mut Entry, args: &mut Object) -> Result<(), String> {
-    let Some(field) = entry.optional_text("type")? else {
-        return Ok(());
-    };
-    // Some exports name the Erlang module: `rabbit_quorum_queue`.
-    let kind = field.to_ascii_lowercase();
-    let kind = kind
-        .trim_start_matches("rabbit_")
-        .trim_end_matches("_queue");
-    match args.get("x-queue-type") {
-        Some(argument) if argument == kind => {}
-        Some(argument) if argument != "undefined" => entry.note(format!(
-            "the type {field:?} is ignored, since the argument x-queue-type is {argument}"
-        )),
-        _ => drop(args.insert("x-queue-type".to_owned(), kind.into())),
-    }
-    Ok(())
 }
 
 pub(super) fn binding(entry: &mut Entry) -> Result<InVhost<BindingSpec>, Rejection> {

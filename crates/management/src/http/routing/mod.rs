@@ -9,7 +9,7 @@ mod lists;
 mod message;
 mod publish;
 mod queues;
-mod scope;
+pub(super) mod scope;
 mod tester;
 
 use super::routes::Routes;

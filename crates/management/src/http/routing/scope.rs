@@ -18,7 +18,7 @@ use crate::http::{
 const DEFAULT_EXCHANGE: &str = "amq.default";
 
 /// One action on one object.
-pub(super) struct Scope {
+pub(in crate::http) struct Scope {
     auth: AuthContext,
     identity: HttpIdentity,
     vhost: String,
@@ -28,11 +28,13 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    pub(super) fn new(auth: AuthContext, action: &'static str, vhost: &str, object: &str) -> Self {
-        let object = match vhost {
-            "/" => object.to_owned(),
-            vhost => format!("{vhost}/{object}"),
-        };
+    pub(in crate::http) fn new(
+        auth: AuthContext,
+        action: &'static str,
+        vhost: &str,
+        object: &str,
+    ) -> Self {
+        let object = audit_name(vhost, object);
         Self {
             identity: HttpIdentity::new(&auth),
             auth,
@@ -42,7 +44,7 @@ impl Scope {
         }
     }
 
-    pub(super) fn permits(&self) -> Permits<'_> {
+    pub(in crate::http) fn permits(&self) -> Permits<'_> {
         Permits {
             identity: &self.identity,
             vhost: &self.vhost,
@@ -51,7 +53,7 @@ impl Scope {
 
     /// Runs a permission check and then finds the virtual host. In this order, a caller without
     /// permission cannot learn what exists.
-    pub(super) async fn open(
+    pub(in crate::http) async fn open(
         &self,
         state: &ApiState,
         check: impl FnOnce(Permits<'_>) -> Result<(), String>,
@@ -61,7 +63,7 @@ impl Scope {
     }
 
     /// Audits a denial and returns its response.
-    pub(super) fn forbidden(&self, text: String) -> Problem {
+    pub(in crate::http) fn forbidden(&self, text: String) -> Problem {
         drop(self.auth.check(false, self.action, &self.object));
         let hint = "ask an administrator for that permission";
         Problem::new(StatusCode::FORBIDDEN, "forbidden", text, hint)
@@ -74,8 +76,21 @@ impl Scope {
         Ok(done)
     }
 
-    pub(super) fn audit_success(&self) {
+    pub(in crate::http) fn audit_success(&self) {
         self.auth.audit_success(self.action, &self.object);
+    }
+
+    /// Audits what the request has done to another object of the virtual host.
+    pub(in crate::http) fn audit_other(&self, action: &str, object: &str) {
+        self.auth
+            .audit_success(action, &audit_name(&self.vhost, object));
+    }
+}
+
+fn audit_name(vhost: &str, object: &str) -> String {
+    match vhost {
+        "/" => object.to_owned(),
+        vhost => format!("{vhost}/{object}"),
     }
 }
 
@@ -118,7 +133,7 @@ pub(super) const fn declared(existed: bool) -> StatusCode {
 /// A principal as AMQP's checks see it. An administrator has every permission on queues and
 /// exchanges, but topic permissions and the validation of `user_id` apply to every user.
 #[derive(Debug)]
-struct HttpIdentity {
+pub(in crate::http) struct HttpIdentity {
     principal: Principal,
     name: String,
     /// Absent while authentication is off.
@@ -126,7 +141,7 @@ struct HttpIdentity {
 }
 
 impl HttpIdentity {
-    fn new(auth: &AuthContext) -> Self {
+    pub(in crate::http) fn new(auth: &AuthContext) -> Self {
         let credentials: Option<Arc<dyn Identity>> = match &auth.principal {
             Principal::Caller(Caller::Anyone, _) => None,
             Principal::Caller(Caller::Key(key), vhost) => {
@@ -151,6 +166,10 @@ impl Identity for HttpIdentity {
     fn may_impersonate(&self) -> bool {
         let credentials = self.credentials.as_ref();
         credentials.is_some_and(|it| it.may_impersonate())
+    }
+
+    fn may_set_scripts(&self) -> bool {
+        self.principal.can_set_scripts()
     }
 
     fn may_open(&self, vhost: &str) -> bool {

@@ -1,0 +1,83 @@
+//! The settings of queues.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// `GET /api/tanda/queue-settings`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SettingTable {
+    /// In the order of the manual.
+    pub settings: Vec<SettingSpec>,
+}
+
+/// The declaration of a setting.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SettingSpec {
+    pub name: String,
+    /// The heading under which lists show the setting.
+    pub group: String,
+    pub help: String,
+    #[serde(rename = "type")]
+    pub value_type: SettingType,
+    /// The valid values, in words.
+    pub accepts: String,
+    /// The valid values of a `choice`.
+    pub choices: Vec<String>,
+    /// The default of each queue type on this broker, if no other setting is given.
+    pub defaults: BTreeMap<String, Value>,
+    /// The queue argument; `null` if AMQP has a field for the setting.
+    pub argument: Option<String>,
+    /// Only a new queue can get the setting.
+    pub fixed: bool,
+    /// An operator policy can have the key.
+    pub operator_key: bool,
+    /// An automatic dead-letter queue cannot have the setting.
+    pub source_only: bool,
+}
+
+string_enum! {
+    /// A `limit` is a count or -1, and a `duration` is in milliseconds.
+    SettingType {
+        Flag, Integer, Limit, Bytes, Duration, Text, Choice, Queue, Key, Throttles, Script,
+    }
+}
+
+/// `GET /api/tanda/vhosts/{vhost}/queues/{name}/settings`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Settings {
+    pub name: String,
+    pub vhost: String,
+    pub id: String,
+    /// The name of the automatic dead-letter queue.
+    pub dead_letter_queue: Option<String>,
+    /// For an automatic dead-letter queue, its source queue.
+    pub parent: Option<String>,
+    pub policy: Option<String>,
+    pub operator_policy: Option<String>,
+    /// Every setting, by name.
+    pub settings: BTreeMap<String, EffectiveSetting>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct EffectiveSetting {
+    /// `null` if the feature is off.
+    pub value: Value,
+    pub source: SettingSource,
+    /// The value is not in effect yet.
+    pub pending: bool,
+    /// The queue's own value, if a policy overrides or extends it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue_value: Option<Value>,
+}
+
+string_enum! {
+    /// Where an effective value comes from.
+    SettingSource { Default, Queue, Policy, OperatorPolicy }
+}

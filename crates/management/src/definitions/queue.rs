@@ -1,0 +1,142 @@
+//! A queue entry: what creates the queue, and the settings that were changed afterwards.
+//!
+//! The entry keeps both, so that an application's original declaration stays valid after an import.
+
+pub(super) mod export;
+pub(super) mod import;
+
+use tanda_engine::{
+    DeclareQueue,
+    settings::{Changes, Setting},
+};
+
+use super::{
+    arguments,
+    entry::{Entry, Object},
+    fila::FilaQueue,
+};
+use crate::settings::json;
+
+const TYPE_ARGUMENT: &str = "x-queue-type";
+
+#[derive(Debug)]
+pub(super) struct Queue {
+    pub(super) name: String,
+    creation: Creation,
+    settings: Changes,
+    dead_letter_queue_settings: Changes,
+}
+
+#[derive(Debug)]
+enum Creation {
+    Declared(DeclareQueue),
+    Fila(Box<FilaQueue>),
+    /// An automatic dead-letter queue is created with its source queue.
+    Automatic,
+}
+
+impl Queue {
+    pub(super) fn read(name: String, entry: &mut Entry) -> Result<Self, String> {
+        let settings = changes(entry, "settings")?;
+        let mut args = entry.object("arguments")?;
+        args.values_mut()
+            .for_each(arguments::whole_floats_to_integers);
+        apply_queue_type(entry, &mut args)?;
+        let has_arguments = !args.is_empty();
+        if let Some(it) = settings.values().get(Setting::QueueType) {
+            args.entry(TYPE_ARGUMENT)
+                .or_insert_with(|| json::value(Some(it)));
+        }
+        let declare = DeclareQueue {
+            name: name.clone(),
+            durable: entry.flag("durable")?.unwrap_or(true),
+            auto_delete: entry.flag("auto_delete")?.unwrap_or(false),
+            args: arguments::encode(&args)?,
+            ..DeclareQueue::default()
+        };
+        let is_plain = declare.durable && !declare.auto_delete && !has_arguments;
+        let creation = match (entry.take("fila"), entry.flag("automatic")? == Some(true)) {
+            (None, false) => Creation::Declared(declare),
+            (None, true) if is_plain => Creation::Automatic,
+            (Some(it), false) if is_plain => {
+                Creation::Fila(Box::new(FilaQueue::read(declare.name, it)?))
+            }
+            _ => {
+                let problem = "a queue with either the field \"fila\" or \"automatic\" must be \
+                               durable, and takes neither auto_delete, a type nor arguments";
+                return Err(problem.to_owned());
+            }
+        };
+        let dead_letter_queue_settings = changes(entry, "dead_letter_queue_settings")?;
+        Ok(Self {
+            name,
+            creation,
+            settings,
+            dead_letter_queue_settings,
+        })
+    }
+
+    pub(super) const fn is_automatic(&self) -> bool {
+        matches!(self.creation, Creation::Automatic)
+    }
+
+    /// The queue and its automatic dead-letter queue, each with its settings as arguments.
+    pub(super) fn arguments(&self) -> [(String, Vec<u8>); 2] {
+        let mut declared = match &self.creation {
+            Creation::Declared(it) => it.args.to_vec(),
+            Creation::Fila(_) | Creation::Automatic => Vec::new(),
+        };
+        self.changes().map(|(name, changes)| {
+            (
+                name,
+                [
+                    std::mem::take(&mut declared),
+                    changes.values().to_table("x-"),
+                ]
+                .concat(),
+            )
+        })
+    }
+
+    fn changes(&self) -> [(String, &Changes); 2] {
+        [
+            (self.name.clone(), &self.settings),
+            (
+                format!("{}.dlq", self.name),
+                &self.dead_letter_queue_settings,
+            ),
+        ]
+    }
+}
+
+/// Reads each setting by itself, because separate updates can leave a first retry delay above the
+/// longest, which one update cannot.
+fn changes(entry: &mut Entry, field: &str) -> Result<Changes, String> {
+    let mut all = Changes::default();
+    for pair in entry.object(field)? {
+        let one = json::changes(Object::from_iter([pair]));
+        all.0
+            .extend(one.map_err(|problem| format!("{field}: {problem}"))?.0);
+    }
+    Ok(all)
+}
+
+/// Maps the field `type` to the argument `x-queue-type`.
+fn apply_queue_type(entry: &mut Entry, args: &mut Object) -> Result<(), String> {
+    let Some(field) = entry.optional_text("type")? else {
+        return Ok(());
+    };
+    // Some exports name the Erlang module: `rabbit_quorum_queue`.
+    let kind = field.to_ascii_lowercase();
+    let kind = kind
+        .trim_start_matches("rabbit_")
+        .trim_end_matches("_queue");
+    match args.get(TYPE_ARGUMENT) {
+        Some(argument) if argument == kind => {}
+        Some(argument) if argument != "undefined" => entry.note(format!(
+            "the type {field:?} is ignored, since the argument x-queue-type is {argument}"
+        )),
+        _ => drop(args.insert(TYPE_ARGUMENT.to_owned(), kind.into())),
+    }
+    Ok(())
+}

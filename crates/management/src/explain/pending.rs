@@ -1,0 +1,42 @@
+//! Findings about settings that are not in effect yet.
+
+use tanda_api::explain::{Finding, ObjectKind, Severity};
+use tanda_engine::settings::Setting;
+
+use super::{Draft, Facts, text::quoted};
+
+pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
+    let applied = &facts.details().policy;
+    let pending = |key: &String| {
+        let (settings, ends): (&[_], _) = match key.as_str() {
+            "ordering-key" => (
+                &[
+                    Setting::OrderingKey,
+                    Setting::Ordering,
+                    Setting::MissingOrderingKey,
+                ],
+                match facts.details().dead_letter_queue {
+                    Some(_) => "the queue and its dead-letter queue are empty",
+                    None => "consumers have emptied the queue",
+                },
+            ),
+            _ => (
+                &[Setting::Throttles],
+                "no consumer declares that throttle with another key",
+            ),
+        };
+        let (place, kind, name) = match settings.iter().find_map(|it| facts.policy_of(*it)) {
+            Some(name) => (
+                format!(" in policy {}", quoted(name)),
+                ObjectKind::Policy,
+                name,
+            ),
+            None => (String::new(), ObjectKind::Queue, facts.queue.name.as_str()),
+        };
+        let cause = format!("The change of {key}{place} is not in effect yet.");
+        Draft::new("policy_pending", Severity::Warning, cause)
+            .object(kind, name)
+            .ends(format!("The change applies when {ends}."))
+    };
+    applied.pending.iter().map(pending).collect()
+}

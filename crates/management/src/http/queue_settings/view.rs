@@ -1,0 +1,133 @@
+//! The table of settings and the settings of one queue, as JSON.
+
+use tanda_api::settings::{
+    EffectiveSetting, SettingSource, SettingSpec, SettingTable, SettingType, Settings,
+};
+use tanda_engine::{
+    Defaults, MissingOrderingKey, Ordering, admin_call,
+    manage::settings::SettingsReport,
+    settings::{
+        QueueDefinition, QueueType, Resolver, Setting, SettingValue, Source, ValueType, Values,
+    },
+};
+
+use crate::{
+    http::{Answer, ApiState, body::Json, problem::Problem, vhosts},
+    settings::{self, json},
+};
+
+pub(super) fn table(defaults: &Defaults) -> SettingTable {
+    let queues = QueueType::ALL.map(|it| {
+        let mut values = Values::default();
+        values.set(Setting::QueueType, Some(it.name().into()));
+        QueueDefinition::new(&values, defaults).unwrap_or_default()
+    });
+    let describe = |&setting: &Setting| {
+        let spec = setting.spec();
+        let choices = if let ValueType::Choice(words) = spec.value_type {
+            words
+        } else {
+            &[]
+        };
+        let defaults = queues.iter().map(|it| {
+            let value = Resolver::new(it, None, defaults).get(setting);
+            (it.queue_type.name().to_owned(), json::value(value.as_ref()))
+        });
+        SettingSpec {
+            name: spec.name.to_owned(),
+            group: spec.group.to_owned(),
+            help: spec.help.to_owned(),
+            value_type: setting_type(spec.value_type),
+            accepts: spec.value_type.describe(),
+            choices: choices.iter().map(ToString::to_string).collect(),
+            defaults: defaults.collect(),
+            argument: (!spec.is_property).then(|| format!("x-{}", spec.name)),
+            fixed: spec.is_fixed,
+            operator_key: spec.is_operator_key,
+            source_only: spec.is_source_only,
+        }
+    };
+    SettingTable {
+        settings: Setting::ALL.iter().map(describe).collect(),
+    }
+}
+
+const fn setting_type(value_type: ValueType) -> SettingType {
+    match value_type {
+        ValueType::Flag => SettingType::Flag,
+        ValueType::Integer { .. } => SettingType::Integer,
+        ValueType::Limit { .. } => SettingType::Limit,
+        ValueType::Bytes => SettingType::Bytes,
+        ValueType::Duration { .. } => SettingType::Duration,
+        ValueType::Text { .. } => SettingType::Text,
+        ValueType::Choice(_) => SettingType::Choice,
+        ValueType::Queue => SettingType::Queue,
+        ValueType::Key { .. } => SettingType::Key,
+        ValueType::Throttles => SettingType::Throttles,
+        ValueType::Script => SettingType::Script,
+    }
+}
+
+pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> Answer<Settings> {
+    let (id, defaults) = (vhosts::id_of(state, &vhost).await?, state.queue_defaults());
+    let report = settings::report(&mut state.client.clone(), id, &name, &defaults).await?;
+    let inspect = admin_call::InspectQueue {
+        vhost: id,
+        name: name.clone(),
+    };
+    let found = report.zip(state.client.ask(inspect).await?.ok());
+    let (report, details) = found.ok_or_else(|| Problem::queue_not_found(&name))?;
+    let own = Resolver::new(&report.definition, None, &defaults);
+    let settings = report.effective.iter().map(|(setting, value, source)| {
+        let is_overridden = matches!(source, Source::Policy | Source::OperatorPolicy)
+            && own.source(*setting) == Source::Queue;
+        let effective = EffectiveSetting {
+            value: json::value(value.as_ref()),
+            source: match source {
+                Source::Default => SettingSource::Default,
+                Source::Queue => SettingSource::Queue,
+                Source::Policy => SettingSource::Policy,
+                Source::OperatorPolicy => SettingSource::OperatorPolicy,
+            },
+            pending: is_pending(&report, *setting, value.as_ref()),
+            queue_value: is_overridden.then(|| json::value(own.get(*setting).as_ref())),
+        };
+        (setting.name().to_owned(), effective)
+    });
+    Ok(Json(Settings {
+        name,
+        vhost,
+        id: details.id,
+        dead_letter_queue: details.dead_letter_queue,
+        parent: details.parent,
+        policy: report.policy.policy.as_deref().map(str::to_owned),
+        operator_policy: report.policy.operator_policy.as_deref().map(str::to_owned),
+        settings: settings.collect(),
+    }))
+}
+
+/// The engine reports a change of any of the three ordering settings as `ordering-key`.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the others have their own names"
+)]
+fn is_pending(report: &SettingsReport, setting: Setting, value: Option<&SettingValue>) -> bool {
+    let waits = |it: Setting| report.policy.pending.iter().any(|key| key == it.name());
+    let (by, key, rejects) = match &report.definition.ordering {
+        Ordering::None => ("none", None, None),
+        Ordering::Queue => ("queue", None, None),
+        Ordering::Key { key, missing } => (
+            "key",
+            Some(key),
+            Some(*missing == MissingOrderingKey::Reject),
+        ),
+    };
+    let word = value.and_then(SettingValue::as_text);
+    let differs = match setting {
+        Setting::Ordering => word != Some(by),
+        Setting::OrderingKey => value.and_then(SettingValue::to_key).as_ref() != key,
+        Setting::MissingOrderingKey => rejects == Some(word != Some("reject")),
+        _ => return waits(setting),
+    };
+    differs && waits(Setting::OrderingKey)
+}

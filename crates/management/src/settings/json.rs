@@ -1,0 +1,28 @@
+//! Converts queue settings from and to JSON.
+
+use serde_json::{Map, Value};
+use tanda_engine::settings::{Changes, Setting, SettingValue};
+
+use crate::definitions::arguments;
+
+/// Reads an object of names and values, in which `null` restores a default.
+pub(crate) fn changes(mut object: Map<String, Value>) -> Result<Changes, String> {
+    object
+        .values_mut()
+        .for_each(arguments::whole_floats_to_integers);
+    Changes::parse(&arguments::encode(&object)?)
+}
+
+pub(crate) fn value(value: Option<&SettingValue>) -> Value {
+    value.map_or(Value::Null, |it| arguments::json_of(&it.to_amqp()))
+}
+
+/// Replaces the scripts among a queue's arguments or a policy's keys.
+pub(crate) fn hide_scripts(object: &mut Map<String, Value>) {
+    for (key, value) in object {
+        if Setting::from_name(key.strip_prefix("x-").unwrap_or(key)).is_some_and(Setting::is_script)
+        {
+            *value = "(hidden)".into();
+        }
+    }
+}
