@@ -15,6 +15,7 @@ use crate::{
 const DURABLE: u8 = 1;
 const EXCLUSIVE: u8 = 2;
 const AUTO_DELETE: u8 = 4;
+const FILA_CONFIG: u8 = 8;
 
 /// Starts the layout with named values. The other starts with a lease duration, which is never 0.
 const NAMED: u64 = 0;
@@ -58,13 +59,14 @@ pub(super) fn decode(
     let (vhost, name) = (VhostId(reader.u32()?), reader.short()?);
     let queue_type = QueueType::from_name(name)
         .ok_or_else(|| reader.problem(&format!("queue type {name:?} is unknown")))?;
+    let flags = reader.u8()?;
     let AmqpPolicy {
         durable,
         exclusive,
         auto_delete,
         args,
         ..
-    } = decode_declaration(reader)?;
+    } = decode_declaration(flags & !FILA_CONFIG, reader)?;
     let mut values = || {
         Values::from_table(reader.long_bytes()?)
             .ok_or_else(|| reader.problem("a queue setting is unknown or malformed"))
@@ -76,6 +78,7 @@ pub(super) fn decode(
         auto_delete,
         is_paired,
         args,
+        reads_fila_config: flags & FILA_CONFIG != 0,
         values: values()?,
         dead_letter_values: values()?,
         replaced: values()?,
@@ -98,7 +101,7 @@ fn decode_legacy(
         vhost = VhostId(reader.u32()?);
         config.amqp = match reader.u8()? {
             0 => None,
-            1 => Some(Box::new(decode_declaration(reader)?)),
+            1 => Some(Box::new(decode_declaration(reader.u8()?, reader)?)),
             n => return Err(unknown(reader, "presence byte", n)),
         };
     }
@@ -110,13 +113,13 @@ fn encode_declaration(out: &mut Vec<u8>, queue: &QueueDefinition) {
     out.push(
         u8::from(queue.durable) * DURABLE
             + u8::from(queue.exclusive) * EXCLUSIVE
-            + u8::from(queue.auto_delete) * AUTO_DELETE,
+            + u8::from(queue.auto_delete) * AUTO_DELETE
+            + u8::from(queue.reads_fila_config) * FILA_CONFIG,
     );
     put_long(out, &queue.args);
 }
 
-fn decode_declaration(reader: &mut Reader<'_>) -> Result<AmqpPolicy, ReplayError> {
-    let flags = reader.u8()?;
+fn decode_declaration(flags: u8, reader: &mut Reader<'_>) -> Result<AmqpPolicy, ReplayError> {
     if flags & !(DURABLE | EXCLUSIVE | AUTO_DELETE) != 0 {
         return Err(reader.problem(&format!("flags {flags} of a declared queue are unknown")));
     }

@@ -159,6 +159,7 @@ impl<'a> Args<'a> {
         for (setting, value) in self.settings() {
             match self.value(setting, &value) {
                 _ if !setting.spec().is_legacy_argument => {}
+                Ok(SettingValue::List(_)) => return Err(self.invalid("x-ordering-key", "an array")),
                 Ok(value) => _ = values.set(setting, Some(value)),
                 // Earlier releases stored these arguments unchecked.
                 Err(_) if is_retry(setting) => has_invalid_retry = true,

@@ -69,6 +69,9 @@ pub struct QueueDefinition {
     pub is_dead_letter_queue: bool,
     /// The record has the layout of format version 4, which every node can read.
     pub is_legacy: bool,
+    /// The scripts are from release 0.1.1, whose only runtime configuration is that of
+    /// `fila.vhost`.
+    pub reads_fila_config: bool,
     /// The declared arguments, for listings and redeclarations: an AMQP field table.
     pub args: Bytes,
     /// The values that were given, and the broker's defaults at the queue's creation.
@@ -153,6 +156,7 @@ impl QueueDefinition {
         next.script_version = self
             .script_version
             .saturating_add(changes.has(Setting::OnEnqueue).into());
+        next.reads_fila_config &= !changes.0.iter().any(|it| it.0.is_script());
         next.check(|it| changes.has(it))?;
         next.keep_defaults(defaults);
         Ok(next)
@@ -182,6 +186,11 @@ impl QueueDefinition {
     #[must_use]
     pub fn of_dead_letter_queue(&self) -> Self {
         let mut values = self.values.filtered(|it| it.spec().is_inherited);
+        if self.queue_type != QueueType::Fila {
+            for it in [Setting::Durability, Setting::ReclaimGrace] {
+                values.set(it, Resolver::new(self, None, &Defaults::default()).get(it));
+            }
+        }
         values.set(Setting::MaxAttempts, Some(SettingValue::Integer(-1)));
         for (setting, value) in self.dead_letter_values.iter() {
             values.set(setting, Some(value.clone()));

@@ -183,6 +183,7 @@ impl QueueDefinition {
         }
         Self {
             is_legacy: true,
+            reads_fila_config: config.on_enqueue.is_some() || config.on_failure.is_some(),
             ordering: config.ordering.clone(),
             script_version: config.script_version,
             ..self

@@ -115,10 +115,8 @@ impl Creator<'_> {
     ) -> QueueIndex {
         let (id, mut definition) = (self.store.state.queues.next_id(), new.definition);
         // The older layout would give the scripts the runtime configuration of `fila.vhost`.
-        if self.store.config.has_all_settings()
-            && definition.values.iter().any(|it| it.0.is_script())
-        {
-            definition.is_legacy = false;
+        if self.store.config.has_all_settings() && definition.reads_fila_config {
+            (definition.is_legacy, definition.reads_fila_config) = (false, false);
         }
         let home = definition
             .durable

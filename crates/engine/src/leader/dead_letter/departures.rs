@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::leader::enqueue::RefusedMessage;
 use crate::leader::queue::Queue;
 use crate::leader::x_death::death::Reason;
 use crate::record::image::{Image, ImageContent};
-use crate::{Content, Form, MessageId, QueueId};
+use crate::{Content, MessageId, QueueId};
 
 pub(crate) const BATCH_LETTERS: usize = 512;
 pub(crate) const BATCH_BYTES: usize = 1 << 20;
@@ -56,23 +57,31 @@ pub(crate) struct Progress {
 pub(crate) fn refused_image<'a>(
     queue: &Queue,
     id: MessageId,
-    form: Form,
-    bytes: &'a [u8],
+    refused: &'a RefusedMessage,
+    group: Option<u128>,
 ) -> Image<'a> {
+    let (form, bytes) = (refused.form, &refused.content[..]);
+    let key = refused
+        .key
+        .get(..refused.key.floor_char_boundary(u16::MAX.into()))
+        .unwrap_or_default();
+    let priority = refused
+        .priority
+        .min(queue.settings().max_priority.unwrap_or(0));
     Image {
         position: queue.next_position(),
         id,
         content: ImageContent::Here { offset: 0, bytes },
-        key: "",
-        priority: 0,
+        key,
+        priority,
         weight: 1,
-        key_weight: (queue.keys.find("", 0)).map_or(1, |lane| queue.keys.at(lane).weight),
+        key_weight: (queue.keys.find(key, priority)).map_or(1, |lane| queue.keys.at(lane).weight),
         deliveries: 0,
         failures: 0,
         redrives: 0,
         due: Some(Reason::MaxLength.marker()),
         lease: None,
-        group: None,
+        group,
         dedup: false,
         attributes: Content::new(form, bytes).without_attributes().len() < bytes.len(),
         unclassified: None,

@@ -5,6 +5,7 @@ use tanda_model::ids::QueueIndex;
 use super::address::{Addressed, DeadLetterRouter, Source};
 use super::departures::{Departures, REFUSED_WAITING_MAX, refused_image};
 use super::paired::PairedMove;
+use crate::leader::classify::Classifier;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::enqueue::writer::Writer;
@@ -21,7 +22,7 @@ use crate::record::image::{begin_counted, finish_counted};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Flags;
 use crate::throttle::registry::Throttles;
-use crate::{Content, DeadLetterFate, DeadLetterProblem, Form};
+use crate::{Content, DeadLetterFate, DeadLetterProblem};
 
 /// Work budget of one pass. One unit is one target queue, [`WORK_BYTES`] of content or
 /// [`WORK_STEPS`] routing steps.
@@ -302,7 +303,7 @@ impl DeadLetterSender<'_> {
         };
         let is_paired = self.store.queue(index).settings().moves_dead_letters();
         if self.store.config.has_groups || is_paired {
-            if let Err(problem) = self.depart_refused(cx, index, refused.form, &refused.content) {
+            if let Err(problem) = self.depart_refused(cx, index, refused) {
                 self.store
                     .messages()
                     .report(index, problem, DeadLetterFate::Dropped, 1);
@@ -345,9 +346,17 @@ impl DeadLetterSender<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        form: Form,
-        content: &[u8],
+        refused: &RefusedMessage,
     ) -> Result<(), DeadLetterProblem> {
+        let (form, content) = (refused.form, &refused.content[..]);
+        // A redrive needs the keys.
+        let keys = Classifier::new(self.store).late_keys(
+            index,
+            &refused.key,
+            &[],
+            Content::new(form, content),
+            &[],
+        );
         let queue = self.store.state.queues.at_mut(index);
         let waiting = &queue.pending_dead_letters.waiting;
         // Unconfirmed messages must not pile up behind a missing route or a full target.
@@ -366,7 +375,12 @@ impl DeadLetterSender<'_> {
             return Err(DeadLetterProblem::Storage);
         }
         let (id, mut record) = (queue.identity().id, Vec::new());
-        let image = refused_image(queue, self.inbound.ids.next(cx.now), form, content);
+        let image = refused_image(
+            queue,
+            self.inbound.ids.next(cx.now),
+            refused,
+            keys.ok().and_then(|it| it.group),
+        );
         begin_counted(&mut record, Kind::Image, id, cx.now);
         finish_counted(&mut record, 1);
         for slot in self

@@ -389,9 +389,11 @@ impl Engine {
         index: QueueIndex,
         exchanges: Vec<ExchangeId>,
     ) -> Lsn {
-        self.dead_letters().flush_dead_letters(cx, index);
-        OrphanKeeper::new(&mut self.store, &mut self.departures, &mut self.orphans)
-            .on_source_deleted(cx, index);
+        for index in self.store.lookup().with_dead_letters(index) {
+            self.dead_letters().flush_dead_letters(cx, index);
+            OrphanKeeper::new(&mut self.store, &mut self.departures, &mut self.orphans)
+                .on_source_deleted(cx, index);
+        }
         let it = self.store.queue(index).identity();
         let (id, vhost, name) = (it.id, it.vhost, it.name.clone());
         let (record, after) = self.remover().log_deletion(cx, index, exchanges);

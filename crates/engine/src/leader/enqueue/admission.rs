@@ -235,6 +235,7 @@ impl Admitter<'_> {
             content,
             transient: new.transient,
             priority: new.priority,
+            key: new.key.into(),
         });
     }
 

@@ -23,6 +23,7 @@ pub(crate) struct RefusedMessage {
     pub(crate) content: bytes::Bytes,
     pub(crate) transient: bool,
     pub(crate) priority: u8,
+    pub(crate) key: Box<str>,
 }
 
 /// The state of accepting and storing new messages.

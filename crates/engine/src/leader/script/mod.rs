@@ -170,11 +170,10 @@ impl ScriptJobs<'_> {
             next.vhost()
         } else {
             let index = self.store.index_of(queue_id);
-            // Scripts from release 0.1.1 keep its only configuration, which is that of
-            // `fila.vhost`.
+            // A policy's scripts never get another virtual host's configuration.
             let queue = index.map(|it| self.store.queue(it)).filter(|it| {
                 let own = it.own_settings();
-                !it.definition().is_legacy
+                !it.definition().reads_fila_config
                     || (&own.on_enqueue, &own.on_failure)
                         != (&scripts.on_enqueue, &scripts.on_failure)
             });

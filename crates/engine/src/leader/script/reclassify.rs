@@ -275,7 +275,9 @@ impl Reclassifier<'_> {
                 DeadLetterReason::Unclassified,
             );
             self.store.metrics.on_dead_letters(queue, why, slots.len());
-            if let Some(to) = self.store.lookup().open_partner(index) {
+            if let Some(to) = self.store.lookup().open_partner(index)
+                && self.store.queue(to).dead_letters.is_none()
+            {
                 let (from, reason) = (index, MoveReason::Undelivered);
                 self.store
                     .messages()

@@ -6,8 +6,8 @@ use super::entries::{Entry, Flags, Slot};
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::Millis;
-use crate::record::MoveReason;
 use crate::record::page::PagedLane;
+use crate::record::{DEAD_LETTER_MARKER_MAX, MoveReason};
 
 /// A message between two queues.
 #[derive(Debug)]
@@ -57,7 +57,9 @@ impl Moving {
             entry.failures = entry.failures.saturating_add(1);
         }
         // A message that never failed keeps the delay that it was published with.
-        let due = self.due.filter(|_| entry.failures == 0);
+        let due = self
+            .due
+            .filter(|due| entry.failures == 0 && *due > DEAD_LETTER_MARKER_MAX);
         if reason == MoveReason::Redrive {
             (entry.deliveries, entry.failures) = (0, 0);
             entry.redrives = entry.redrives.saturating_add(1);

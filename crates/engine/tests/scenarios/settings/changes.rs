@@ -123,6 +123,8 @@ fn cluster_version_1_takes_only_what_every_node_can_store() {
     b.h.engine.conditions().set_cluster_version(1);
     let mut refused = vec![
         b.declare_jobs("max-attempts=2"),
+        b.declare_jobs("ordering-key=[header:a]"),
+        b.declare_jobs("queue-type=fila max-priority=1"),
         b.define_queue("q", "message-ttl=1"),
     ];
     b.declare_jobs("message-ttl=9").unwrap();

@@ -62,18 +62,23 @@ fn overflow_reaches_it() {
         b.offer(job("a"));
         b.offer(job("b"));
         b.advance(100);
+        b.restart(0);
         assert_eq!(b.take_all("jobs.dlq"), dead);
     }
 }
 
 #[test]
 fn a_route_back_to_the_source_ends_without_a_consumer() {
-    for script in ["", "on-enqueue=v1"] {
+    for script in [
+        "max-length=0",
+        "max-length=0 on-enqueue=v1",
+        "on-enqueue=strict script-failure=park park-dead-letter-after=1",
+    ] {
         let mut b = pair(
-            &format!("max-length=0 overflow-check=always {script}"),
+            &format!("overflow-check=always {script}"),
             "max-length=0 dead-letter-queue=jobs",
         );
-        b.offer(job("a"));
+        b.offer(job("a").header("fails", "strict"));
         assert_eq!(b.counts("jobs").dead_letters_waiting, 1);
     }
 }
