@@ -50,6 +50,7 @@ pub mod throttle_stats;
 pub mod topology;
 mod wall_time;
 pub mod watch;
+pub mod x_death;
 
 pub use tanda_base::{ReplayError, WallOffset};
 pub use tanda_kv::{

@@ -4,7 +4,7 @@ use super::atomic_tests::Memory;
 use crate::leader::context::Cx;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::x_death::death::Reason;
-use crate::leader::x_death::{amqp, put_name};
+use crate::leader::x_death::put_name;
 use crate::manage::settings::ChangeSettings;
 use crate::record::put_long;
 use crate::settings::{Changes, Setting};
@@ -205,7 +205,7 @@ impl World {
                 let content = Content::new(entry.flags.form(), &bytes);
                 let body = String::from_utf8_lossy(content.payload().unwrap()).into_owned();
                 let mut line = format!("{}: {body}", queue.identity().name);
-                for death in amqp::history_of(content.properties()).deaths {
+                for death in tanda_model::x_death::History::of(content).deaths {
                     line += &format!(", {} {} {}", death.queue, death.reason, death.count);
                 }
                 lines.push(line);

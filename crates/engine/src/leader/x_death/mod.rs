@@ -1,6 +1,6 @@
-//! Builds a dead letter from a message, and reads and writes its `x-death` history.
+//! Builds a dead letter from a message, for its way through an exchange.
 
-pub(crate) mod amqp;
+mod amqp;
 pub(crate) mod copies;
 pub(crate) mod death;
 mod fire;
@@ -8,8 +8,10 @@ pub(crate) mod origin;
 #[cfg(test)]
 mod tests;
 
+use tanda_model::x_death::History;
+
 use self::copies::Copies;
-use self::death::{History, Reason};
+use self::death::Reason;
 use crate::record::put_long;
 use crate::{Content, DeadLetterCause, Form, MessageId, Millis, WallOffset};
 

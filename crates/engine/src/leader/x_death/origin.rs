@@ -1,9 +1,10 @@
 //! Where a dead letter came from, according to its `x-death` header.
 
-use super::death::Death;
-use super::{amqp, fire, put_name};
+use tanda_model::x_death::{Death, History};
+
+use super::put_name;
+use crate::Content;
 use crate::record::put_long;
-use crate::{Content, Form};
 
 /// The entries of `x-death`, newest first. A publisher may have written them.
 #[derive(Debug)]
@@ -11,11 +12,7 @@ pub(crate) struct Origins(Vec<Death>);
 
 impl Origins {
     pub(crate) fn of(content: Content<'_>) -> Self {
-        Self(match content.form() {
-            Form::Fila => Vec::new(),
-            Form::Amqp => amqp::history_of(content.properties()).deaths,
-            Form::Fire => fire::read(content.fire_message().headers).deaths,
-        })
+        Self(History::of(content).deaths)
     }
 
     /// The queue and the reason of the latest dead-lettering.

@@ -1,0 +1,189 @@
+//! Dead-letter history and cycle detection, independent of protocol encodings.
+//!
+//! A message dead-lettered to an exchange carries its history in headers, as RabbitMQ 4 writes it
+//! (`mc:record_death`, `mc_amqpl:death_table`): `x-death` with one table per queue and reason,
+//! newest first, plus `x-first-death-*` and `x-last-death-*`.
+
+pub mod amqp;
+pub mod fire;
+
+use tanda_wire::amqp::Properties;
+
+use crate::{Content, DeadLetterReason, Form, Millis};
+
+/// Header names in the order exchange, queue, reason.
+const FIRST: [&str; 3] = [
+    "x-first-death-exchange",
+    "x-first-death-queue",
+    "x-first-death-reason",
+];
+const LAST: [&str; 3] = [
+    "x-last-death-exchange",
+    "x-last-death-queue",
+    "x-last-death-reason",
+];
+
+const DEATHS: &str = "x-death";
+
+/// One table of `x-death`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Death {
+    /// The queue that the message left.
+    pub queue: String,
+    /// The name of the reason.
+    pub reason: String,
+    /// How often the message left that queue for that reason.
+    pub count: u64,
+    /// The exchange the message had been published to at the first occurrence.
+    pub exchange: String,
+    /// The routing key and the `CC` keys.
+    pub keys: Vec<String>,
+    /// Unix time of the first occurrence, in seconds.
+    pub time_s: u64,
+    /// The message's expiration at the first occurrence.
+    pub expiration_ms: Option<u64>,
+}
+
+/// A message's `x-death` entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History {
+    /// Newest first.
+    pub deaths: Vec<Death>,
+}
+
+/// A dead-lettering to add to the history.
+#[derive(Clone, Copy, Debug)]
+pub struct NewDeath<'a> {
+    /// The queue that the message leaves.
+    pub queue: &'a str,
+    /// One of RabbitMQ's four reasons.
+    pub reason: DeadLetterReason,
+    /// The wall time.
+    pub at: Millis,
+    /// The exchange that the message was published to.
+    pub exchange: &'a str,
+    /// The routing key and the `CC` keys.
+    pub keys: &'a [String],
+    /// The expiration that is removed from the message.
+    pub expiration_ms: Option<u64>,
+}
+
+impl History {
+    /// The entries in a message's headers. A publisher may have written them.
+    pub fn of(content: Content<'_>) -> Self {
+        match content.form() {
+            Form::Fila => Self::default(),
+            Form::Amqp => {
+                let properties = Properties::decode(content.properties()).unwrap_or_default();
+                amqp::read(properties.headers().unwrap_or_default())
+            }
+            Form::Fire => fire::read(content.fire_message().headers),
+        }
+    }
+
+    /// Adds an entry. A repeated queue and reason is counted and moved to the front.
+    pub fn record(&mut self, new: &NewDeath<'_>) {
+        let reason = new.reason.name();
+        let same = |it: &Death| it.queue == new.queue && it.reason == reason;
+        let death = if let Some(known) = self.deaths.iter().position(same) {
+            let mut known = self.deaths.remove(known);
+            known.count = known.count.saturating_add(1);
+            known
+        } else {
+            Death {
+                queue: new.queue.to_owned(),
+                reason: reason.to_owned(),
+                count: 1,
+                exchange: new.exchange.to_owned(),
+                keys: new.keys.to_vec(),
+                time_s: new.at.0 / 1000,
+                expiration_ms: new.expiration_ms,
+            }
+        };
+        self.deaths.insert(0, death);
+    }
+
+    /// Whether the message was dead-lettered from `queue`.
+    pub fn has(&self, queue: &str) -> bool {
+        self.deaths.iter().any(|it| it.queue == queue)
+    }
+
+    /// The number of entries that are newer than the latest rejection.
+    pub fn deaths_since_rejection(&self) -> usize {
+        let rejected = DeadLetterReason::Rejected.name();
+        let deaths = self.deaths.iter();
+        deaths.take_while(|it| it.reason != rejected).count()
+    }
+
+    /// Whether routing to `queue` forms a cycle: the message has been there and was not rejected
+    /// since, so it would loop forever.
+    pub fn is_cycle(&self, queue: &str) -> bool {
+        let Some(last) = self.deaths.iter().position(|it| it.queue == queue) else {
+            return false;
+        };
+        let since = self.deaths.get(..=last).unwrap_or_default();
+        let rejected = DeadLetterReason::Rejected.name();
+        since.iter().all(|it| it.reason != rejected)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record_death(history: &mut History, queue: &str, reason: DeadLetterReason) {
+        history.record(&NewDeath {
+            queue,
+            reason,
+            at: Millis(5_999),
+            exchange: "",
+            keys: &["k".to_owned()],
+            expiration_ms: None,
+        });
+    }
+
+    fn lines(history: &History) -> Vec<String> {
+        let lines = history.deaths.iter();
+        lines
+            .map(|it| format!("{} {} {}", it.queue, it.reason, it.count))
+            .collect()
+    }
+
+    #[test]
+    fn deaths_are_counted_by_queue_and_reason_newest_first() {
+        let mut history = History::default();
+        record_death(&mut history, "a", DeadLetterReason::Expired);
+        record_death(&mut history, "b", DeadLetterReason::Rejected);
+        record_death(&mut history, "a", DeadLetterReason::MaxLength);
+        record_death(&mut history, "a", DeadLetterReason::Expired);
+        record_death(&mut history, "c", DeadLetterReason::DeliveryLimit);
+        let expected = [
+            "c delivery_limit 1",
+            "a expired 2",
+            "a maxlen 1",
+            "b rejected 1",
+        ];
+        assert_eq!(lines(&history), expected);
+        assert_eq!(history.deaths[0].time_s, 5);
+    }
+
+    #[test]
+    fn a_loop_is_a_cycle_only_without_a_rejection() {
+        let mut history = History::default();
+        assert!(!history.is_cycle("a"));
+        record_death(&mut history, "a", DeadLetterReason::Expired);
+        assert!(history.is_cycle("a"));
+        assert!(!history.is_cycle("b"));
+        record_death(&mut history, "b", DeadLetterReason::Rejected);
+        // A loop that contains a rejection is driven by a client, so it is allowed.
+        assert!(!history.is_cycle("a"));
+        assert!(!history.is_cycle("b"));
+        record_death(&mut history, "c", DeadLetterReason::MaxLength);
+        assert!(history.is_cycle("c"));
+        assert!(!history.is_cycle("a"));
+        record_death(&mut history, "a", DeadLetterReason::Expired);
+        // Only the most recent visit to `a` counts.
+        assert!(history.is_cycle("a"));
+        assert!(history.is_cycle("c"));
+    }
+}
