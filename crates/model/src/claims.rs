@@ -4,8 +4,8 @@
 //! result. They are stored as attributes with non-UTF-8 names, which no script can set and no key
 //! can reference.
 
-use tanda_base::encode::put_short;
-
+use crate::content::put_attributes;
+use crate::dead_letter_cause::StoredCause;
 use crate::{Classification, Content, EnqueueCall};
 
 const KEY: &[u8] = &[0xff];
@@ -37,12 +37,26 @@ pub(crate) fn claims_of<'a>(content: Content<'a>, now: Claims<'a>) -> Claims<'a>
     (key, weight)
 }
 
-/// Encodes the script's attributes, the claims it overrides, and the dead-letter marker `history`.
-/// Empty if there are none.
+/// The producer's fairness key that a content records; empty = none.
+pub fn claimed_key(content: Content<'_>) -> &str {
+    claims_of(content, ("", 1)).0
+}
+
+/// A copy of `content` that records `key` as the producer's.
+pub fn with_claimed_key(content: Content<'_>, key: &str) -> Vec<u8> {
+    let others = content.attributes().filter(|(name, _)| *name != KEY);
+    let pairs: Vec<_> = others.chain([(KEY, key.as_bytes())]).collect();
+    let mut out = content.without_attributes().to_vec();
+    put_attributes(&mut out, pairs.into_iter());
+    out
+}
+
+/// Encodes the script's attributes, the claims it overrides, and the marker and cause with which
+/// the `stored` message came through a dead-letter exchange. Empty if there are none.
 pub fn attributes_of(
     it: &Classification,
     (key, weight): Claims<'_>,
-    history: Option<&[u8]>,
+    stored: Option<Content<'_>>,
 ) -> Vec<u8> {
     let key = key
         .get(..key.floor_char_boundary(u16::MAX.into()))
@@ -50,6 +64,7 @@ pub fn attributes_of(
     let weight_bytes = weight.max(1).to_be_bytes();
     let other_key = it.fairness_key.as_ref().filter(|new| *new != key);
     let other_weight = it.weight.filter(|new| (*new).max(1) != weight.max(1));
+    let history = stored.and_then(|it| it.attribute(b""));
     let own = [
         history.map(|mark| (&b""[..], mark)),
         other_key.map(|_| (KEY, key.as_bytes())),
@@ -57,17 +72,16 @@ pub fn attributes_of(
     ];
     let named = it.attributes.iter().filter(|(name, _)| !name.is_empty());
     let named = named.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
-    let pairs = own.into_iter().flatten().chain(named);
-    // Script attributes total under 65,536 bytes and take at least four each, so the count fits.
-    let Ok(count @ 1..) = u16::try_from(pairs.clone().count()) else {
-        return Vec::new();
-    };
-    let mut out = Vec::with_capacity(64);
-    out.extend_from_slice(&count.to_be_bytes());
-    for (name, value) in pairs {
-        put_short(&mut out, name);
-        put_short(&mut out, value);
-    }
+    let cause = stored.and_then(StoredCause::of).filter(|it| it.is_routed());
+    let cause = cause
+        .map(|it| StoredCause::routed(it.value))
+        .into_iter()
+        .flatten();
+    let mut out = Vec::new();
+    put_attributes(
+        &mut out,
+        own.into_iter().flatten().chain(named).chain(cause),
+    );
     out
 }
 
@@ -78,7 +92,7 @@ pub fn reclassified(
     now: Claims<'_>,
 ) -> (String, u32, Vec<u8>) {
     let (key, weight) = claims_of(content, now);
-    let attributes = attributes_of(&it, (key, weight), content.attribute(b""));
+    let attributes = attributes_of(&it, (key, weight), Some(content));
     let key = it.fairness_key.unwrap_or_else(|| key.to_owned());
     (key, it.weight.unwrap_or(weight), attributes)
 }

@@ -1,11 +1,13 @@
 //! Why a message was dead-lettered, as stored in its content.
 //!
 //! The cause is a hidden attribute, so it follows the message into pages, snapshots and backups and
-//! costs no memory.
+//! costs no memory. It also outlasts the dead-lettering that it describes, so a second attribute,
+//! the [`Stamp`], identifies that one.
 
 use serde::{Deserialize, Serialize};
 
-use crate::Content;
+use crate::content::put_attributes;
+use crate::{Content, Millis};
 
 /// Why a message was dead-lettered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,37 +70,42 @@ impl DeadLetterReason {
             Self::Unclassified => "unclassified",
         }
     }
+
+    /// The closest of RabbitMQ's four reasons, which are all that its clients expect in `x-death`.
+    #[must_use]
+    pub const fn in_x_death(self) -> Self {
+        match self {
+            Self::Rejected | Self::Expired | Self::MaxLength | Self::DeliveryLimit => self,
+            Self::MaxAttempts | Self::LeaseExpired | Self::OnFailure => Self::Rejected,
+            Self::Unclassified => Self::DeliveryLimit,
+        }
+    }
 }
 
 impl DeadLetterCause {
     /// A longer error is truncated.
     pub const ERROR_BYTES_MAX: usize = 1024;
-    /// The attribute's name is not UTF-8, so no script can set it and no key can refer to it.
-    pub const ATTRIBUTE: &[u8] = &[0xfd];
 
     /// The latest recorded cause in a whole content, with its attributes. A redriven message
     /// keeps it. `x-death` headers that a client wrote are ignored.
     #[must_use]
     pub fn of(content: Content<'_>) -> Option<Self> {
-        let stored = content.attribute(Self::ATTRIBUTE);
-        let stored = stored.and_then(<[u8]>::split_first);
         let header = |name: &str| {
             content.attribute(b"")?;
             let value = content.header(name.as_bytes())?;
             Some(String::from_utf8_lossy(&value).into_owned())
         };
-        let mut reasons = DeadLetterReason::ALL.into_iter();
-        let reason = if let Some((code, _)) = stored {
-            reasons.find(|it| *it as u8 == *code)?
-        } else {
+        let stored = StoredCause::of(content);
+        let reason = stored.map(|it| it.reason).or_else(|| {
             let name = header("x-last-death-reason")?;
-            reasons.find(|it| it.name() == name)?
-        };
-        let is_routed = stored.is_none() || reason == DeadLetterReason::DeliveryLimit;
-        let error = stored.map(|(_, error)| error).filter(|it| !it.is_empty());
+            DeadLetterReason::ALL
+                .into_iter()
+                .find(|it| it.name() == name)
+        })?;
+        let is_routed = stored.is_none_or(StoredCause::is_routed);
         Some(Self {
             reason,
-            error: error.map(|it| String::from_utf8_lossy(it).into_owned()),
+            error: stored.and_then(StoredCause::error).map(str::to_owned),
             queue: is_routed.then(|| header("x-last-death-queue")).flatten(),
         })
     }
@@ -109,5 +116,131 @@ impl DeadLetterCause {
         let error = String::from_utf8_lossy(error);
         let kept = error.get(..error.floor_char_boundary(Self::ERROR_BYTES_MAX));
         [&[reason as u8], kept.unwrap_or_default().as_bytes()].concat()
+    }
+}
+
+/// The attributes of a cause.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredCause<'a> {
+    /// The reason.
+    pub reason: DeadLetterReason,
+    /// As from [`DeadLetterCause::encode`].
+    pub value: &'a [u8],
+    /// `None` if release 0.1.1 stored the cause.
+    pub stamp: Option<Stamp<'a>>,
+}
+
+/// The dead-lettering that a stored cause describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stamp<'a> {
+    /// The one that sent this copy through an exchange, and is the newest in its `x-death`.
+    Routed,
+    /// The one that takes or took this message out of `queue`.
+    Local {
+        /// The source queue.
+        queue: &'a str,
+        /// The wall time.
+        at: Millis,
+        /// The message's redrives until then.
+        redrives: u16,
+    },
+}
+
+/// The names are not UTF-8, so no script can set them and no key can refer to them.
+const CAUSE: &[u8] = &[0xfd];
+const STAMP: &[u8] = &[0xfc];
+
+impl<'a> StoredCause<'a> {
+    /// The cause in a whole content, with its attributes.
+    pub fn of(content: Content<'a>) -> Option<Self> {
+        let mut attributes = content.attributes();
+        let (_, value) = attributes.find(|(name, _)| *name == CAUSE)?;
+        // Release 0.1.1 appends a new cause after the stamp of the one that it replaces.
+        let stamp = attributes.next().filter(|(name, _)| *name == STAMP);
+        let code = *value.first()?;
+        Some(Self {
+            reason: DeadLetterReason::ALL
+                .into_iter()
+                .find(|it| *it as u8 == code)?,
+            value,
+            stamp: stamp.and_then(|(_, bytes)| Stamp::decode(bytes)),
+        })
+    }
+
+    /// The last error, if there was one.
+    pub fn error(self) -> Option<&'a str> {
+        str::from_utf8(self.value.get(1..)?)
+            .ok()
+            .filter(|it| !it.is_empty())
+    }
+
+    /// Whether the cause came through an exchange. Release 0.1.1 sends only the delivery limit
+    /// that way, and stores it for no other purpose.
+    pub fn is_routed(self) -> bool {
+        let is_limit = self.reason == DeadLetterReason::DeliveryLimit;
+        self.stamp.map_or(is_limit, |it| it == Stamp::Routed)
+    }
+
+    /// Whether the cause is from before the message's present stay in `source`.
+    pub fn is_stale(self, source: &str, redrives_now: u16) -> bool {
+        match self.stamp {
+            Some(Stamp::Local {
+                queue, redrives, ..
+            }) => (queue, redrives) != (source, redrives_now),
+            Some(Stamp::Routed) => true,
+            // The message may have waited for its exchange since before an upgrade.
+            None => self.reason != DeadLetterReason::DeliveryLimit,
+        }
+    }
+
+    /// The attributes of a cause with this value that has passed an exchange.
+    pub const fn routed(value: &'a [u8]) -> [(&'a [u8], &'a [u8]); 2] {
+        [(CAUSE, value), (STAMP, &[])]
+    }
+
+    /// A copy of `content` in which `new`, a value with its stamp, replaces any earlier cause.
+    pub fn replace(content: Content<'_>, new: Option<(&[u8], Stamp<'_>)>) -> Vec<u8> {
+        let new = new.map(|(value, stamp)| (value, stamp.encode()));
+        let others = content.attributes();
+        let mut pairs: Vec<_> = others
+            .filter(|(name, _)| ![CAUSE, STAMP].contains(name))
+            .collect();
+        if let Some((value, stamp)) = &new {
+            pairs.extend([(CAUSE, *value), (STAMP, stamp)]);
+        }
+        let mut out = content.without_attributes().to_vec();
+        put_attributes(&mut out, pairs.into_iter());
+        out
+    }
+}
+
+impl<'a> Stamp<'a> {
+    fn decode(bytes: &'a [u8]) -> Option<Self> {
+        if bytes.is_empty() {
+            return Some(Self::Routed);
+        }
+        let (at, rest) = bytes.split_first_chunk()?;
+        let (redrives, queue) = rest.split_first_chunk()?;
+        Some(Self::Local {
+            queue: str::from_utf8(queue).ok()?,
+            at: Millis(u64::from_be_bytes(*at)),
+            redrives: u16::from_be_bytes(*redrives),
+        })
+    }
+
+    fn encode(self) -> Vec<u8> {
+        match self {
+            Self::Routed => Vec::new(),
+            Self::Local {
+                queue,
+                at,
+                redrives,
+            } => [
+                &at.0.to_be_bytes()[..],
+                &redrives.to_be_bytes(),
+                queue.as_bytes(),
+            ]
+            .concat(),
+        }
     }
 }

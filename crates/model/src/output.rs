@@ -195,17 +195,23 @@ impl DeliveryBatch {
     /// The content (headers and payload) of an item, once the node has resolved it.
     #[must_use]
     pub fn content(&self, item: &DeliveryItem) -> &[u8] {
-        let start = item.start as usize;
-        let content = self
-            .chunks
-            .get(item.chunk as usize)
-            .and_then(|chunk| chunk.get(start..start.checked_add(item.len as usize)?))
-            .unwrap_or_default();
+        let content = self.stored_content(item);
         if item.has_attributes {
             Content::new(item.form, content).without_attributes()
         } else {
             content
         }
+    }
+
+    /// [`Self::content`] with the attributes, which consumers must not receive.
+    #[inline]
+    #[must_use]
+    pub fn stored_content(&self, item: &DeliveryItem) -> &[u8] {
+        let start = item.start as usize;
+        self.chunks
+            .get(item.chunk as usize)
+            .and_then(|chunk| chunk.get(start..start.checked_add(item.len as usize)?))
+            .unwrap_or_default()
     }
 
     /// A handle to `part` of an item's content, if the item is too large to copy.

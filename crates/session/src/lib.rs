@@ -52,6 +52,7 @@ mod test_replies;
 mod unacked;
 
 pub use actor::Actor;
+pub use convert::DeadLetterHeaders;
 pub use lease_guard::LeaseGuard;
 pub use lifecycle::Lifecycle;
 pub use permits::Permits;

@@ -22,6 +22,7 @@ use std::borrow::Cow;
 use envelope::Envelope;
 use fila::Fila;
 use serde::{Deserialize, Serialize};
+use tanda_base::encode::put_short;
 use tanda_wire::amqp::Properties;
 use tanda_wire::mapping::{FireMessage, write_fila_headers_of_amqp, write_fila_headers_of_fire};
 
@@ -265,6 +266,23 @@ impl<'a> Content<'a> {
         let own = |bytes: &[u8]| Cow::Owned(bytes.to_vec());
         let pairs = Pairs::new(&texts).map(|(name, value)| (own(name), own(value)));
         pairs.collect()
+    }
+}
+
+/// Appends attributes, or nothing if there are none.
+pub fn put_attributes<'a>(
+    out: &mut Vec<u8>,
+    pairs: impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone,
+) {
+    // Script attributes total under 65,536 bytes and take at least four each, so the count fits.
+    let Ok(count @ 1..) = u16::try_from(pairs.clone().count()) else {
+        return;
+    };
+    out.reserve(64);
+    out.extend_from_slice(&count.to_be_bytes());
+    for (name, value) in pairs {
+        put_short(out, name);
+        put_short(out, value);
     }
 }
 

@@ -16,8 +16,8 @@ use super::outbound::{CallOrigin, too_large};
 use super::payloads::{write_frame, write_payload};
 use super::queue_replies::no_queue;
 use super::undelivered::{Undelivered, is_peek};
-use crate::convert::Oversized;
 use crate::convert::to_amaquet::{headers, payload};
+use crate::convert::{DeadLetterHeaders, Oversized};
 use crate::outflow::Bodies;
 use crate::own_settlements::OwnSettlements;
 
@@ -189,13 +189,17 @@ fn write_message(
 ) {
     let content = batch.content(item);
     let payload = payload(item.form, content);
+    let mut headers = headers(item.form, content, &payload);
+    if let Some(cause) = DeadLetterHeaders::of(batch, item) {
+        cause.add_to_texts(&mut headers);
+    }
     out.object(|out| {
         out.key("id").str(&item.id.to_string());
         write_payload(out.key("payload"), bodies, &payload, |it| {
             batch.shared(item, it)
         });
         out.key("headers").object(|out| {
-            for (name, value) in headers(item.form, content, &payload) {
+            for (name, value) in headers {
                 out.key(&name).str(&value);
             }
         });

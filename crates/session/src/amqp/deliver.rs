@@ -8,7 +8,7 @@ use tanda_model::{DeliveryBatch, DeliveryItem, Form};
 use tanda_wire::amqp::basic;
 use tanda_wire::amqp::frame::FRAME_END;
 
-use crate::convert::{self, Message, Oversized};
+use crate::convert::{self, DeadLetterHeaders, Message, Oversized};
 use crate::envelope::Envelope;
 use crate::outflow::{Bodies, Body, Encoding};
 
@@ -149,6 +149,13 @@ pub(super) fn return_start() -> Vec<u8> {
     start
 }
 
+/// Reusable buffers for the messages that a delivery changes.
+#[derive(Debug, Default)]
+pub(super) struct Scratch {
+    converted: convert::Scratch,
+    dead_letter: Vec<u8>,
+}
+
 /// A batch item as an AMQP message, borrowing from `scratch` if it was converted.
 ///
 /// # Errors
@@ -159,13 +166,26 @@ pub(super) fn message<'a>(
     item: &DeliveryItem,
     frame_max: u32,
     no_ack: bool,
-    scratch: &'a mut convert::Scratch,
+    scratch: &'a mut Scratch,
 ) -> Result<Message<'a>, Oversized> {
+    let room = (frame_max as usize).saturating_sub(OVERHEAD + 12);
     let properties_max = match no_ack && !item.is_leased {
         // The engine has already checked that it fits.
         true => usize::MAX,
-        false => (frame_max as usize).saturating_sub(OVERHEAD + 12),
+        false => room,
     };
+    if let Some(cause) = DeadLetterHeaders::of(batch, item) {
+        let mut message = convert::to_amqp(batch, item, properties_max, &mut scratch.converted)?;
+        // A message that fits only without its cause is still delivered.
+        if let Some(added) = cause
+            .add_to_amqp(message.properties)
+            .filter(|it| it.len() <= room)
+        {
+            scratch.dead_letter = added;
+            message.properties = &scratch.dead_letter;
+        }
+        return Ok(message);
+    }
     if item.form == Form::Amqp
         && batch.returns(item) == 0
         && let Some(envelope) = Envelope::read(batch.content(item))
@@ -174,7 +194,7 @@ pub(super) fn message<'a>(
     {
         return Ok(of_envelope(&envelope));
     }
-    convert::to_amqp(batch, item, properties_max, scratch)
+    convert::to_amqp(batch, item, properties_max, &mut scratch.converted)
 }
 
 /// A message that was published over AMQP.

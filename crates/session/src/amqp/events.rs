@@ -16,7 +16,7 @@ use super::pending::{Call, Waiting};
 use super::tx::CommitResults;
 use crate::amqp_family::AmqpFamily;
 use crate::answers::subscribe_refusal;
-use crate::convert::{Oversized, Scratch};
+use crate::convert::Oversized;
 use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
 
@@ -220,7 +220,7 @@ impl Open {
         link.outbound.reserve_for(batch);
         link.outbound
             .deliveries(batch.budget_bytes(), |out, bodies| {
-                let mut scratch = Scratch::default();
+                let mut scratch = deliver::Scratch::default();
                 for item in &batch.items {
                     let Ok(message) =
                         deliver::message(batch, item, frame_max, no_ack, &mut scratch)
@@ -300,7 +300,7 @@ impl Open {
             return Ok(());
         };
         let mut own = OwnSettlements::default();
-        let mut scratch = Scratch::default();
+        let mut scratch = deliver::Scratch::default();
         let Ok(message) = deliver::message(batch, item, link.frame_max, no_ack, &mut scratch)
         else {
             link.outbound.count_drained(batch.budget_bytes());

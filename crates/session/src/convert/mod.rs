@@ -2,18 +2,22 @@
 //!
 //! Conversion happens on delivery and never changes the body.
 
+mod dead_letter;
 pub(crate) mod to_amaquet;
 mod to_amqp;
 mod to_fila;
 mod to_fire;
 
 #[cfg(test)]
+mod dead_letter_tests;
+#[cfg(test)]
 mod republish_tests;
 #[cfg(test)]
 mod tests;
 
+pub use dead_letter::DeadLetterHeaders;
 pub(crate) use to_amqp::{Message, Scratch, keeps_properties, to_amqp};
-pub(crate) use to_fila::to_fila;
+pub(crate) use to_fila::{fila_parts, keeps_content, to_fila};
 pub(crate) use to_fire::{FireForm, FireScratch, fire_form, to_fire};
 
 use tanda_wire::firemq::frame::FrameTooLarge;

@@ -82,9 +82,7 @@ pub(crate) fn headers<'a>(form: Form, content: &'a [u8], payload: &Payload<'_>) 
         "amqp.delivery_mode" => value == "2",
         _ => false,
     };
-    let headers = Content::new(form, content).headers();
-    let headers = headers.map(|(name, value)| (text(name), text(value)));
-    let mut headers: TextHeaders<'a> = headers
+    let mut headers: TextHeaders<'a> = texts(Content::new(form, content))
         .filter(|(name, value)| form == Form::Fila || !is_own(name, value))
         .collect();
     if headers.len() > 1 {
@@ -92,6 +90,12 @@ pub(crate) fn headers<'a>(form: Form, content: &'a [u8], payload: &Payload<'_>) 
         headers.retain(|(name, _)| names.insert(name.clone()));
     }
     headers
+}
+
+pub(super) fn texts(content: Content<'_>) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
+    content
+        .headers()
+        .map(|(name, value)| (text(name), text(value)))
 }
 
 fn text(bytes: Cow<'_, [u8]>) -> Cow<'_, str> {

@@ -1,8 +1,8 @@
 //! Converts engine events to frames.
 
 use tanda_model::{
-    Content, DeliveryBatch, DeliveryItem as Item, Event, Form, Limit, MessageId, Outcome,
-    PublishError, PublishResult, QueueEvent, SettleResult, SubscribeError, SubscriptionEnd,
+    DeliveryBatch, DeliveryItem as Item, Event, Limit, MessageId, Outcome, PublishError,
+    PublishResult, QueueEvent, SettleResult, SubscribeError, SubscriptionEnd,
 };
 use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryMeta};
@@ -18,7 +18,7 @@ use super::link::Link;
 use super::replies;
 use super::slots::RequestKind;
 use super::unsent::Undelivered;
-use crate::convert::to_fila;
+use crate::convert::{fila_parts, keeps_content, to_fila};
 use std::sync::Arc;
 use tanda_model::GroupId;
 
@@ -288,7 +288,7 @@ fn delivery(link: &mut Link, token: u32, batch: &DeliveryBatch) {
 }
 
 fn shared_delivery(link: &mut Link, request_id: u32, batch: &DeliveryBatch, item: &Item) {
-    let (converted, rest) = Content::new(item.form, batch.content(item)).fila_parts();
+    let (converted, rest) = fila_parts(batch, item);
     let start = DeliveryItem {
         content: &converted,
         ..wire_item(batch, item, EMPTY_CONTENT)
@@ -306,8 +306,8 @@ fn copied_deliveries(link: &mut Link, request_id: u32, batch: &DeliveryBatch, al
     let may_lose_key = link.protocol.caller.has_credentials();
     let body_bytes_max = DELIVERY_BYTES_MAX.min(link.outbound.frame_bytes_max() - HEADER_BYTES);
     let mut rest = all;
-    let is_foreign = all.iter().any(|item| item.form != Form::Fila);
-    let converted = all.iter().filter(|_| is_foreign);
+    let is_converted = !all.iter().all(|item| keeps_content(batch, item));
+    let converted = all.iter().filter(|_| is_converted);
     let converted: Vec<_> = converted.map(|item| to_fila(batch, item)).collect();
     while !rest.is_empty() {
         let done = all.len() - rest.len();

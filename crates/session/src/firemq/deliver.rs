@@ -14,7 +14,7 @@ use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::outbound::clip;
-use crate::convert::{FireForm, FireScratch, Oversized, to_fire};
+use crate::convert::{DeadLetterHeaders, FireForm, FireScratch, Oversized, to_fire};
 use crate::outflow::{Bodies, Body, Encoding};
 use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
@@ -49,7 +49,13 @@ impl Open {
                     };
                     let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
                     let written = message.and_then(|it| {
-                        write_deliver(out, to, item, &it)?;
+                        let cause = DeadLetterHeaders::of(batch, item);
+                        let write = |it: &FireForm<'_>| {
+                            write_deliver(out, DeliveryFraming { frame_max, ..to }, item, it)
+                        };
+                        if !cause.is_some_and(|cause| write_with_cause(&cause, &it, write)) {
+                            write_deliver(out, to, item, &it)?;
+                        }
                         write_body(out, bodies, it.body, batch.shared(item, it.body));
                         Ok(())
                     });
@@ -114,17 +120,30 @@ impl Open {
         let Some(item) = batch.items.first() else {
             return Ok(());
         };
+        let frame_max = link.frame_max;
         let to = DeliveryFraming {
             number: rid,
             tag: self.last_tag + 1,
-            frame_max: frame_max_of(item, link.frame_max, no_ack),
+            frame_max: frame_max_of(item, frame_max, no_ack),
         };
         let mut scratch = FireScratch::default();
         let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
         let mut written = Err(Oversized);
         link.outbound.got(batch.budget_bytes(), |out, bodies| {
             written = message.and_then(|it| {
-                write_got(out, to, item, remaining, &it)?;
+                let cause = DeadLetterHeaders::of(batch, item);
+                let write = |it: &FireForm<'_>| {
+                    write_got(
+                        out,
+                        DeliveryFraming { frame_max, ..to },
+                        item,
+                        remaining,
+                        it,
+                    )
+                };
+                if !cause.is_some_and(|cause| write_with_cause(&cause, &it, write)) {
+                    write_got(out, to, item, remaining, &it)?;
+                }
                 write_body(out, bodies, it.body, batch.shared(item, it.body));
                 Ok(())
             });
@@ -154,6 +173,22 @@ fn frame_max_of(item: &DeliveryItem, frame_max: u32, no_ack: bool) -> u32 {
     } else {
         frame_max
     }
+}
+
+/// Returns whether the frame has room for the cause. If not, the message is sent without it.
+#[cold]
+fn write_with_cause(
+    cause: &DeadLetterHeaders<'_>,
+    message: &FireForm<'_>,
+    write: impl FnOnce(&FireForm<'_>) -> Result<(), Oversized>,
+) -> bool {
+    let headers = cause.add_to_fire(message.headers);
+    let headers = RawMap::from_checked(&headers);
+    write(&FireForm {
+        headers,
+        ..message.clone()
+    })
+    .is_ok()
 }
 
 #[inline]

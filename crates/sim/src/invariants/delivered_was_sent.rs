@@ -2,6 +2,7 @@
 //!
 //! A send without a response may or may not have stored its message.
 
+use tanda_engine::{Content, Form};
 use tanda_wire::fila::delivery::DeliveryMessage;
 
 use crate::failure::{Check, Violation, ensure};
@@ -19,9 +20,11 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
         detail: format!("{id:032x} has no tag: {:02x?}", message.content),
     })?;
     let sent = history.sent(tag)?;
-    ensure(message.content == sent.content, NAME, || {
-        format!("{id:032x}: the content of message {tag} has changed")
-    })?;
+    ensure(
+        message.content == sent.content || adds_only_a_cause(message, sent),
+        NAME,
+        || format!("{id:032x}: the content of message {tag} has changed"),
+    )?;
     let name = main_of(message.queue).0;
     ensure(name == sent.queue, NAME, || {
         format!(
@@ -53,6 +56,20 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
         )
     })?;
     Ok(tag)
+}
+
+/// Whether a dead letter is the sent message with its reason, its source and perhaps an error.
+fn adds_only_a_cause(message: &DeliveryMessage<'_>, sent: &Sent) -> bool {
+    let mut headers = message.headers.iter();
+    let own = sent.headers.iter().map(|(name, value)| (&**name, &**value));
+    message.queue != sent.queue
+        && Content::new(Form::Fila, &sent.content).payload() == Ok(message.payload)
+        && headers.by_ref().take(own.len()).eq(own)
+        && headers
+            .next()
+            .is_some_and(|it| it.0 == "x-dead-letter-reason")
+        && headers.next() == Some(("x-dead-letter-source", &sent.queue))
+        && headers.all(|it| it.0 == "x-dead-letter-error")
 }
 
 /// A message found in a restored broker.

@@ -5,6 +5,7 @@ pub(crate) mod causes;
 use std::sync::Arc;
 
 use tanda_model::content::fila::Pairs;
+use tanda_model::dead_letter_cause::{Stamp, StoredCause};
 use tanda_model::ids::QueueIndex;
 
 use self::causes::Causes;
@@ -13,14 +14,14 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::parking::NextTry;
 use crate::leader::store::{QueueStore, RECORD_BYTES};
+use crate::record::Kind;
 use crate::record::classified::{Classified, ClassifiedFields, FailedTry, add_classified};
 use crate::record::image::{begin_counted, finish_counted};
-use crate::record::{Kind, put_short};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::{
-    CallContent, Classification, Content, ContentRead, DeadLetterCause, EnqueueCall, Form, Lsn,
-    Millis, PublishError, QueueScripts, ScriptFault,
+    CallContent, Classification, Content, ContentRead, EnqueueCall, Form, Lsn, Millis,
+    PublishError, QueueScripts, ScriptFault,
 };
 
 /// The least that a read from the disk counts for.
@@ -257,7 +258,12 @@ impl Classifier<'_> {
             if !read.is_read() || content.payload().is_err() {
                 continue;
             }
-            let content = with_cause(content, &cause);
+            let stamp = Stamp::Local {
+                queue: &queue.identity().name,
+                at: self.store.config.wall_offset.to_wall(cx.now),
+                redrives: queue.entries.at(slot).redrives,
+            };
+            let content = StoredCause::replace(content, Some((&cause, stamp)));
             written_bytes += content.len();
             if !cx.journal.has_room_for(written_bytes) {
                 break;
@@ -343,22 +349,4 @@ pub(crate) fn with_content(
             (Err(ScriptFault::Unreadable), nothing)
         }
     }
-}
-
-/// A copy of `content` in which `cause` replaces any earlier cause.
-fn with_cause(content: Content<'_>, cause: &[u8]) -> Vec<u8> {
-    let others = content.attributes();
-    let others = others.filter(|(name, _)| *name != DeadLetterCause::ATTRIBUTE);
-    let pairs: Vec<_> = others
-        .chain([(DeadLetterCause::ATTRIBUTE, cause)])
-        .collect();
-    let mut out = content.without_attributes().to_vec();
-    // Script attributes total under 65,536 bytes and take at least four each, so the count fits.
-    let count = u16::try_from(pairs.len()).unwrap_or(u16::MAX);
-    out.extend_from_slice(&count.to_be_bytes());
-    for (name, value) in pairs {
-        put_short(&mut out, name);
-        put_short(&mut out, value);
-    }
-    out
 }

@@ -10,6 +10,7 @@ use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::enqueue::{Inbound, RefusedMessage};
+use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::Waiter;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
@@ -240,10 +241,9 @@ impl DeadLetterSender<'_> {
     ) -> Result<(), DeadLetterProblem> {
         self.writer().finish_store(cx);
         let queue = self.store.queue(index);
-        let mut bytes = Vec::new();
-        if !queue.read_whole(cx, slot, &mut bytes).is_read() {
-            return Err(DeadLetterProblem::Storage);
-        }
+        let bytes = Outgoing(queue)
+            .read(cx, slot)
+            .ok_or(DeadLetterProblem::Storage)?;
         *work += bytes.len() / WORK_BYTES;
         let entry = *queue.entries.at(slot);
         let content = Content::new(entry.flags.form(), &bytes);
@@ -310,10 +310,14 @@ impl DeadLetterSender<'_> {
             }
             return 1 + refused.content.len() / WORK_BYTES;
         }
+        let content = Content::new(refused.form, &refused.content);
+        let keyed = Outgoing(self.store.queue(index)).with_key(content, &refused.key);
         let source = Source {
             index,
             id: self.inbound.ids.next(cx.now),
-            content: Content::new(refused.form, &refused.content),
+            content: keyed
+                .as_ref()
+                .map_or(content, |it| Content::new(refused.form, it)),
             reason: Reason::MaxLength,
             transient: refused.transient,
             priority: refused.priority,

@@ -13,6 +13,7 @@ use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departures};
 use crate::leader::jobs::{Job, Work};
 use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
 use crate::{DeadLetterFate, DeadLetterProblem, GroupId, QueueId};
@@ -201,9 +202,9 @@ fn batch(
         && bytes < BATCH_BYTES
         && let Some(position) = positions.next()
     {
-        let mut content = Vec::new();
         let waiter = queue.pending_dead_letters.waiting.at(position);
-        let Some(it) = waiter.filter(|it| queue.read_whole(cx, it.slot, &mut content).is_read())
+        let Some((content, it)) =
+            waiter.and_then(|it| Some((Outgoing(queue).read(cx, it.slot)?, it)))
         else {
             continue;
         };

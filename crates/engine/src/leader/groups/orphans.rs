@@ -11,6 +11,7 @@ use tanda_model::ids::QueueIndex;
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departures};
 use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
@@ -188,9 +189,8 @@ fn take_bytes(mut all: impl Iterator<Item = Orphan>, bytes_max: usize) -> Vec<Or
 fn read(cx: &mut Cx<'_>, queue: &Queue, position: u64) -> Option<Orphan> {
     let (identity, rules) = (queue.identity(), queue.dead_letters.as_ref()?);
     let waiter = queue.pending_dead_letters.waiting.at(position)?;
-    let (entry, mut content) = (queue.entries.at(waiter.slot), Vec::new());
-    let is_read = queue.read_whole(cx, waiter.slot, &mut content).is_read();
-    is_read.then(|| Orphan {
+    let entry = queue.entries.at(waiter.slot);
+    Outgoing(queue).read(cx, waiter.slot).map(|content| Orphan {
         queue: identity.id,
         position,
         vhost: identity.vhost,

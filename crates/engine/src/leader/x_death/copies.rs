@@ -4,8 +4,10 @@
 //! to it has n! paths. Each dead letter therefore carries a copy count and stops multiplying at a
 //! limit. A rejection resets the count, since it costs the client a request.
 
-use crate::record::put_short;
-use crate::{Content, DeadLetterCause};
+use tanda_model::content::put_attributes;
+use tanda_model::dead_letter_cause::StoredCause;
+
+use crate::Content;
 
 /// Maximum number of copies that may be dead-lettered again.
 const COPIES_MAX: usize = 10_000;
@@ -61,13 +63,10 @@ impl Copies {
     /// the history in its headers, and consumers never see them.
     pub(crate) fn attributes(self, cause: Option<&[u8]>) -> Vec<u8> {
         let [high, low] = self.0.to_be_bytes();
-        let mut out = vec![0, 1 + u8::from(cause.is_some())];
-        put_short(&mut out, b"");
-        put_short(&mut out, &[b'd', high, low]);
-        if let Some(cause) = cause {
-            put_short(&mut out, DeadLetterCause::ATTRIBUTE);
-            put_short(&mut out, cause);
-        }
+        let marker = [(&b""[..], &[b'd', high, low][..])];
+        let cause = cause.map(StoredCause::routed).into_iter().flatten();
+        let mut out = Vec::new();
+        put_attributes(&mut out, marker.into_iter().chain(cause));
         out
     }
 }

@@ -8,12 +8,14 @@ pub(crate) mod origin;
 #[cfg(test)]
 mod tests;
 
+use tanda_model::claims::claimed_key;
+use tanda_model::dead_letter_cause::{Stamp, StoredCause};
 use tanda_model::x_death::History;
 
 use self::copies::Copies;
 use self::death::Reason;
 use crate::record::put_long;
-use crate::{Content, DeadLetterCause, Form, MessageId, Millis, WallOffset};
+use crate::{Content, Form, MessageId, Millis, WallOffset};
 
 /// The header with a message's fairness key.
 const FAIRNESS_KEY: &[u8] = b"x-fairness-key";
@@ -61,13 +63,13 @@ pub(crate) struct DeadLetter {
     pub(crate) content: Vec<u8>,
     /// Appended to the content when it is stored.
     pub(crate) attributes: Vec<u8>,
-    /// The attribute with the consumer's last error, if it gave one.
+    /// The encoded cause, if it says more than `x-death`.
     pub(crate) cause: Option<Vec<u8>>,
     /// The copy count before routing.
     pub(crate) copies: Copies,
     /// Routing keys.
     pub(crate) keys: Vec<String>,
-    /// The header `x-fairness-key`.
+    /// The message's own key, or else the header `x-fairness-key`.
     pub(crate) fairness_key: String,
     /// The wait in the target queues.
     pub(crate) delay_ms: u64,
@@ -127,10 +129,12 @@ impl DeadLetter {
         put_long(&mut bytes, &properties);
         put_long(&mut bytes, payload);
         let replaced = death.routing_key.map(|key| vec![key.to_owned()]);
-        let fairness_key = content.header(FAIRNESS_KEY).unwrap_or_default();
-        let cause = content.attribute(DeadLetterCause::ATTRIBUTE);
-        let cause = cause.filter(|it| it.first() == Some(&(death.reason.public() as u8)));
-        let cause = cause.filter(|_| death.reason == Reason::DeliveryLimit);
+        let fairness_key = match claimed_key(content) {
+            "" => content.header(FAIRNESS_KEY).unwrap_or_default(),
+            key => key.as_bytes().into(),
+        };
+        let cause = StoredCause::of(content).filter(|it| adds_to_history(*it, death.reason));
+        let cause = cause.map(|it| it.value);
         Self {
             form,
             fairness_key: String::from_utf8_lossy(&fairness_key).into_owned(),
@@ -167,6 +171,16 @@ impl DeadLetter {
     pub(crate) fn is_cycle(&self, reason: Reason, queue: &str) -> bool {
         reason != Reason::Rejected && self.history.is_cycle(queue)
     }
+}
+
+/// Whether a cause is about a dead-lettering for `reason`, and says more than `x-death` can.
+fn adds_to_history(cause: StoredCause<'_>, reason: Reason) -> bool {
+    let is_current = match cause.stamp {
+        Some(stamp) => stamp != Stamp::Routed,
+        None => reason == Reason::DeliveryLimit,
+    };
+    let says_more = cause.reason != reason.public() || cause.error().is_some();
+    is_current && says_more && cause.reason.in_x_death() == reason.public()
 }
 
 /// Appends a name with a u8 length prefix; names never exceed 255 bytes.

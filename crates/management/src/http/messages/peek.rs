@@ -172,7 +172,7 @@ fn properties_and_headers(
         let headers = headers.map(|(name, value)| (text(&name), text(&value).into()));
         return (Map::new(), headers.collect());
     }
-    let mut properties = view::properties(content, it.id, it.wall_offset);
+    let mut properties = view::properties(content, it.id, it.wall_offset, None);
     match properties.remove("headers") {
         Some(Value::Object(headers)) => (properties, headers),
         Some(_) | None => (properties, Map::new()),

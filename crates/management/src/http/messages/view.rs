@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 use tanda_api::message::Encoding;
 use tanda_engine::{Content, Form, MessageId, WallOffset};
+use tanda_session::DeadLetterHeaders;
 use tanda_wire::{
     amqp::Properties,
     fila::Headers,
@@ -55,8 +56,12 @@ pub(super) fn properties(
     content: Content<'_>,
     id: MessageId,
     offset: WallOffset,
+    cause: Option<DeadLetterHeaders<'_>>,
 ) -> Map<String, Value> {
     let encoded = amqp_properties(content, id, offset).unwrap_or_default();
+    let encoded = cause
+        .and_then(|it| it.add_to_amqp(&encoded))
+        .unwrap_or(encoded);
     let it = Properties::decode(&encoded).unwrap_or_default().values();
     let texts = [
         ("content_type", it.content_type),

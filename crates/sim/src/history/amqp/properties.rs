@@ -76,6 +76,7 @@ impl DecodedProperties {
                 || has_died
                     && (name == "x-death"
                         || name == "CC"
+                        || name.starts_with("x-dead-letter-")
                         || name.starts_with("x-first-death-")
                         || name.starts_with("x-last-death-"))
         };

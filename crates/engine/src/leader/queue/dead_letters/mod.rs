@@ -1,6 +1,7 @@
 //! Queue state of messages being dead-lettered to an exchange.
 
 pub(crate) mod backlog;
+pub(crate) mod outgoing;
 pub(crate) mod rules;
 pub(crate) mod waiting;
 
