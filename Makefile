@@ -49,6 +49,7 @@ test-processes:
 
 test-clients:
 	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/amaquet
+	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/queues
 	$(call in_each,$(SDKS) conformance,test)
 
 conformance: test-build clients sdks ## every scenario of the SDKs on every transport, then their examples and packages
@@ -160,8 +161,8 @@ lint-sdks:
 lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
-	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet
-	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet
+	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues
+	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues
 	npm run --silent --prefix ui check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
@@ -176,7 +177,7 @@ lint-containers: ## the Helm chart and the Compose files; needs helm and Docker 
 verify: lint test ## what CI runs
 
 fix: clients ## format, and apply the fixes that the linters are sure of
-	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet
+	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(CARGO) fmt --all

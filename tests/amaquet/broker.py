@@ -16,6 +16,7 @@ from client import AUTH, TIMEOUT_S, Client, FamilyClient, Json
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 BINARY = ROOT / os.environ.get("TANDA", TARGET / "debug/tanda")
+FIXTURES = ROOT / "crates/cli/tests/fixtures"
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith(("TANDA", "RABBITMQ"))}
 ADMIN_KEY = "the-bootstrap-key-of-the-amaquet-tests"
 NATIVE = "--amaquet-native=127.0.0.1:0"
@@ -30,11 +31,13 @@ LISTENERS = [
 class Broker:
     """The listeners take free ports at every start."""
 
+    listeners = LISTENERS
+
     def __init__(self, directory: Path, *flags: str) -> None:
         assert BINARY.is_file(), f"{BINARY} does not exist: build the broker, or set TANDA"
         self.directory = directory
         self.ports: dict[str, int] = {}
-        self._command = [str(BINARY), "serve", "--data-dir=data", *LISTENERS, *flags]
+        self._command = [str(BINARY), "serve", "--data-dir=data", *self.listeners, *flags]
         self.launch()
 
     def launch(self) -> None:
@@ -111,7 +114,9 @@ class Broker:
 
     def tanda(self, *arguments: str) -> None:
         """Runs a command in the broker's directory."""
-        login = {"TANDA_HTTP": f"127.0.0.1:{self.ports['http']}", "TANDA_API_KEY": ADMIN_KEY}
+        login = {"TANDA_HTTP": f"127.0.0.1:{self.ports['http']}"}
+        if AUTHENTICATION in self._command:
+            login["TANDA_API_KEY"] = ADMIN_KEY
         subprocess.run(
             [BINARY, *arguments],
             cwd=self.directory,
@@ -119,6 +124,16 @@ class Broker:
             timeout=TIMEOUT_S,
             check=True,
         )
+
+
+def unpack(fixture: str, source: str, directory: Path) -> None:
+    """Fills `data` from the fixture's `source`, which is "data" or "backup"."""
+    excluded = [] if source == "data" else ["--exclude=data"]
+    archive = FIXTURES / f"{fixture}.tar.gz"
+    subprocess.run(["tar", "xzf", archive, *excluded], cwd=directory, check=True)
+    if source == "backup":
+        restore = [BINARY, "restore", "backup.tanda", "--data-dir=data"]
+        subprocess.run(restore, cwd=directory, env=ENVIRONMENT, check=True)
 
 
 def parse_grants(grants: tuple[str, ...]) -> list[Json]:

@@ -2,35 +2,24 @@
 
 import base64
 import json
-import subprocess
 
 import pika
 import pytest
 import requests
 
-from broker import AUTHENTICATION, BINARY, ENVIRONMENT, NATIVE, ROOT
+from broker import AUTHENTICATION, NATIVE, unpack
 from checks import check
 from client import Key
 from operations import OPERATIONS
 from samples import SAMPLES, in_order
 
-FIXTURES = ROOT / "crates/cli/tests/fixtures"
 # The probes of these types expect a recent time, or a lease that has not ended.
 TIMED = {"stream", "reliable_queue"}
 
 
-def unpack(version, source, directory):
-    excluded = [] if source == "data" else ["--exclude=data"]
-    archive = FIXTURES / f"format-{version}.tar.gz"
-    subprocess.run(["tar", "xzf", archive, *excluded], cwd=directory, check=True)
-    if source == "backup":
-        restore = [BINARY, "restore", "backup.tanda", "--data-dir=data"]
-        subprocess.run(restore, cwd=directory, env=ENVIRONMENT, check=True)
-
-
 @pytest.mark.parametrize("source", ["data", "backup"])
 def test_every_type_of_format_4_opens(start_broker, tmp_path, source):
-    unpack(4, source, tmp_path)
+    unpack("format-4", source, tmp_path)
     expected = json.loads((tmp_path / "keys.json").read_text())
     assert sorted(it["type"] for it in expected) == sorted([*OPERATIONS] * 2)
     with start_broker(NATIVE, AUTHENTICATION, directory=tmp_path).connect() as client:
@@ -43,7 +32,7 @@ def test_every_type_of_format_4_opens(start_broker, tmp_path, source):
 @pytest.mark.parametrize("source", ["data", "backup"])
 @pytest.mark.parametrize("name", ["early", "late"])
 def test_the_additions_of_format_5_open(start_broker, tmp_path, source, name):
-    unpack(5, source, tmp_path)
+    unpack("format-5", source, tmp_path)
     # The timers last less than a day, so they still run only if the stored clock is read.
     broker = start_broker(NATIVE, "--clock-trust-after-reboot=false", directory=tmp_path)
     policy = requests.get(f"http://127.0.0.1:{broker.ports['http']}/api/policies/%2F/{name}")
