@@ -3,6 +3,7 @@
 #![expect(clippy::print_stdout, reason = "a long test reports its progress")]
 
 mod recording;
+mod settings;
 mod tap;
 #[path = "../../../../runtime/src/cluster/link/tls.rs"]
 mod tls;
@@ -28,6 +29,7 @@ struct Upgrade {
     traffic: Traffic,
     cluster: Cluster,
     releases: [Release; 3],
+    is_finalized: bool,
     /// The bodies in the queue `kept`, which has no consumer until the end.
     kept: BTreeSet<String>,
 }
@@ -59,6 +61,8 @@ fn a_cluster_upgrades_returns_and_finalizes_under_load() {
             (upgrade.version(index) == version + 1).then_some(())
         });
     }
+    upgrade.is_finalized = true;
+    settings::set_new_ones(upgrade.cluster.node(0));
     upgrade.check_work();
     for index in 0..3 {
         upgrade.stop(index);
@@ -90,12 +94,14 @@ impl Upgrade {
         cluster.options = vec!["--snapshot-bytes=1MiB".to_owned()];
         cluster.start_all();
         cluster.retry(0, "queue declare kept");
+        settings::create_queue(&cluster);
         Self {
             // The previous release is built without optimization.
             load: Load::start(&cluster, Duration::from_millis(250)),
             traffic: Traffic::start(&cluster, 200),
             cluster,
             releases: [Release::Previous; 3],
+            is_finalized: false,
             kept: BTreeSet::new(),
         }
     }
@@ -162,6 +168,12 @@ impl Upgrade {
             );
             self.cluster.retry(index, &format!("send kept {name}"));
             self.kept.insert(name);
+            settings::assert_old_ones_work(&self.cluster, index);
+            if self.is_finalized {
+                settings::assert_new_ones_apply(self.cluster.node(index));
+            } else if self.releases[index] == Release::Current {
+                settings::assert_new_ones_are_refused(self.cluster.node(index));
+            }
             for path in [
                 "/api/overview",
                 "/api/queues",
