@@ -235,7 +235,55 @@ test("a policy is checked, saved and shown on its queue", async () => {
   await ui.button("Save").click();
   await ui.region("Policies").getByText("fairness-key: tenant").waitFor();
   await ui.go("queues", "/", "work", "settings");
-  await page.getByText("policy fair").waitFor();
+  await page.getByRole("row", { name: /^fairness-key.*tenant policy fair/ }).waitFor();
+});
+
+test("a queue is created with settings, and an edit sends only the changes", async () => {
+  const dialog = page.getByRole("dialog");
+  await ui.go("queues");
+  await ui.button("Create queue").click();
+  await dialog.getByText("Limits", { exact: true }).click();
+  await ui.fill({ Name: "jobs", "message-ttl": "soon", "max-length": "5" });
+  await dialog.getByLabel("overflow", { exact: true }).selectOption("reject-publish");
+  await dialog.getByLabel("Type", { exact: true }).selectOption("fila");
+  await ui.button("Create").click();
+  await page.getByRole("alert").getByText("not a valid message-ttl").waitFor();
+  await ui.fill({ "message-ttl": "2h" });
+  await ui.button("Create").click();
+  await ui.link("Settings").click();
+  await page.getByRole("row", { name: /^message-ttl.*2 h queue/ }).waitFor();
+  await page.getByRole("row", { name: /^overflow.*reject-publish queue/ }).waitFor();
+  await ui.region("Limits").getByRole("button", { name: "Edit" }).click();
+  await ui.fill({ "max-length": "", "max-length-bytes": "1KiB", "ttl-header": "7" });
+  const request = page.waitForRequest((it) => it.method() === "PATCH");
+  await ui.button("Save").click();
+  const expected = { "max-length": null, "max-length-bytes": 1024, "ttl-header": "7" };
+  assert.deepEqual((await request).postDataJSON(), expected);
+  await page.getByRole("row", { name: /^max-length .*not set default/ }).waitFor();
+});
+
+test("an automatic dead-letter queue offers only what it accepts", async () => {
+  await ui.link("jobs.dlq").click();
+  await ui.heading("jobs.dlq");
+  await ui.link("Settings").click();
+  await ui.region("Limits").getByRole("button", { name: "Edit" }).waitFor();
+  await ui.button("Purge").waitFor();
+  for (const hidden of [ui.button("Delete"), ui.button("Publish"), ui.region("Scripts")]) {
+    assert.equal(await hidden.count(), 0);
+  }
+});
+
+test("the redrive follows a dead-letter queue that an update named", async () => {
+  await broker.api("PUT", queuePath("failures"), { durable: true });
+  await broker.api("PATCH", "/api/tanda/queues/many-103/settings", {
+    "dead-letter-queue": "failures",
+  });
+  await deadLetter("many-103");
+  while ((await depth("failures")) < 1) {
+    // Dead letters move after the reply.
+  }
+  await redriveOne("many-103");
+  assert.equal(await depth("many-103"), 1);
 });
 
 test("the quota of a virtual host is set and cleared", async () => {

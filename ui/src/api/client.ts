@@ -4,7 +4,7 @@ import { createStore } from "../state/store";
 import type { components, paths } from "./schema";
 
 export type Schemas = components["schemas"];
-type Method = "get" | "put" | "post" | "delete";
+type Method = "get" | "put" | "post" | "patch" | "delete";
 export type PathOf<M extends Method> = {
   [P in keyof paths]: paths[P][M] extends undefined ? never : P;
 }[keyof paths];

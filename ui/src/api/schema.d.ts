@@ -691,6 +691,10 @@ export interface paths {
                         queues?: {
                             arguments: unknown;
                             auto_delete: boolean;
+                            automatic?: boolean;
+                            dead_letter_queue_settings?: {
+                                [key: string]: unknown;
+                            };
                             durable: boolean;
                             fila?: {
                                 dedup_key?: {
@@ -725,10 +729,35 @@ export interface paths {
                                 visibility_timeout_ms?: number;
                             } | null;
                             name: string;
+                            settings?: {
+                                [key: string]: unknown;
+                            };
                             vhost?: string | null;
                         }[];
                         rabbit_version?: string;
                         rabbitmq_version?: string;
+                        tanda_operator_policies?: {
+                            "apply-to"?: string;
+                            definition?: {
+                                [key: string]: unknown;
+                            };
+                            name?: string;
+                            pattern?: string;
+                            priority?: number;
+                            "queue-types"?: string[] | null;
+                            vhost?: string | null;
+                        }[];
+                        tanda_policies?: {
+                            "apply-to"?: string;
+                            definition?: {
+                                [key: string]: unknown;
+                            };
+                            name?: string;
+                            pattern?: string;
+                            priority?: number;
+                            "queue-types"?: string[] | null;
+                            vhost?: string | null;
+                        }[];
                         topic_permissions?: {
                             exchange?: string;
                             read?: string;
@@ -964,6 +993,10 @@ export interface paths {
                         queues?: {
                             arguments: unknown;
                             auto_delete: boolean;
+                            automatic?: boolean;
+                            dead_letter_queue_settings?: {
+                                [key: string]: unknown;
+                            };
                             durable: boolean;
                             fila?: {
                                 dedup_key?: {
@@ -998,10 +1031,35 @@ export interface paths {
                                 visibility_timeout_ms?: number;
                             } | null;
                             name: string;
+                            settings?: {
+                                [key: string]: unknown;
+                            };
                             vhost?: string | null;
                         }[];
                         rabbit_version?: string;
                         rabbitmq_version?: string;
+                        tanda_operator_policies?: {
+                            "apply-to"?: string;
+                            definition?: {
+                                [key: string]: unknown;
+                            };
+                            name?: string;
+                            pattern?: string;
+                            priority?: number;
+                            "queue-types"?: string[] | null;
+                            vhost?: string | null;
+                        }[];
+                        tanda_policies?: {
+                            "apply-to"?: string;
+                            definition?: {
+                                [key: string]: unknown;
+                            };
+                            name?: string;
+                            pattern?: string;
+                            priority?: number;
+                            "queue-types"?: string[] | null;
+                            vhost?: string | null;
+                        }[];
                         topic_permissions?: {
                             exchange?: string;
                             read?: string;
@@ -2755,6 +2813,10 @@ export interface paths {
                         queues?: {
                             arguments: unknown;
                             auto_delete: boolean;
+                            automatic?: boolean;
+                            dead_letter_queue_settings?: {
+                                [key: string]: unknown;
+                            };
                             durable: boolean;
                             fila?: {
                                 dedup_key?: {
@@ -2789,10 +2851,35 @@ export interface paths {
                                 visibility_timeout_ms?: number;
                             } | null;
                             name: string;
+                            settings?: {
+                                [key: string]: unknown;
+                            };
                             vhost?: string | null;
                         }[];
                         rabbit_version?: string;
                         rabbitmq_version?: string;
+                        tanda_operator_policies?: {
+                            "apply-to"?: string;
+                            definition?: {
+                                [key: string]: unknown;
+                            };
+                            name?: string;
+                            pattern?: string;
+                            priority?: number;
+                            "queue-types"?: string[] | null;
+                            vhost?: string | null;
+                        }[];
+                        tanda_policies?: {
+                            "apply-to"?: string;
+                            definition?: {
+                                [key: string]: unknown;
+                            };
+                            name?: string;
+                            pattern?: string;
+                            priority?: number;
+                            "queue-types"?: string[] | null;
+                            vhost?: string | null;
+                        }[];
                         topic_permissions?: {
                             exchange?: string;
                             read?: string;
@@ -3000,6 +3087,10 @@ export interface paths {
                         queues?: {
                             arguments: unknown;
                             auto_delete: boolean;
+                            automatic?: boolean;
+                            dead_letter_queue_settings?: {
+                                [key: string]: unknown;
+                            };
                             durable: boolean;
                             fila?: {
                                 dedup_key?: {
@@ -3034,10 +3125,35 @@ export interface paths {
                                 visibility_timeout_ms?: number;
                             } | null;
                             name: string;
+                            settings?: {
+                                [key: string]: unknown;
+                            };
                             vhost?: string | null;
                         }[];
                         rabbit_version?: string;
                         rabbitmq_version?: string;
+                        tanda_operator_policies?: {
+                            "apply-to"?: string;
+                            definition?: {
+                                [key: string]: unknown;
+                            };
+                            name?: string;
+                            pattern?: string;
+                            priority?: number;
+                            "queue-types"?: string[] | null;
+                            vhost?: string | null;
+                        }[];
+                        tanda_policies?: {
+                            "apply-to"?: string;
+                            definition?: {
+                                [key: string]: unknown;
+                            };
+                            name?: string;
+                            pattern?: string;
+                            priority?: number;
+                            "queue-types"?: string[] | null;
+                            vhost?: string | null;
+                        }[];
                         topic_permissions?: {
                             exchange?: string;
                             read?: string;
@@ -3381,6 +3497,48 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["Metrics"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/queue-settings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["SettingTable"];
                     };
                 };
                 default: {
@@ -4095,6 +4253,121 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/settings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Settings"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        [key: string]: unknown;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Settings"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        [key: string]: unknown;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Settings"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        trace?: never;
+    };
     "/api/tanda/vhosts/{vhost}/queues/{name}/stats": {
         parameters: {
             query?: never;
@@ -4648,9 +4921,11 @@ export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
         Access: {
+            automatic_dead_letter_queue: boolean;
             configure: boolean;
             publish_to_queue: boolean;
             read: boolean;
+            scripts: boolean;
             write: boolean;
         };
         Account: {
@@ -4915,6 +5190,12 @@ export interface components {
             type?: string;
             vhost: string;
         };
+        EffectiveSetting: {
+            pending: boolean;
+            queue_value?: unknown;
+            source: components["schemas"]["SettingSource"];
+            value: unknown;
+        };
         Effects: {
             released_events: number;
             released_messages: number;
@@ -4984,6 +5265,8 @@ export interface components {
             queues: components["schemas"]["Queue"][];
             rabbit_version: string;
             rabbitmq_version: string;
+            tanda_operator_policies?: components["schemas"]["Policy"][];
+            tanda_policies?: components["schemas"]["Policy"][];
             topic_permissions?: components["schemas"]["TopicPermission"][] | null;
             users?: components["schemas"]["User"][] | null;
             vhosts?: components["schemas"]["Vhost"][] | null;
@@ -5169,6 +5452,7 @@ export interface components {
         };
         Loss: {
             dead_letter_exchange: string | null;
+            dead_letter_queue: string | null;
             description: string;
             immediate: boolean;
             key: string;
@@ -5533,9 +5817,16 @@ export interface components {
         Queue: {
             arguments: unknown;
             auto_delete: boolean;
+            automatic?: boolean;
+            dead_letter_queue_settings?: {
+                [key: string]: unknown;
+            };
             durable: boolean;
             fila?: components["schemas"]["FilaSettings"] | null;
             name: string;
+            settings?: {
+                [key: string]: unknown;
+            };
             vhost?: string | null;
         };
         Queue2: {
@@ -5687,6 +5978,38 @@ export interface components {
         Session: {
             account: components["schemas"]["Account"] | null;
         };
+        Settings: {
+            dead_letter_queue: string | null;
+            id: string;
+            name: string;
+            operator_policy: string | null;
+            parent: string | null;
+            policy: string | null;
+            settings: {
+                [key: string]: components["schemas"]["EffectiveSetting"];
+            };
+            vhost: string;
+        };
+        SettingSource: ("default" | "queue" | "policy" | "operator_policy") | string;
+        SettingSpec: {
+            accepts: string;
+            argument: string | null;
+            choices: string[];
+            defaults: {
+                [key: string]: unknown;
+            };
+            fixed: boolean;
+            group: string;
+            help: string;
+            name: string;
+            operator_key: boolean;
+            source_only: boolean;
+            type: components["schemas"]["SettingType"];
+        };
+        SettingTable: {
+            settings: components["schemas"]["SettingSpec"][];
+        };
+        SettingType: ("flag" | "integer" | "limit" | "bytes" | "duration" | "text" | "choice" | "queue" | "key" | "throttles" | "script") | string;
         Severity: ("ok" | "info" | "warning" | "critical") | string;
         Skipped: {
             count: number;

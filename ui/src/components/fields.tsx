@@ -51,10 +51,10 @@ export function TextArea(props: FieldProps & { rows?: number }) {
 }
 
 /** The empty option is shown as `placeholder`. */
-export function Select(props: FieldProps & { options: string[] }) {
+export function Select(props: FieldProps & { options: string[]; labelOf?(value: string): string }) {
   const options = props.options.map((value) => (
     <option key={value} value={value} selected={value === props.initial}>
-      {value || props.placeholder}
+      {value ? (props.labelOf?.(value) ?? value) : props.placeholder}
     </option>
   ));
   return <Field {...props} control={(control) => <select {...control}>{options}</select>} />;

@@ -120,9 +120,7 @@ function Close({ name }: { name: string }) {
   };
   return (
     <Action label="Close connection" title="Close this connection?" run={run} danger>
-      <p>
-        Its unacknowledged messages will be delivered again. Most clients reconnect by themselves.
-      </p>
+      <p>Its messages in flight will be delivered again. Most clients reconnect by themselves.</p>
       <Input name="reason" label="Reason for the client" initial="Closed by an operator" required />
     </Action>
   );

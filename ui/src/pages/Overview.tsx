@@ -86,7 +86,6 @@ function History({ isPaused }: { isPaused: boolean }) {
     deliver: it.deliver_rate,
     ack: it.ack_rate,
     inFlight: it.unacknowledged,
-    blocked: it.behind + it.parked,
   }));
   return (
     <div class="columns">

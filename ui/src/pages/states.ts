@@ -1,6 +1,16 @@
-// The states of messages, with the same colours in every chart.
+// The states of messages, with the same words and colours on every page.
 
 import type { Series } from "../components/Chart";
+import * as format from "../format";
+
+const WORDS: Record<string, string> = {
+  leased: "in flight",
+  behind: "waiting for order",
+  stopped: "waiting for order (after parked)",
+};
+
+/** The manual's word for a state of the API. */
+export const stateWord = (state: string) => WORDS[state] ?? format.words(state);
 
 export interface Depths {
   at_ms: number;
@@ -8,7 +18,8 @@ export interface Depths {
   inFlight: number;
   delayed: number;
   throttled: number;
-  blocked: number;
+  behind: number;
+  parked: number;
 }
 
 export const STATES: Series<Depths>[] = [
@@ -16,7 +27,8 @@ export const STATES: Series<Depths>[] = [
   { label: "In flight", color: "green", value: (it) => it.inFlight },
   { label: "Delayed", color: "violet", value: (it) => it.delayed },
   { label: "Throttled", color: "amber", value: (it) => it.throttled },
-  { label: "Blocked", color: "rose", value: (it) => it.blocked },
+  { label: "Waiting for order", color: "cyan", value: (it) => it.behind },
+  { label: "Parked", color: "rose", value: (it) => it.parked },
 ];
 
 export interface Rates {

@@ -14,7 +14,7 @@ import { scoped, useVhostColumn } from "../scope";
 type Policy = Schemas["Policy"];
 type Kind = typeof REGULAR | typeof OPERATOR;
 
-const QUEUES = ["queues", "classic_queues", "quorum_queues"];
+const QUEUES = ["queues", "classic_queues", "quorum_queues", "fila_queues"];
 const REGULAR = {
   title: "Policies",
   noun: "policy",
@@ -66,12 +66,13 @@ function PolicyTable({ kind, mayEdit }: { kind: Kind; mayEdit: boolean }) {
               { label: "Definition", minor: true, cell: (it) => <Pairs of={it.definition} /> },
               mayEdit && {
                 label: "",
-                cell: (it) => (
-                  <>
-                    <Edit kind={kind} policy={it} />
-                    <Delete kind={kind} policy={it} />
-                  </>
-                ),
+                cell: (it) =>
+                  (account().is_administrator || !hasScript(it)) && (
+                    <>
+                      <Edit kind={kind} policy={it} />
+                      <Delete kind={kind} policy={it} />
+                    </>
+                  ),
               },
             ]}
             empty={
@@ -84,6 +85,10 @@ function PolicyTable({ kind, mayEdit }: { kind: Kind; mayEdit: boolean }) {
       </Loaded>
     </Card>
   );
+}
+
+function hasScript({ definition }: Policy): boolean {
+  return "on-enqueue" in definition || "on-failure" in definition;
 }
 
 function appliesTo(policy: Policy): string {
@@ -128,6 +133,7 @@ function Edit({ kind, policy }: { kind: Kind; policy?: Policy }) {
         <Select
           name="apply-to"
           label="Applies to"
+          hint="Only fila_queues applies every key to queues of the type fila, and matches their dead-letter queues."
           options={targets}
           initial={policy?.["apply-to"]}
         />

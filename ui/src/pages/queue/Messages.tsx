@@ -11,6 +11,7 @@ import { useCursor } from "../../components/paging";
 import { Empty, Loaded } from "../../components/status";
 import { Badge, Facts, Link, Pairs, Time, type Tone } from "../../components/values";
 import * as format from "../../format";
+import { stateWord } from "../states";
 import { Findings } from "./Findings";
 import type { QueueId } from "./Queue";
 
@@ -48,7 +49,7 @@ export function Messages(props: Props) {
         <Input name="payload" label="Payload contains" />
         <Input name="fairness_key" label="Fairness key" />
         <Input name="header" label="Header" placeholder="name:value" />
-        <Select name="state" label="State" options={STATES} placeholder="any" />
+        <Select name="state" label="State" options={STATES} labelOf={stateWord} placeholder="any" />
         <button type="submit">Search</button>
       </form>
       <Loaded from={page}>
@@ -75,7 +76,7 @@ function Row({ message, queue, mayInspect }: Props & { message: Message }) {
       <summary>
         <Icon name="next" />
         <span>
-          <Badge tone={TONES[message.state]}>{format.words(message.state)}</Badge>
+          <Badge tone={TONES[message.state]}>{stateWord(message.state)}</Badge>
         </span>
         <span>{message.fairness_key || message.routing_key}</span>
         <span class="preview">{message.payload.slice(0, 200)}</span>

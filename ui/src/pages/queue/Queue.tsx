@@ -1,6 +1,6 @@
 // The page of one queue: the explanation, then a tab for each task.
 
-import { send } from "../../api/client";
+import { type Schemas, send } from "../../api/client";
 import { isRunning, type QueueInfo } from "../../api/objects";
 import { itemsOf, useApi } from "../../api/polling";
 import { Action } from "../../components/dialog";
@@ -28,6 +28,12 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   const queue = isRunning(resource.data) ? resource.data : undefined;
   const samples = useSamples(queue);
   const mayInspect = Boolean(access?.configure || account().can_monitor);
+  const report = useApi(
+    "/api/tanda/vhosts/{vhost}/queues/{name}/settings",
+    mayInspect && queue ? id : null,
+    { everyMs: 5000 },
+  );
+  const isOrdinary = !access?.automatic_dead_letter_queue;
   const tabs = [
     "Activity",
     access?.read && "Messages",
@@ -37,16 +43,16 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   ];
   const actions = queue && access && (
     <>
-      {access.configure && <Delete queue={queue} />}
+      {access.configure && isOrdinary && <Delete queue={queue} />}
       {access.read && <Purge queue={queue} />}
-      {access.publish_to_queue && <Publish vhost={vhost} queue={name} />}
+      {access.publish_to_queue && isOrdinary && <Publish vhost={vhost} queue={name} />}
     </>
   );
   return (
     <Page
       title={name}
       parent={["Queues", "queues"]}
-      subtitle={queue && <Traits queue={queue} />}
+      subtitle={queue && <Traits queue={queue} report={report.data} />}
       actions={actions}
     >
       <Loaded from={resource}>
@@ -68,7 +74,9 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
               {tab === "messages" && <Messages queue={id} mayInspect={mayInspect} />}
               {tab === "redrive" && <RedriveTab key={JSON.stringify(id)} queue={queue} />}
               {tab === "bindings" && <QueueBindings queue={id} mayBind={Boolean(access?.write)} />}
-              {tab === "settings" && <Settings queue={queue} mayInspect={mayInspect} />}
+              {tab === "settings" && (
+                <Settings queue={queue} report={mayInspect ? report : undefined} access={access} />
+              )}
             </>
           )
         }
@@ -77,11 +85,12 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   );
 }
 
-function Traits({ queue }: { queue: QueueInfo }) {
+function Traits({ queue, report }: { queue: QueueInfo; report?: Schemas["Settings"] }) {
   return (
     <span class="badges">
       <Badge>virtual host {queue.vhost}</Badge>
-      <Badge>{queue.type}</Badge>
+      <Badge>{String(report?.settings["queue-type"]?.value ?? queue.type)}</Badge>
+      {report?.parent && <Badge>dead letters of {report.parent}</Badge>}
       <Badge>{queue.durable ? "durable" : "transient"}</Badge>
       {queue.exclusive && <Badge>exclusive</Badge>}
       {queue.auto_delete && <Badge>auto-delete</Badge>}
@@ -135,7 +144,7 @@ function Delete({ queue }: { queue: QueueInfo }) {
       <p>
         The queue has <strong>{format.plural(queue.messages, "message")}</strong> and{" "}
         {format.plural(queue.consumers, "consumer")}. Deleting it removes its messages and bindings,
-        and its own dead-letter queue if it has one. You cannot undo this.
+        and its automatic dead-letter queue if it has one. You cannot undo this.
       </p>
     </Action>
   );

@@ -1,16 +1,13 @@
-import { send } from "../../api/client";
 import { isRunning, type ListedQueue, type QueueInfo } from "../../api/objects";
-import { Action } from "../../components/dialog";
-import { Checkbox, Input, Select, TextArea, VhostSelect } from "../../components/fields";
-import type { Values } from "../../components/form";
 import { Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
 import { Empty } from "../../components/status";
 import type { Column } from "../../components/Table";
 import { Badge, Count, Link, Rate } from "../../components/values";
 import * as format from "../../format";
-import { href, navigate } from "../../state/route";
+import { href } from "../../state/route";
 import { scoped, useVhostColumn } from "../scope";
+import { CreateQueue } from "./CreateQueue";
 
 const counted = (label: string, field: keyof QueueInfo, minor = true): Column<QueueInfo> => ({
   label,
@@ -91,38 +88,5 @@ export function NoQueues() {
       A queue appears when a client declares one. Run <code>tanda demo</code> to see a live
       workload.
     </Empty>
-  );
-}
-
-function CreateQueue() {
-  const run = async (values: Values) => {
-    const [vhost, name, type] = [values.text("vhost"), values.text("name"), values.text("type")];
-    const body = {
-      durable: values.has("durable"),
-      auto_delete: values.has("auto_delete"),
-      arguments: { ...(type && { "x-queue-type": type }), ...values.object("arguments") },
-    };
-    await send("put", "/api/queues/{vhost}/{name}", { vhost, name }, { body });
-    navigate("queues", vhost, name);
-    return "The queue was created.";
-  };
-  return (
-    <Action label="Create queue" submit="Create" title="Create a queue" run={run} primary>
-      <Input name="name" label="Name" required />
-      <div class="fields">
-        <VhostSelect />
-        <Select
-          name="type"
-          label="Type"
-          options={["", "classic", "quorum"]}
-          placeholder="default"
-        />
-      </div>
-      <TextArea name="arguments" label="Arguments" placeholder='{"x-fairness-key": "tenant"}' />
-      <div class="fields">
-        <Checkbox name="durable" label="Durable" initial />
-        <Checkbox name="auto_delete" label="Delete after the last consumer" />
-      </div>
-    </Action>
   );
 }

@@ -9,7 +9,7 @@ import { Card } from "../../components/layout";
 import { Empty, Loaded, Notice } from "../../components/status";
 import { Link } from "../../components/values";
 import * as format from "../../format";
-import { findSources, type Source, type Sources, setting } from "./deadLetters";
+import { findSources, type Route, type Source, type Sources } from "./deadLetters";
 import { Redrive } from "./Redrive";
 
 const RETRY_MS = 3000;
@@ -39,12 +39,12 @@ export function RedriveTab({ queue }: { queue: QueueInfo }) {
 
   return (
     <Loaded from={found}>
-      {({ sources, isPartial }) => {
+      {({ sources, isPartial, route }) => {
         const source = sources.find((it) => it.name === selected) ?? sources[0];
         if (!source) {
           const self: Source = { name: queue.name, kind: "self", origins: [] };
           const onSearch = () => setFound({ data: { sources: [self], isPartial } });
-          return <NoSource queue={queue} isPartial={isPartial} onSearch={onSearch} />;
+          return <NoSource queue={queue} route={route} isPartial={isPartial} onSearch={onSearch} />;
         }
         return (
           <Redrive key={source.name} vhost={queue.vhost} source={source}>
@@ -72,7 +72,7 @@ function Summary({ queue, source }: { queue: QueueInfo; source: Source }) {
   const holder = isRunning(listed) ? listed : undefined;
   const text = {
     dlq: `holds ${holder ? format.plural(holder.messages, "dead letter") : "the dead letters"}.`,
-    target: `receives from the dead-letter exchange. Only the dead letters of ${queue.name} move.`,
+    target: `is a dead-letter target. Only the dead letters of ${queue.name} move.`,
     self: "may hold the dead letters of other queues. Its other messages stay.",
   };
   return (
@@ -90,14 +90,21 @@ function Summary({ queue, source }: { queue: QueueInfo; source: Source }) {
   );
 }
 
-function NoSource(props: { queue: QueueInfo; isPartial: boolean; onSearch(): void }) {
+function NoSource(props: {
+  queue: QueueInfo;
+  route?: Route;
+  isPartial: boolean;
+  onSearch(): void;
+}) {
   const { name, vhost } = props.queue;
-  const exchange = setting(props.queue, "dead-letter-exchange");
+  const { exchange, key } = props.route ?? {};
   return (
     <Card title="Dead letters">
       <Empty icon="exchange" title="No dead letters found">
         {exchange === undefined ? (
           `${name} has no dead-letter queue`
+        ) : exchange === "" && key ? (
+          `There is no dead-letter queue ${key}`
         ) : (
           <>
             The dead-letter exchange <Link to={["exchanges", vhost, exchange || "amq.default"]} />{" "}

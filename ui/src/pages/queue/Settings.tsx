@@ -1,64 +1,159 @@
-// A queue's arguments, policy, delivery settings and scripts.
+// A queue's declaration, and each setting with its effective value and source.
 
-import type { Schemas } from "../../api/client";
+import { type Schemas, send } from "../../api/client";
 import type { QueueInfo } from "../../api/objects";
-import { useApi } from "../../api/polling";
+import { type Resource, useApi } from "../../api/polling";
+import { Action } from "../../components/dialog";
+import type { Values } from "../../components/form";
 import { Card } from "../../components/layout";
-import { Facts, Link, Pairs } from "../../components/values";
-import * as format from "../../format";
-import { keyText } from "../Throttles";
+import { Loaded } from "../../components/status";
+import { Table } from "../../components/Table";
+import { Badge, Facts, Link, Pairs, Prose } from "../../components/values";
+import { SettingField } from "./SettingField";
+import { byGroup, readChanges, type Spec, toText } from "./settingValues";
 
-export function Settings({ queue, mayInspect }: { queue: QueueInfo; mayInspect: boolean }) {
-  const path = "/api/tanda/vhosts/{vhost}/queues/{name}";
-  const details = useApi(path, mayInspect ? queue : null, { everyMs: 10_000 }).data;
+type Report = Schemas["Settings"];
+type GroupProps = { title: string; specs: Spec[]; report: Report };
+
+/** `report` is absent if the account may not inspect the queue. */
+export function Settings({
+  queue,
+  report,
+  access,
+}: {
+  queue: QueueInfo;
+  report?: Resource<Report>;
+  access?: Schemas["Access"];
+}) {
+  const table = useApi("/api/tanda/queue-settings", {}, { everyMs: 0 }).data?.settings ?? [];
+  const { parent, dead_letter_queue: deadLetters } = report?.data ?? {};
+  const groups = byGroup(table.filter((it) => !(parent && it.source_only)));
   return (
-    <div class="columns">
+    <div class="stack settings">
       <Card title="Arguments and policies">
         <Facts
           rows={[
-            ["Arguments", <Pairs key="arguments" of={queue.arguments} />],
+            ["Declared arguments", <Pairs key="arguments" of={queue.arguments} />],
             ["Policy", queue.policy],
             ["Operator policy", queue.operator_policy],
             ["From policies", <Pairs key="policy" of={queue.effective_policy_definition} />],
-            ["Not yet in effect", queue.pending_policy_keys.join(", ")],
+            ["Not yet in effect", !report && queue.pending_policy_keys.join(", ")],
+            [
+              "Dead-letter queue",
+              deadLetters && <Link to={["queues", queue.vhost, deadLetters]} />,
+            ],
+            ["Dead letters of", parent && <Link to={["queues", queue.vhost, parent]} />],
           ]}
         />
       </Card>
-      {details && <Delivery details={details} />}
-      {(["on_enqueue", "on_failure"] as const).map(
-        (hook) =>
-          details?.config[hook] && (
-            <Card key={hook} title={`Script ${hook}`}>
-              <pre>{details.config[hook].text}</pre>
-            </Card>
-          ),
+      {report && (
+        <Loaded from={report}>
+          {(data) =>
+            groups.map(([title, specs]) => (
+              <Group key={title} title={title} specs={specs} report={data} access={access} />
+            ))
+          }
+        </Loaded>
       )}
     </div>
   );
 }
 
-function Delivery({ details }: { details: Schemas["Details"] }) {
-  const { config, vhost, parent, dead_letter_queue: deadLetters } = details;
-  const { retry, ordering, max_length: length } = config;
-  const delays = `${format.duration(retry.initial_ms)} to ${format.duration(retry.max_ms)}`;
+function Group({ access, ...props }: GroupProps & { access?: Schemas["Access"] }) {
+  const { title, specs, report } = props;
+  const editable = specs.filter(
+    (it) => !it.fixed && (it.type === "script" ? access?.scripts : access?.configure),
+  );
   return (
-    <Card title="Delivery">
-      <Facts
-        rows={[
-          ["Dead-letter queue", deadLetters && <Link to={["queues", vhost, deadLetters]} />],
-          ["Dead letters of", parent && <Link to={["queues", vhost, parent]} />],
-          ["Ordering", ordering.key ? `by ${keyText(ordering.key)}` : ordering.by],
-          ["Visibility timeout", deadLetters && format.duration(config.visibility_timeout_ms)],
-          ["Attempts", deadLetters && retry.max_attempts],
-          ["Retry backoff", retry.backoff === "none" ? "none" : `${retry.backoff}, ${delays}`],
-          ["Deduplication window", format.duration(config.dedup_window_ms)],
-          [
-            "Length limit",
-            length && `${format.count(length.messages)}, ${format.words(length.overflow)}`,
-          ],
-          ["Delivery durability", config.delivery_durability],
+    <Card title={title} aside={editable.length > 0 && <Edit {...props} specs={editable} />} flush>
+      <Table
+        rows={specs}
+        rowKey={(it) => it.name}
+        columns={[
+          {
+            label: "Setting",
+            cell: (it) => (
+              <>
+                <span class="name">{it.name}</span>
+                <div class="muted minor">
+                  <Prose text={it.help} />
+                </div>
+              </>
+            ),
+          },
+          { label: "Value", cell: (it) => <Value spec={it} report={report} /> },
+          { label: "Source", cell: (it) => <Source spec={it} report={report} /> },
         ]}
+        empty={null}
       />
+      {specs
+        .filter((it) => it.type === "script" && report.settings[it.name]?.value)
+        .map((it) => (
+          <div key={it.name} class="card-body field">
+            <small>{it.name}</small>
+            <pre>{toText(it, report.settings[it.name]?.value)}</pre>
+          </div>
+        ))}
     </Card>
+  );
+}
+
+function Value({ spec, report }: { spec: Spec; report: Report }) {
+  const { value, pending, queue_value: own } = report.settings[spec.name] ?? {};
+  const text = (it: unknown) => (spec.type === "script" ? "a script" : toText(spec, it));
+  return (
+    <>
+      {value == null ? <span class="muted">not set</span> : text(value)}{" "}
+      {pending && <Badge tone="warning">pending</Badge>}
+      {own != null && <div class="muted">the queue has {text(own)}</div>}
+    </>
+  );
+}
+
+function Source({ spec, report }: { spec: Spec; report: Report }) {
+  switch (report.settings[spec.name]?.source) {
+    case "queue":
+      return <Badge tone="ok">queue</Badge>;
+    case "policy":
+      return (
+        <span>
+          <Badge tone="info">policy {report.policy}</Badge>
+        </span>
+      );
+    case "operator_policy":
+      return (
+        <span>
+          <Badge tone="info">operator policy {report.operator_policy}</Badge>
+        </span>
+      );
+    default:
+      return <span class="muted">default</span>;
+  }
+}
+
+/** Edits a group together, because some of its settings are valid only in pairs. */
+function Edit({ title, specs, report }: GroupProps) {
+  const own: Record<string, unknown> = {};
+  const fallbacks: Record<string, unknown> = {};
+  for (const [name, it] of Object.entries(report.settings)) {
+    own[name] = it.source === "queue" ? it.value : it.queue_value;
+    if (own[name] == null) fallbacks[name] = it.value;
+  }
+  const run = async (values: Values) => {
+    const body = readChanges(specs, values, own);
+    if (Object.keys(body).length === 0) return "Nothing was changed.";
+    await send("patch", "/api/tanda/vhosts/{vhost}/queues/{name}/settings", report, { body });
+    return "The settings were saved.";
+  };
+  return (
+    <Action label="Edit" submit="Save" title={`${title} of ${report.name}`} run={run}>
+      <p>
+        An empty field takes the policy's value or the default. A lower limit or TTL can remove
+        stored messages.
+      </p>
+      {specs.map((it) => (
+        <SettingField key={it.name} spec={it} value={own[it.name]} fallback={fallbacks[it.name]} />
+      ))}
+    </Action>
   );
 }

@@ -3,13 +3,14 @@
 import { ApiError, send } from "../../api/client";
 import type { QueueInfo } from "../../api/objects";
 import { itemsOf } from "../../api/polling";
+import { account } from "../../state/session";
 import type { QueueId } from "./Queue";
 
 /** A queue that a redrive can take dead letters from. */
 export interface Source {
   name: string;
   /**
-   * `dlq` holds only dead letters. `target` is behind the queue's dead-letter exchange, and `self`
+   * `dlq` holds only dead letters. `target` receives from the queue's dead-letter route, and `self`
    * is the queue itself; both may also hold live messages and the dead letters of other queues.
    */
   kind: "dlq" | "target" | "self";
@@ -22,6 +23,7 @@ export interface Sources {
   sources: Source[];
   /** Whether the user lacks a permission to look for further sources. */
   isPartial: boolean;
+  route?: Route;
 }
 
 const SUFFIX = ".dlq";
@@ -30,11 +32,24 @@ const QUEUE = "/api/tanda/vhosts/{vhost}/queues/{name}";
 
 export const originFilter = (queue: string) => `x-last-death-queue:${queue}`;
 
-/** A queue's argument takes precedence over its policy. */
-export function setting(queue: QueueInfo, key: string): string | undefined {
-  const value =
-    Object(queue.arguments)[`x-${key}`] ?? Object(queue.effective_policy_definition)[key];
-  return typeof value === "string" ? value : undefined;
+/** A dead-letter exchange. The default exchange reaches the queue that `key` names. */
+export interface Route {
+  exchange?: string;
+  key?: string;
+}
+
+/** Without access to the settings, the arguments and the policy give the likely route. */
+async function routeOf(queue: QueueInfo): Promise<Route> {
+  const mayInspect = account().can_monitor || (await accessTo(queue)).configure;
+  const report = mayInspect && (await send("get", `${QUEUE}/settings`, queue));
+  const [target, exchange, key] = ["queue", "exchange", "routing-key"].map((suffix) => {
+    const name = `dead-letter-${suffix}`;
+    const value = report
+      ? report.settings[name]?.value
+      : (Object(queue.arguments)[`x-${name}`] ?? Object(queue.effective_policy_definition)[name]);
+    return typeof value === "string" ? value : undefined;
+  });
+  return target ? { exchange: "", key: target } : { exchange, key };
 }
 
 /** As for `tanda redrive`, NAME.dlq comes first if it exists, and then the queue itself. */
@@ -42,7 +57,8 @@ export async function findSources(queue: QueueInfo): Promise<Sources> {
   const { vhost, name } = queue;
   if (name.endsWith(SUFFIX))
     return { sources: [{ name, kind: "dlq", origins: [] }], isPartial: false };
-  const routed = await targetsOf(queue);
+  const route = await routeOf(queue);
+  const routed = await targetsOf(queue, route);
   const targets = [...new Set(routed)].filter((it) => it !== name && it !== name + SUFFIX);
   const [jobs, dlq, own, ...others] = await Promise.all([
     send("get", `${QUEUE}/redrives`, queue),
@@ -63,13 +79,14 @@ export async function findSources(queue: QueueInfo): Promise<Sources> {
     if (it.letters) sources.push({ name: it.name, kind: "target", origins: [name] });
   }
   if (origins.length === 0 && jobs.redrives.length > 0) sources.push(self);
-  return { sources, isPartial: !routed || [dlq, ...others].some((it) => !it.mayRead) };
+  return { sources, route, isPartial: !routed || [dlq, ...others].some((it) => !it.mayRead) };
 }
 
 /** The queues that the dead-letter exchange may route to; undefined without access to it. */
-async function targetsOf(queue: QueueInfo): Promise<string[] | undefined> {
-  const name = setting(queue, "dead-letter-exchange");
-  const key = setting(queue, "dead-letter-routing-key");
+async function targetsOf(
+  queue: QueueInfo,
+  { exchange: name, key }: Route,
+): Promise<string[] | undefined> {
   if (!name) return name === "" && key ? [key] : [];
   const exchange = { vhost: queue.vhost, name };
   const { configure, write, read } = await accessTo(exchange);

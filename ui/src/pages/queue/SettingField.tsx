@@ -1,0 +1,41 @@
+import { Input, Select, TextArea } from "../../components/fields";
+import { type Spec, toText } from "./settingValues";
+
+const EXAMPLES: Record<string, string> = {
+  duration: "500ms, 30s or 2h",
+  bytes: "64MiB",
+  limit: "5, or -1 for no limit",
+  key: 'a header\'s name, or ["header:account", "fairness-key"]',
+  throttles: '[{"name": "api", "max_deliveries": 10, "window_ms": 1000}]',
+};
+
+/** The form field of a setting. `fallback` is the value that applies while the field is empty. */
+export function SettingField({
+  spec,
+  value,
+  fallback,
+}: {
+  spec: Spec;
+  value?: unknown;
+  fallback?: unknown;
+}) {
+  const example = EXAMPLES[spec.type];
+  const props = {
+    name: spec.name,
+    label: spec.name,
+    hint: spec.help.replaceAll("`", "") + (example ? ` Example: ${example}.` : ""),
+    initial: toText(spec, value),
+    placeholder: fallback == null ? "not set" : `not set (${toText(spec, fallback)})`,
+  };
+  switch (spec.type) {
+    case "flag":
+      return <Select {...props} options={["", "true", "false"]} />;
+    case "choice":
+      return <Select {...props} options={["", ...spec.choices]} />;
+    case "script":
+    case "throttles":
+      return <TextArea {...props} rows={6} />;
+    default:
+      return <Input {...props} />;
+  }
+}
