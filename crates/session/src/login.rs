@@ -211,7 +211,7 @@ pub trait Identity: fmt::Debug + Send + Sync {
 
     /// Whether the identity may install and remove the scripts of queues that it may configure.
     fn may_set_scripts(&self) -> bool {
-        self.is_unrestricted()
+        self.is_unrestricted() || self.role() == Role::Administrator
     }
 
     /// Whether the identity never expires. That holds for users, but not for all API keys.

@@ -83,10 +83,6 @@ impl Identity for UserIdentity {
         self.may_impersonate
     }
 
-    fn may_set_scripts(&self) -> bool {
-        self.user.has_tag("administrator")
-    }
-
     fn subject(&self) -> Option<Subject> {
         Some(Subject::User(Arc::clone(&self.user.name)))
     }
