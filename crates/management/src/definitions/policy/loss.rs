@@ -13,8 +13,6 @@ use crate::definitions::report::quote;
 pub(super) struct QueueChange<'a> {
     pub(super) vhost: &'a str,
     pub(super) queue: &'a QueueInfo,
-    /// The messages in its automatic dead-letter queue.
-    pub(super) dead_letters: u64,
     /// The age of the oldest ready message.
     pub(super) age_ms: Option<u64>,
     pub(super) old: QueueSettings,
@@ -87,15 +85,10 @@ impl QueueChange<'_> {
         let ms = self.lowered(|it| it.expires_ms)?;
         Some(Cause {
             key: "expires",
-            messages: self.held() + self.dead_letters,
+            messages: self.held(),
             is_immediate: false,
             text: format!(
-                "deletes the queue{} once it is unused for {}",
-                if self.dead_letters > 0 {
-                    " with its dead-letter queue"
-                } else {
-                    ""
-                },
+                "deletes the queue once it is unused for {}",
                 durations::exact(ms)
             ),
         })
@@ -154,7 +147,6 @@ impl QueueChange<'_> {
             let has_limit = expires_or_overflows(new)
                 || new.delivery_limit.is_some()
                 || attempt_limit(new).is_some()
-                || parking_limit(new).is_some()
                 || new.on_failure.is_some();
             let messages = waiting + if has_limit { self.held() } else { 0 };
             (target, messages, "no longer receives the dead letters")
@@ -262,10 +254,6 @@ impl QueueChange<'_> {
     }
 }
 
-pub(super) const fn stored_messages(queue: &QueueInfo) -> u64 {
-    queue.counts.depth + queue.counts.in_flight + queue.counts.dead_letters_waiting
-}
-
 /// A limit that rejects publishes removes no message.
 fn length_limit(it: &QueueSettings) -> Option<u64> {
     it.max_messages
@@ -281,8 +269,9 @@ fn attempt_limit(it: &QueueSettings) -> Option<u64> {
     it.max_attempts.filter(|max| *max < u32::MAX).map(u64::from)
 }
 
+/// Without a dead-letter target, a parked message stays.
 fn parking_limit(it: &QueueSettings) -> Option<u64> {
-    Some(it.park_dead_letter_after.into()).filter(|max| *max > 0)
+    Some(it.park_dead_letter_after.into()).filter(|max| *max > 0 && it.has_dead_letter_target())
 }
 
 fn expires_or_overflows(it: &QueueSettings) -> bool {

@@ -1,7 +1,5 @@
 //! Finds the queues of the running broker that a change of policies would remove messages from.
 
-use std::collections::BTreeMap;
-
 use tanda_api::policy::Loss;
 use tanda_engine::{
     PolicyKind, PolicyPreview, QueueInfo, QueueOrigin, TopologyError, VhostId, VhostInfo,
@@ -13,10 +11,7 @@ use tokio::{
     task::spawn_blocking,
 };
 
-use super::{
-    loss::{QueueChange, stored_messages},
-    store,
-};
+use super::{loss::QueueChange, store};
 use crate::{listing, settings};
 
 /// A change to the policies of one virtual host.
@@ -49,7 +44,7 @@ impl Proposal {
             Err(error) => return Ok(Err(error)),
         };
         let mut losses = Vec::new();
-        for (queue, dead_letters) in &queues {
+        for queue in &queues {
             let name = &queue.name;
             let Some(own) = settings::definition(&mut client.clone(), vhost.id, name).await? else {
                 continue;
@@ -62,7 +57,6 @@ impl Proposal {
             let change = QueueChange {
                 vhost: &vhost.name,
                 queue,
-                dead_letters: *dead_letters,
                 age_ms: sample.and_then(|it| Some(it.oldest_at?.until(it.at))),
                 old: before.settings(name, &own),
                 new: after.settings(name, &own),
@@ -76,7 +70,7 @@ impl Proposal {
     fn affected(
         self,
         mut policies: Vec<PolicyEntry>,
-        queues: Vec<QueueInfo>,
+        mut queues: Vec<QueueInfo>,
     ) -> Result<Comparison, TopologyError> {
         let mut before = PolicyPreview::new(&policies)?;
         policies.retain(|it| !self.changes(it.id()));
@@ -84,33 +78,21 @@ impl Proposal {
             policies.extend(entries.iter().cloned());
         }
         let mut after = PolicyPreview::new(&policies)?;
-        let is_automatic = |it: &QueueInfo| it.origin == QueueOrigin::DeadLetters;
-        let dead_letters: BTreeMap<_, _> = queues
-            .iter()
-            .filter(|it| is_automatic(it))
-            .filter_map(|it| {
-                Some((
-                    it.name.strip_suffix(".dlq")?.to_owned(),
-                    stored_messages(it),
-                ))
-            })
-            .collect();
-        let queues = queues.into_iter().filter_map(|it| {
+        queues.retain(|it| {
+            let is_automatic = it.origin == QueueOrigin::DeadLetters;
             // Equal definitions can differ in effect, because `apply-to` decides which keys apply.
             let is_changed = |preview: &mut PolicyPreview| {
-                let applied = preview.applied(&it.name, it.queue_type(), is_automatic(&it));
+                let applied = preview.applied(&it.name, it.queue_type(), is_automatic);
                 let has =
                     |kind, name: Option<&str>| name.is_some_and(|it| self.changes((kind, it)));
                 has(PolicyKind::Regular, applied.policy.as_deref())
                     || has(PolicyKind::Operator, applied.operator_policy.as_deref())
             };
-            let dead_letters = dead_letters.get(&it.name).copied().unwrap_or(0);
-            let is_affected = stored_messages(&it) + dead_letters > 0
-                && (is_changed(&mut before) || is_changed(&mut after));
-            is_affected.then_some((it, dead_letters))
+            it.counts.depth + it.counts.in_flight + it.counts.dead_letters_waiting > 0
+                && (is_changed(&mut before) || is_changed(&mut after))
         });
         Ok(Comparison {
-            queues: queues.collect(),
+            queues,
             before,
             after,
         })
@@ -128,8 +110,8 @@ impl Proposal {
 struct Comparison {
     before: PolicyPreview,
     after: PolicyPreview,
-    /// The queues under a changed policy, with the messages in their automatic dead-letter queues.
-    queues: Vec<(QueueInfo, u64)>,
+    /// The queues that have messages and a changed policy.
+    queues: Vec<QueueInfo>,
 }
 
 /// Matching a policy holds a list of its virtual host's queues. Each virtual host waits for one of

@@ -56,10 +56,7 @@ fn a_dry_run_covers_every_queue_that_the_keys_reach() {
                 ["b", "message-ttl", 1, "b.dlq"]
             ]),
         ),
-        (
-            json!({"expires": 1}),
-            json!([["a", "expires", 1, null], ["b", "expires", 1, null]]),
-        ),
+        (json!({"expires": 1}), json!([["b", "expires", 1, null]])),
         (
             json!({"max-attempts": 1}),
             json!([["b", "max-attempts", 1, "b.dlq"]]),
