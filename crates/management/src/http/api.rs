@@ -10,7 +10,7 @@ use axum::{
 };
 use serde_json::Value;
 use tanda_api::queue::{CheckScripts, ScriptsChecked};
-use tanda_engine::admin_call;
+use tanda_engine::{VHOST_SCOPE_VERSION, VhostId, admin_call};
 
 use super::{
     Answer, Api, ApiState,
@@ -100,11 +100,21 @@ async fn check_scripts(
     auth: AuthContext,
     axum::Json(scripts): axum::Json<Value>,
 ) -> Answer<ScriptsChecked> {
+    /// An unused id, whose runtime configuration is empty.
+    const NO_VHOST: VhostId = VhostId(u32::MAX);
     let scripts: CheckScripts = fields(scripts);
     let on_enqueue = scripts.on_enqueue.valid().cloned();
     let on_failure = scripts.on_failure.valid().cloned();
     // A script's error can quote the runtime configuration.
-    let outcome = if let Some(vhost) = auth.principal.bound_vhost().map(|it| it.id) {
+    let vhost = if auth.principal.can_set_scripts() {
+        auth.principal.bound_vhost().map(|it| it.id)
+    } else {
+        // Before this version, every check reads the configuration.
+        let has_scopes = state.client.cluster_version() >= VHOST_SCOPE_VERSION;
+        auth.check(has_scopes, "CheckScripts", "")?;
+        Some(NO_VHOST)
+    };
+    let outcome = if let Some(vhost) = vhost {
         let request = admin_call::CheckVhostScripts {
             vhost,
             on_enqueue,

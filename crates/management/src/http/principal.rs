@@ -70,9 +70,10 @@ impl Principal {
         }
     }
 
-    /// Whether the principal may change the scripts of the queues that it may configure.
+    /// Whether the principal may change the scripts of some queues: those that it may configure.
     pub(super) fn can_set_scripts(&self) -> bool {
-        matches!(self, Self::Caller(..)) || self.is_superadmin()
+        let mut grants = self.key().into_iter().flat_map(|key| key.grants.iter());
+        self.is_superadmin() || grants.any(|it| it.permission == Permission::Admin)
     }
 
     /// Whether the principal may see a queue's settings, with its scripts.

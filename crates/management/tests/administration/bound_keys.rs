@@ -177,6 +177,12 @@ fn no_http_route_shows_or_changes_another_virtual_host() {
                 segments.collect::<Vec<_>>().join("/")
             );
             let response = t.http(&request, &json!({}));
+            if request == "POST /api/tanda/queues/hidden/settings" {
+                // The name is free in the key's own virtual host.
+                assert_eq!(response.json()["vhost"], "shop");
+                assert_eq!(t.api.status("DELETE queues/shop/hidden"), 204);
+                continue;
+            }
             let is_refused = response.status >= 400;
             refused += usize::from(is_refused);
             let may_echo = is_refused && request.contains("hidden");
@@ -445,5 +451,27 @@ fn a_bound_key_applies_with_authentication_off() {
     ] {
         let text = t.get(path).text;
         assert!(text.contains("mine") && !text.contains("hidden"), "{text}");
+    }
+}
+
+#[test]
+fn a_script_check_reads_the_configuration_only_for_those_who_may_install_scripts() {
+    use super::settings::authority::{key, user};
+    let t = Shop::start(&[AUTHENTICATED]);
+    drop(t.fill(ROOT_KEY, "hidden"));
+    let script = json!({"on_enqueue": "error(fila.get('owner') or 'nothing')"});
+    for (login, expected) in [
+        (key(&t.api, &[("admin", "q")]), "hidden"),
+        (
+            key(&t.api, &[("produce", "*"), ("consume", "*")]),
+            "nothing",
+        ),
+        (user(&t.api, "u", [".*"; 3]), "nothing"),
+    ] {
+        let (_, reply) = t.api.call_as(&login, "POST tanda/scripts/check", &script);
+        assert!(
+            reply["problem"].as_str().unwrap().contains(expected),
+            "{reply}"
+        );
     }
 }

@@ -6,7 +6,11 @@ use super::{Api, ON_ENQUEUE, ON_FAILURE, for_fila, path, policy, send};
 use crate::administration::HASH;
 
 /// Returns the login of a policymaker with these configure, write and read patterns.
-fn user(api: &Api, name: &str, [configure, write, read]: [&str; 3]) -> String {
+pub(in crate::administration) fn user(
+    api: &Api,
+    name: &str,
+    [configure, write, read]: [&str; 3],
+) -> String {
     api.put(
         &format!("users/{name}"),
         &json!({"password_hash": HASH, "tags": "policymaker"}),
@@ -18,7 +22,7 @@ fn user(api: &Api, name: &str, [configure, write, read]: [&str; 3]) -> String {
     format!("{name}:test12")
 }
 
-fn key(api: &Api, grants: &[(&str, &str)]) -> String {
+pub(in crate::administration) fn key(api: &Api, grants: &[(&str, &str)]) -> String {
     let grants: Vec<_> = grants
         .iter()
         .map(|it| json!({"kind": it.0, "pattern": it.1}))

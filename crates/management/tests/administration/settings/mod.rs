@@ -1,6 +1,6 @@
 //! Queue settings in the HTTP API.
 
-mod authority;
+pub(super) mod authority;
 mod definitions;
 mod losses;
 
