@@ -43,7 +43,11 @@ fn refused_settings_leave_no_queue_and_change_none() {
 
 #[test]
 fn a_refused_script_or_dead_letter_queue_withholds_limits() {
-    let policy = |name, pattern, definition| json!({"name": name, "pattern": pattern, "apply-to": "fila_queues", "definition": definition});
+    let policy = |name, pattern, definition| {
+        json!({
+            "name": name, "pattern": pattern, "apply-to": "fila_queues", "definition": definition,
+        })
+    };
     let report = import(&json!({
         "queues": [{"name": "dead", "settings": 1}],
         "tanda_policies": [
@@ -83,7 +87,9 @@ fn cluster_version_1_refuses_new_settings_and_reports_the_old_ones() {
         &import_into(&mut broker, &document, None).refused.lines(),
         &["cluster finalize"; 3],
     );
-    let cap = json!({"operator_policies": [{"name": "o", "pattern": "", "definition": {"max-length": 3}}]});
+    let cap = json!({
+        "operator_policies": [{"name": "o", "pattern": "", "definition": {"max-length": 3}}],
+    });
     assert_says(&import_into(&mut broker, &cap, None).refused.lines(), &[]);
     let defaults = Defaults::default();
     for name in ["fila", "fila.dlq", "classic"] {

@@ -69,9 +69,7 @@ impl<'a> Edit<'a> {
                 Some(_) => ("queue_exists", format!("the queue {name:?} already exists")),
                 None => (
                     "dead_letter_queue_exists",
-                    format!(
-                        "the dead-letter queue of {name:?} cannot be created, because its name is taken"
-                    ),
+                    format!("the name of the dead-letter queue of {name:?} is taken"),
                 ),
             };
             let hint = "use the existing queue, or choose another name";

@@ -76,7 +76,12 @@ fn every_setting_round_trips() {
 #[test]
 fn declarations_and_bindings_survive_in_a_form_that_rabbitmq_reads() {
     let api = Api::start();
-    let declaration = |kind| json!({"durable": true, "arguments": {"x-queue-type": kind, "x-message-ttl": 5, "x-max-length": 5}});
+    let declaration = |kind| {
+        json!({
+            "durable": true,
+            "arguments": {"x-queue-type": kind, "x-message-ttl": 5, "x-max-length": 5},
+        })
+    };
     for kind in ["quorum", "fila"] {
         api.put(&format!("queues/%2F/{kind}"), &declaration(kind));
         send(

@@ -24,7 +24,9 @@ fn send(api: &Api, method: &str, queue: &str, body: &Value, expected: u16) -> Va
 }
 
 fn publish(api: &Api, queue: &str) {
-    let message = json!({"routing_key": queue, "properties": {}, "payload": "x", "payload_encoding": "string"});
+    let message = json!({
+        "routing_key": queue, "properties": {}, "payload": "x", "payload_encoding": "string",
+    });
     assert_eq!(
         api.call("POST exchanges/%2F/amq.default/publish", &message)
             .1["routed"],
@@ -66,7 +68,11 @@ fn each_value_has_its_source() {
         &json!({"message-ttl": null, "ordering": "queue"}),
         200,
     );
-    let entry = |value: Value, source, pending| json!({"value": value, "source": source, "pending": pending});
+    let entry = |value: Value, source, pending| {
+        json!({
+            "value": value, "source": source, "pending": pending,
+        })
+    };
     let settings = &changed["settings"];
     assert_eq!(
         settings["message-ttl"],
