@@ -17,9 +17,11 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {
     /// Show the grants of an API key.
-    Get(GetArgs),
+    #[command(visible_alias = "get")]
+    Show(GetArgs),
     /// Replace all grants of an API key.
-    Set(SetArgs),
+    #[command(visible_alias = "set")]
+    Update(SetArgs),
 }
 
 #[derive(Args, Debug)]
@@ -55,8 +57,10 @@ pub(crate) struct SetArgs {
 
 pub(crate) async fn run(command: AclCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        AclCommand::Get(args) => read(args, before).await,
-        AclCommand::Set(args) => set(args, before).await,
+        AclCommand::Show(args) => read(args, before).await,
+        AclCommand::Update(args) => {
+            set(args.id, args.grants.concat(), args.target.or(before)).await
+        }
     }
 }
 
@@ -160,9 +164,7 @@ fn table(acl: &KeyAcl) -> Table {
     table
 }
 
-async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
-    let (id, permissions) = (args.id, args.grants.concat());
-    let target = args.target.or(before);
+pub(crate) async fn set(id: String, permissions: Grants, target: Target) -> Result<(), Failure> {
     let listed = permissions.iter().map(grant_json).collect::<Value>();
     if target.has_url() {
         let path = format!("{KEYS_PATH}/{}/grants", segment(&id));

@@ -2,23 +2,38 @@
 //! `check-config`.
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde_json::json;
 use tanda_client::RequestError;
 
-use crate::{failure::Failure, output::Output, table::Table, target::TargetArgs};
+use crate::{
+    failure::Failure,
+    http_client::segment,
+    listing::{Listing, Selection},
+    output::{Output, done},
+    target::TargetArgs,
+    verb::{Create, Object, Verb},
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Print the value of a key.
-    Get(GetArgs),
-    /// Set a key.
-    Set(SetArgs),
+    /// Set a new key.
+    Create(Create<SetArgs>),
     /// List keys and values.
     List(ListArgs),
+    /// Print the value of a key.
+    #[command(visible_alias = "get")]
+    Show(EntryArgs),
+    /// Change the value of an existing key.
+    Update(SetArgs),
+    /// Remove a key, if it is set.
+    #[command(visible_alias = "unset")]
+    Delete(EntryArgs),
+    /// Create or update a key.
+    Set(SetArgs),
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct GetArgs {
+pub(crate) struct EntryArgs {
     key: String,
     #[command(flatten)]
     target: TargetArgs,
@@ -40,18 +55,23 @@ pub(crate) struct ListArgs {
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
     target: TargetArgs,
 }
 
 pub(crate) async fn run(command: ConfigCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        ConfigCommand::Get(args) => read(args, before).await,
-        ConfigCommand::Set(args) => set(args, before).await,
+        ConfigCommand::Show(args) => read(args, before).await,
+        ConfigCommand::Set(args) => set(Verb::Set, args, before).await,
+        ConfigCommand::Create(it) => set(it.verb(), it.args, before).await,
+        ConfigCommand::Update(args) => set(Verb::Update, args, before).await,
+        ConfigCommand::Delete(args) => delete(args, before).await,
         ConfigCommand::List(args) => list(args, before).await,
     }
 }
 
-async fn read(args: GetArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn read(args: EntryArgs, before: TargetArgs) -> Result<(), Failure> {
     let key = args.key;
     let target = args.target.or(before);
     let admin = target.connect().await?.admin();
@@ -70,10 +90,30 @@ async fn read(args: GetArgs, before: TargetArgs) -> Result<(), Failure> {
     out.flush()
 }
 
-async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
     let (key, value) = (args.key, args.value);
     let target = args.target.or(before);
     let admin = target.connect().await?.admin();
+    let exists = async {
+        Ok(admin
+            .config(&key)
+            .await
+            .map_err(failed("read", &key))?
+            .is_some())
+    };
+    if !verb
+        .proceeds(
+            Object {
+                noun: "config",
+                name: &key,
+            },
+            exists,
+            target.json,
+        )
+        .await?
+    {
+        return Ok(());
+    }
     admin
         .set_config(&key, &value)
         .await
@@ -94,18 +134,37 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         .list_config(&args.prefix)
         .await
         .map_err(|error| Failure::request("list the keys", &error))?;
-    let mut out = Output::new();
-    if target.json {
-        let entry = |(key, value): &(String, String)| json!({"key": key, "value": value});
-        out.document(&entries.iter().map(entry).collect::<Value>())?;
-        return out.flush();
+    let mut listing = Listing::new(&["KEY", "VALUE"], &[]);
+    for (key, value) in entries {
+        listing.add(json!({"key": key, "value": value}), [key, value]);
     }
-    let mut table = Table::new(&["KEY", "VALUE"], &[]);
-    for (key, value) in &entries {
-        table.row([key.clone(), value.clone()]);
-    }
-    out.table(&table)?;
-    out.flush()
+    listing.print(&args.selection, target.json)
+}
+
+/// Fila has no request that removes a key.
+async fn delete(args: EntryArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (key, mut target) = (args.key, args.target.or(before));
+    let query = target
+        .take_vhost()
+        .map(|it| format!("?vhost={}", segment(&it)));
+    let path = format!(
+        "/api/tanda/config/{}{}",
+        segment(&key),
+        query.as_deref().unwrap_or("")
+    );
+    match target.http()?.delete(&path).await {
+        // Exit code 3 would tell a script that the key is gone.
+        Err(Failure::NotFound(_)) if query.is_none() && !key.is_empty() => {
+            let text = "this broker cannot remove a key; upgrade it to 0.1.2 or later";
+            return Err(Failure::Refused(text.to_owned()));
+        }
+        deleted => deleted?,
+    };
+    done(
+        target.json,
+        &json!({"key": key, "deleted": true}),
+        &format!("unset {key}"),
+    )
 }
 
 fn failed(verb: &str, key: &str) -> impl FnOnce(RequestError) -> Failure {

@@ -6,9 +6,9 @@ use tanda_api::connection::{Channel, Connection};
 
 use crate::{
     confirm::ConfirmArgs,
-    durations::rough,
     failure::Failure,
     http_client::{HttpClient, decode, segment},
+    listing::{Cell, Listing, Selection, cells},
     output::{Output, done},
     table::{Table, counted, grouped},
     target::TargetArgs,
@@ -22,11 +22,14 @@ pub(crate) enum ConnectionCommand {
     /// Show a connection with its client properties and channels.
     Show(ShowArgs),
     /// Close a connection, or all connections of a user.
-    Close(CloseArgs),
+    #[command(visible_alias = "close")]
+    Delete(CloseArgs),
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -60,7 +63,7 @@ pub(crate) async fn run(command: ConnectionCommand, before: TargetArgs) -> Resul
     match command {
         ConnectionCommand::List(args) => list(args, before).await,
         ConnectionCommand::Show(args) => show(args, before).await,
-        ConnectionCommand::Close(args) => close(args, before).await,
+        ConnectionCommand::Delete(args) => close(args, before).await,
     }
 }
 
@@ -73,20 +76,16 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     };
     let connections = target.http()?.read_and_warn(&path).await;
     let connections = connections.map_err(|failure| name_missing_vhost(failure, vhost))?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&connections)?;
-        return out.flush();
-    }
-    let texts = [
+    let texts = &[
         "NAME", "NODE", "PROTOCOL", "USER", "VHOST", "STATE", "CLIENT",
     ];
-    let mut table = Table::new(&texts, &["CHANNELS", "AGE"]);
+    let mut listing = Listing::new(texts, &["CHANNELS", "AGE"]);
     let now_ms = now_ms();
-    for it in decode::<Vec<Connection>>(&connections)? {
+    for object in decode::<Vec<Value>>(&connections)? {
+        let it: Connection = decode(&object)?;
         let product = it.client_properties.get("product").and_then(Value::as_str);
         let client = it.user_provided_name.as_deref().or(product);
-        table.row([
+        let texts = [
             it.name,
             it.node,
             it.protocol,
@@ -94,13 +93,11 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
             it.vhost,
             it.state.to_string(),
             client.unwrap_or("-").chars().take(40).collect(),
-            it.channels.to_string(),
-            rough(now_ms.saturating_sub(it.connected_at)),
-        ]);
+        ];
+        let age = Cell::age(now_ms.saturating_sub(it.connected_at));
+        listing.add(object, cells(texts, [Cell::from(it.channels as u64), age]));
     }
-    table.omit_single_node();
-    out.table(&table)?;
-    out.flush()
+    listing.print(&args.selection, target.json)
 }
 
 /// RabbitMQ's error format does not say which object is missing.
@@ -163,7 +160,7 @@ fn channel_table(channels: &[Channel]) -> Table {
     let numbers = [
         "CONSUMERS",
         "PREFETCH",
-        "UNACKED",
+        "IN FLIGHT",
         "UNCONFIRMED",
         "PUBLISHED",
         "DELIVERED",

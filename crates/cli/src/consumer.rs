@@ -6,17 +6,16 @@ use tanda_api::connection::Consumer;
 
 use crate::{
     connection::name_missing_vhost,
-    durations::rough,
     failure::Failure,
     http_client::{decode, segment},
-    output::Output,
-    table::{Table, grouped},
+    listing::{Cell, Listing, Selection, cells},
+    table::grouped,
     target::TargetArgs,
 };
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConsumerCommand {
-    /// List consumers with their connections and unacknowledged messages.
+    /// List consumers with their connections and messages in flight.
     List(ListArgs),
 }
 
@@ -24,6 +23,8 @@ pub(crate) enum ConsumerCommand {
 pub(crate) struct ListArgs {
     /// List only the consumers of this queue
     queue: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -43,42 +44,35 @@ pub(crate) async fn run(command: ConsumerCommand, before: TargetArgs) -> Result<
     if let (Some(queue), Some(all)) = (&args.queue, consumers.as_array_mut()) {
         all.retain(|it| it.pointer("/queue/name").and_then(Value::as_str) == Some(queue));
     }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&consumers)?;
-    } else {
-        out.table(&table(decode(&consumers)?))?;
-    }
-    out.flush()
+    listing(decode(&consumers)?)?.print(&args.selection, target.json)
 }
 
-fn table(consumers: Vec<Consumer>) -> Table {
-    let texts = ["QUEUE", "VHOST", "TAG", "CONNECTION", "NODE", "STATE"];
-    let mut table = Table::new(&texts, &["PREFETCH", "UNACKED", "OLDEST"]);
-    let dash = || "-".to_owned();
-    for it in consumers {
+fn listing(consumers: Vec<Value>) -> Result<Listing, Failure> {
+    let texts = &["QUEUE", "VHOST", "TAG", "CONNECTION", "NODE", "STATE"];
+    let mut listing = Listing::new(texts, &["PREFETCH", "IN FLIGHT", "OLDEST"]);
+    for object in consumers {
+        let it: Consumer = decode(&object)?;
         let prefetch = Some(u64::from(it.prefetch_count)).filter(|count| *count > 0);
         let at_least = if it.unacknowledged_is_partial {
             "+"
         } else {
             ""
         };
-        let unacked = grouped(it.messages_unacknowledged.into()) + at_least;
-        let oldest = it.oldest_unacknowledged;
+        let in_flight = it.messages_unacknowledged;
+        let in_flight = Cell::number(in_flight, grouped(in_flight.into()) + at_least);
+        let oldest = it.oldest_unacknowledged.map(|it| Cell::age(it.age_ms));
         let connection = Some(it.channel_details.connection_name).filter(|it| !it.is_empty());
         let node = Some(it.channel_details.node).filter(|it| !it.is_empty());
-        table.row([
+        let texts = [
             it.queue.name,
             it.queue.vhost,
             it.consumer_tag,
             connection.unwrap_or_else(|| "(on another node)".to_owned()),
-            node.unwrap_or_else(dash),
+            node.unwrap_or_else(|| "-".to_owned()),
             it.state.to_string().replace('_', " "),
-            prefetch.map_or_else(dash, grouped),
-            unacked,
-            oldest.map_or_else(dash, |it| rough(it.age_ms)),
-        ]);
+        ];
+        let numbers = [prefetch.into(), in_flight].into_iter().chain(oldest);
+        listing.add(object, cells(texts, numbers));
     }
-    table.omit_single_node();
-    table
+    Ok(listing)
 }

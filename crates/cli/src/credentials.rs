@@ -47,7 +47,7 @@ impl KeyArgs {
             return checked(&key.0, "--api-key").map(Some);
         }
         if let Some(path) = &self.api_key_file {
-            return read(path).map(Some);
+            return read_once(path).map(Some);
         }
         let set = |name| env::var_os(name).filter(|text| !text.is_empty());
         if let Some(key) = set(KEY_ENV) {
@@ -56,8 +56,23 @@ impl KeyArgs {
                 key.map_err(|_other| Failure::Usage(format!("{KEY_ENV} is not valid UTF-8")))?;
             return checked(&key, KEY_ENV).map(Some);
         }
-        set(FILE_ENV).map(|path| read(Path::new(&path))).transpose()
+        set(FILE_ENV)
+            .map(|path| read_once(Path::new(&path)))
+            .transpose()
     }
+}
+
+/// A command may log in over HTTP and then over Fila, but a pipe can be read only once.
+fn read_once(path: &Path) -> Result<Secret, Failure> {
+    static PIPED: std::sync::OnceLock<(PathBuf, Secret)> = std::sync::OnceLock::new();
+    if let Some((_, key)) = PIPED.get().filter(|it| it.0 == path) {
+        return Ok(key.clone());
+    }
+    let key = read(path)?;
+    if !path.is_file() {
+        PIPED.get_or_init(|| (path.to_owned(), key.clone()));
+    }
+    Ok(key)
 }
 
 // Lets a script pass the same flags to every command, as it can with the variables.

@@ -11,14 +11,15 @@ use tanda_api::{
 use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permission};
 
 use crate::{
-    acl::{Grants, grants, parse_grants},
+    acl::{self, Grants, grants, parse_grants},
     failure::Failure,
     http_client::{decode, segment},
+    listing::{Listing, Selection},
     note::note,
     output::{Output, printable},
-    table::Table,
     target::{Target, TargetArgs},
     timestamps,
+    verb::{Create, Object},
 };
 
 pub(crate) const KEYS_PATH: &str = "/api/tanda/keys";
@@ -26,18 +27,23 @@ pub(crate) const KEYS_PATH: &str = "/api/tanda/keys";
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
     /// Create an API key and print its secret, which is shown only once.
-    Create(CreateArgs),
+    Create(Create<CreateArgs>),
     /// List the API keys, without their secrets; with --vhost, those bound to it.
     List(ListArgs),
+    /// Show an API key with its grants.
+    Show(IdArgs),
+    /// Replace all grants of an API key.
+    Update(UpdateArgs),
     /// Revoke an API key immediately, including on open connections.
-    Revoke(RevokeArgs),
+    #[command(visible_alias = "revoke")]
+    Delete(IdArgs),
 }
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Only the secret is printed on standard output, so it can be redirected to a file:
   tanda key create worker --grant consume:orders > worker.key
-A key without grants can do nothing; `tanda acl set` replaces a key's grants.
+A key without grants can do nothing; `tanda key update` replaces a key's grants.
 With --vhost, the key is bound: its connections use that virtual host, and see no other.")]
 pub(crate) struct CreateArgs {
     #[command(flatten)]
@@ -65,11 +71,13 @@ struct NewKeyArgs {
 #[derive(Args, Debug)]
 pub(crate) struct ListArgs {
     #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
     target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct RevokeArgs {
+pub(crate) struct IdArgs {
     /// The key's ID, as `tanda key list` shows it; not its secret
     #[arg(value_name = "KEY_ID")]
     id: String,
@@ -77,40 +85,69 @@ pub(crate) struct RevokeArgs {
     target: TargetArgs,
 }
 
+#[derive(Args, Debug)]
+pub(crate) struct UpdateArgs {
+    /// A grant, as for `key create`; may be repeated
+    #[arg(long, value_name = "KIND:PATTERN", value_parser = parse_grants)]
+    #[arg(required_unless_present = "no_grants")]
+    grant: Vec<Grants>,
+    /// Remove all grants
+    #[arg(long, conflicts_with = "grant")]
+    no_grants: bool,
+    #[command(flatten)]
+    key: IdArgs,
+}
+
 pub(crate) async fn run(command: KeyCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        KeyCommand::Create(args) => create(args, before).await,
+        KeyCommand::Create(Create { if_absent, args }) => {
+            let (mut target, name) = (args.target.or(before), &args.key.name);
+            if if_absent && exists(&mut target, name).await? {
+                return Object { noun: "key", name }.report_kept(target.json);
+            }
+            create(args.key, target).await
+        }
+        KeyCommand::Show(args) => show(args, before).await,
+        KeyCommand::Update(UpdateArgs { grant, key, .. }) => {
+            acl::set(key.id, grant.concat(), key.target.or(before)).await
+        }
         KeyCommand::List(args) => list(args, before).await,
-        KeyCommand::Revoke(args) => revoke(args, before).await,
+        KeyCommand::Delete(args) => revoke(args, before).await,
     }
 }
 
-async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+/// Whether an unexpired key has this name and the virtual host of the command.
+async fn exists(target: &mut Target, name: &str) -> Result<bool, Failure> {
+    let (vhost, now_ms) = (target.take_vhost(), timestamps::now_ms());
+    let mut keys = read_keys(target, None).await?;
+    keys.retain(|it| it.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms));
+    Ok(keys.iter().any(|it| it.name == name && it.vhost == vhost))
+}
+
+async fn create(args: NewKeyArgs, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost();
-    if vhost.is_some() && args.key.superadmin {
+    if vhost.is_some() && args.superadmin {
         let text = "--superadmin cannot be used with --vhost; for all permissions in one virtual \
                     host, use --grant 'produce:*,consume:*,admin:*'";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let expiry = expiry(args.key.expires_in, timestamps::now_ms())?;
+    let expiry = expiry(args.expires_in, timestamps::now_ms())?;
     // A key in the environment takes precedence over a user there, as for the other key commands.
     let has_key = !target.login.is_given() && target.api_key()?.is_some();
     let (created, granted) = if vhost.is_some() || target.has_url() || target.is_user() && !has_key
     {
-        let created = create_over_http(&target, &args.key, expiry, vhost.clone());
+        let created = create_over_http(&target, &args, expiry, vhost.clone());
         (created.await?, Ok(()))
     } else {
         let admin = target.connect().await?.admin();
         let created = admin
-            .create_api_key(&args.key.name, expiry, args.key.superadmin)
+            .create_api_key(&args.name, expiry, args.superadmin)
             .await;
-        let action = format!("create the key {:?}", args.key.name);
+        let action = format!("create the key {:?}", args.name);
         let created = created.map_err(|error| Failure::request(action, &error))?;
-        let granted = grant(&admin, &created, &args.key.grant.concat()).await;
+        let granted = grant(&admin, &created, &args.grant.concat()).await;
         (created, granted)
     };
-    let args = args.key;
     let mut out = Output::new();
     let id = &created.key_id;
     if target.json {
@@ -152,10 +189,7 @@ async fn create_over_http(
     expiry: ApiKeyExpiry,
     vhost: Option<String>,
 ) -> Result<CreatedApiKey, Failure> {
-    let grants = args.grant.iter().flatten().map(|it| Grant {
-        kind: it.kind.name().to_owned(),
-        pattern: it.pattern.clone(),
-    });
+    let grants = args.grant.iter().flatten().map(api_grant);
     let request = CreateKey {
         name: Field::Valid(args.name.clone()),
         is_superadmin: Field::Valid(args.superadmin),
@@ -224,18 +258,26 @@ const fn expires_at_ms(expiry: ApiKeyExpiry) -> Option<u64> {
 
 async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
-    let keys = read_keys(&mut target).await?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&keys.iter().map(as_json).collect::<Value>())?;
-    } else {
-        out.table(&table(&keys, timestamps::now_ms()))?;
-    }
-    out.flush()
+    let keys = read_keys(&mut target, None).await?;
+    listing(&keys, timestamps::now_ms(), as_json).print(&args.selection, target.json)
 }
 
-/// Prefers the HTTP API, because Fila's list has no virtual hosts.
-async fn read_keys(target: &mut Target) -> Result<Vec<ApiKey>, Failure> {
+async fn show(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (name, mut target) = (args.id.as_str(), args.target.or(before));
+    let keys = read_keys(&mut target, Some(name)).await?;
+    let key = keys.into_iter().find(|it| it.key_id == name);
+    let key = key.ok_or_else(|| Object { noun: "key", name }.missing())?;
+    let grants = key
+        .grants
+        .iter()
+        .map(|it| ("grant", format!("{}:{}", it.kind, it.pattern)));
+    let grants: Vec<_> = grants.collect();
+    listing(&[key], timestamps::now_ms(), |it| json!(it)).show(&grants, target.json)
+}
+
+/// Prefers the HTTP API, because Fila's list has no virtual hosts. Over Fila, only the key with the
+/// ID `detailed` has its grants.
+async fn read_keys(target: &mut Target, detailed: Option<&str>) -> Result<Vec<ApiKey>, Failure> {
     if let Some((api, vhost)) = target.http_if_available().await? {
         let response = api.read(KEYS_PATH).await;
         // HTTP prefers a user in the environment, who may have fewer permissions than the key.
@@ -245,9 +287,22 @@ async fn read_keys(target: &mut Target) -> Result<Vec<ApiKey>, Failure> {
             return Ok(keys);
         }
     }
-    let keys = target.connect().await?.admin().list_api_keys().await;
-    let keys = keys.map_err(|error| Failure::request("list the keys", &error))?;
-    Ok(keys.into_iter().map(listed).collect())
+    let admin = target.connect().await?.admin();
+    let failed = |error| Failure::request("list the keys", &error);
+    let keys = admin.list_api_keys().await.map_err(failed)?;
+    let mut keys: Vec<_> = keys.into_iter().map(listed).collect();
+    if let Some(key) = keys.iter_mut().find(|it| Some(&*it.key_id) == detailed) {
+        let acl = admin.acl(&key.key_id).await.map_err(failed)?;
+        key.grants = acl.permissions.iter().map(api_grant).collect();
+    }
+    Ok(keys)
+}
+
+fn api_grant(it: &Permission) -> Grant {
+    Grant {
+        kind: it.kind.name().to_owned(),
+        pattern: it.pattern.clone(),
+    }
 }
 
 fn listed(key: ApiKeyInfo) -> ApiKey {
@@ -280,8 +335,8 @@ fn with_vhost(mut key: Value, vhost: Option<&str>) -> Value {
     key
 }
 
-fn table(keys: &[ApiKey], now_ms: u64) -> Table {
-    let mut table = Table::new(&["KEY ID", "NAME", "ACCESS", "CREATED", "EXPIRES"], &[]);
+fn listing(keys: &[ApiKey], now_ms: u64, json: fn(&ApiKey) -> Value) -> Listing {
+    let mut listing = Listing::new(&["KEY ID", "NAME", "ACCESS", "CREATED", "EXPIRES"], &[]);
     for key in keys {
         let access = match &key.vhost {
             Some(vhost) => format!("its grants, bound to {}", printable(vhost.as_bytes())),
@@ -293,18 +348,21 @@ fn table(keys: &[ApiKey], now_ms: u64) -> Table {
             Some(at_ms) => timestamps::utc(at_ms),
             None => "never".to_owned(),
         };
-        table.row([
-            printable(key.key_id.as_bytes()),
-            printable(key.name.as_bytes()),
-            access,
-            timestamps::utc(key.created_at_ms),
-            expiry,
-        ]);
+        listing.add(
+            json(key),
+            [
+                printable(key.key_id.as_bytes()),
+                printable(key.name.as_bytes()),
+                access,
+                timestamps::utc(key.created_at_ms),
+                expiry,
+            ],
+        );
     }
-    table
+    listing
 }
 
-async fn revoke(args: RevokeArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn revoke(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
     let id = args.id;
     let target = args.target.or(before);
     if target.has_url() {
@@ -351,7 +409,11 @@ mod tests {
             key("root", ApiKeyExpiry::Never),
             key("old", ApiKeyExpiry::AtMs(1_000)),
         ];
-        let text = table(&keys.map(listed), 1_000).lines().join("\n");
+        let text = listing(&keys.map(listed), 1_000, as_json)
+            .table(&Selection::default())
+            .unwrap()
+            .lines()
+            .join("\n");
         let lines: Vec<&str> = text.lines().collect();
         assert!(
             lines[1].contains("everything") && lines[1].ends_with("never"),

@@ -44,6 +44,11 @@ pub(crate) fn parse_dedup(text: &str) -> Result<PropertyKey, String> {
 
 /// Formats a key in command-line syntax.
 pub(crate) fn shown(key: &PropertyKey) -> String {
+    printable(texts(key).join(",").as_bytes())
+}
+
+/// The parts of a key in command-line syntax, unescaped.
+pub(crate) fn texts(key: &PropertyKey) -> Vec<String> {
     let part = |part: &KeyPart| {
         let (kind, name) = kind_and_name(part);
         let colon = if name.is_empty() { "" } else { ":" };
@@ -51,10 +56,9 @@ pub(crate) fn shown(key: &PropertyKey) -> String {
             "all_headers" => "headers".to_owned(),
             kind => kind.replace('_', "-"),
         };
-        format!("{kind}{colon}{}", printable(name.as_bytes()))
+        format!("{kind}{colon}{name}")
     };
-    let parts: Vec<String> = key.parts.iter().map(part).collect();
-    parts.join(",")
+    key.parts.iter().map(part).collect()
 }
 
 /// Formats a key as the HTTP API does.

@@ -25,6 +25,7 @@ mod health;
 mod http_client;
 mod key;
 mod key_parts;
+mod listing;
 mod login;
 mod man_pages;
 mod note;
@@ -39,6 +40,7 @@ mod redrive;
 mod repair;
 mod send;
 mod serve;
+mod settings;
 mod signals;
 mod table;
 mod target;
@@ -46,6 +48,7 @@ mod throttle;
 mod timestamps;
 mod top;
 mod user;
+mod verb;
 mod vhost;
 
 use std::{env, path::PathBuf, process::ExitCode};
@@ -88,7 +91,7 @@ enum Command {
     },
     /// Check the host and the configuration for problems, without starting the broker.
     Doctor(doctor::DoctorArgs),
-    /// Create, update, inspect, purge and delete queues.
+    /// Manage queues and their settings, and look at their messages.
     #[command(subcommand)]
     Queue(queue::QueueCommand),
     /// Send messages from arguments, files or lines of standard input.
@@ -105,7 +108,7 @@ enum Command {
     /// List, show and close client connections.
     #[command(subcommand)]
     Connection(connection::ConnectionCommand),
-    /// List consumers with their unacknowledged messages.
+    /// List consumers with their messages in flight.
     #[command(subcommand)]
     Consumer(consumer::ConsumerCommand),
     /// Show the nodes of a cluster, drain or remove one, and move the leadership.
@@ -121,10 +124,10 @@ enum Command {
     /// Manage the runtime configuration: keys and values that scripts read.
     #[command(subcommand)]
     Config(config::ConfigCommand),
-    /// Show the throttles that consumers declare: limits, buckets and waiting messages.
+    /// List and show throttles: limits, buckets and throttled messages.
     #[command(subcommand)]
     Throttle(throttle::ThrottleCommand),
-    /// Create, list and revoke API keys.
+    /// Manage API keys.
     #[command(subcommand)]
     Key(key::KeyCommand),
     /// Show and set the grants of an API key.
@@ -139,10 +142,10 @@ enum Command {
     /// Manage the routing keys that users may use.
     #[command(subcommand)]
     TopicPermission(permission::TopicPermissionCommand),
-    /// Set limits, fairness and throttles on all queues whose names match a pattern.
+    /// Apply settings to all queues whose names match a pattern.
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
-    /// Create, update, list and delete virtual hosts.
+    /// Manage virtual hosts.
     #[command(subcommand)]
     Vhost(vhost::VhostCommand),
     /// Limit the connections, queues, stored bytes and publish rate of a tenant.

@@ -1,7 +1,7 @@
 //! `tanda permission` and `tanda topic-permission`.
 
 use clap::{Args, Subcommand};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
 use serde_json::{Value, json};
 use tanda_api::{
     Field,
@@ -11,19 +11,27 @@ use tanda_api::{
 use crate::{
     failure::Failure,
     http_client::{decode, segment},
-    output::{Output, done},
-    table::Table,
+    listing::{Listing, Selection},
+    output::done,
     target::{Target, TargetArgs},
+    verb::{Create, Object, Verb},
 };
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PermissionCommand {
-    /// Set a user's permissions in a virtual host, replacing any previous ones.
-    Set(SetArgs),
-    /// Remove a user's access to a virtual host.
-    Clear(ClearArgs),
+    /// Give a user access to a virtual host.
+    Create(Create<SetArgs>),
     /// List permissions.
     List(ListArgs),
+    /// Show a user's permissions in a virtual host.
+    Show(UserArgs),
+    /// Replace a user's existing permissions in a virtual host.
+    Update(SetArgs),
+    /// Remove a user's access to a virtual host.
+    #[command(visible_alias = "clear")]
+    Delete(UserArgs),
+    /// Create or replace a user's permissions in a virtual host.
+    Set(SetArgs),
 }
 
 #[derive(Args, Debug)]
@@ -45,7 +53,7 @@ pub(crate) struct SetArgs {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct ClearArgs {
+pub(crate) struct UserArgs {
     /// User name
     user: String,
     #[command(flatten)]
@@ -59,17 +67,26 @@ pub(crate) struct ListArgs {
     #[arg(long, value_name = "USER")]
     user: Option<String>,
     #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
     target: TargetArgs,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicPermissionCommand {
-    /// Set the routing keys that a user may use with an exchange.
-    Set(SetTopicArgs),
-    /// Clear a user's topic permissions, allowing any routing key.
-    Clear(ClearTopicArgs),
+    /// Restrict the routing keys that a user may use with an exchange.
+    Create(Create<SetTopicArgs>),
     /// List topic permissions.
     List(ListArgs),
+    /// Show a user's topic permissions in a virtual host.
+    Show(TopicArgs),
+    /// Replace a user's existing topic permissions for an exchange.
+    Update(SetTopicArgs),
+    /// Remove a user's topic permissions, allowing any routing key.
+    #[command(visible_alias = "clear")]
+    Delete(TopicArgs),
+    /// Create or replace a user's topic permissions for an exchange.
+    Set(SetTopicArgs),
 }
 
 #[derive(Args, Debug)]
@@ -91,10 +108,10 @@ pub(crate) struct SetTopicArgs {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct ClearTopicArgs {
+pub(crate) struct TopicArgs {
     /// User name
     user: String,
-    /// Clear only for this exchange
+    /// Only for this exchange
     exchange: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
@@ -102,13 +119,12 @@ pub(crate) struct ClearTopicArgs {
 
 pub(crate) async fn run(command: PermissionCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        PermissionCommand::Set(args) => set(args, before).await,
-        PermissionCommand::Clear(args) => clear(args, before).await,
-        PermissionCommand::List(args) => {
-            let columns = ["user", "vhost", "configure", "write", "read"];
-            let row = |it: Permission| [it.user, it.vhost, it.configure, it.write, it.read];
-            list(args, before, "/api/permissions", &columns, row).await
-        }
+        PermissionCommand::Create(it) => set(it.verb(), it.args, before).await,
+        PermissionCommand::List(args) => list(args, before, &PERMISSIONS).await,
+        PermissionCommand::Show(args) => show(args, before).await,
+        PermissionCommand::Update(args) => set(Verb::Update, args, before).await,
+        PermissionCommand::Delete(args) => clear(args, before).await,
+        PermissionCommand::Set(args) => set(Verb::Set, args, before).await,
     }
 }
 
@@ -117,13 +133,12 @@ pub(crate) async fn run_topic(
     before: TargetArgs,
 ) -> Result<(), Failure> {
     match command {
-        TopicPermissionCommand::Set(args) => set_topic(args, before).await,
-        TopicPermissionCommand::Clear(args) => clear_topic(args, before).await,
-        TopicPermissionCommand::List(args) => {
-            let columns = ["user", "vhost", "exchange", "write", "read"];
-            let row = |it: TopicPermission| [it.user, it.vhost, it.exchange, it.write, it.read];
-            list(args, before, "/api/topic-permissions", &columns, row).await
-        }
+        TopicPermissionCommand::Create(it) => set_topic(it.verb(), it.args, before).await,
+        TopicPermissionCommand::List(args) => list(args, before, &TOPIC_PERMISSIONS).await,
+        TopicPermissionCommand::Show(args) => show_topic(args, before).await,
+        TopicPermissionCommand::Update(args) => set_topic(Verb::Update, args, before).await,
+        TopicPermissionCommand::Delete(args) => clear_topic(args, before).await,
+        TopicPermissionCommand::Set(args) => set_topic(Verb::Set, args, before).await,
     }
 }
 
@@ -139,9 +154,17 @@ async fn put(target: &Target, path: &str, document: &impl Serialize) -> Result<(
     target.http()?.put(path, document).await.map(drop)
 }
 
-async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
+    let wanted = [Some(&user), Some(&vhost)];
+    let exists = async { Ok(!PERMISSIONS.read(&target, &wanted).await?.is_empty()) };
+    if !verb
+        .proceeds(PERMISSIONS.of(&user), exists, target.json)
+        .await?
+    {
+        return Ok(());
+    }
     let request = PutPermission {
         configure: Field::Valid(args.configure.clone()),
         write: Field::Valid(args.write.clone()),
@@ -159,7 +182,7 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
     done(target.json, &json!(permissions), &sentence)
 }
 
-async fn clear(args: ClearArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn clear(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let path = path("permissions", &vhost, &user);
@@ -172,9 +195,17 @@ async fn clear(args: ClearArgs, before: TargetArgs) -> Result<(), Failure> {
     done(target.json, &document, &sentence)
 }
 
-async fn set_topic(args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn set_topic(verb: Verb, args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
+    let wanted = [Some(&user), Some(&vhost), Some(&args.exchange)];
+    let exists = async { Ok(!TOPIC_PERMISSIONS.read(&target, &wanted).await?.is_empty()) };
+    if !verb
+        .proceeds(TOPIC_PERMISSIONS.of(&user), exists, target.json)
+        .await?
+    {
+        return Ok(());
+    }
     let request = PutTopicPermission {
         exchange: Field::Valid(args.exchange.clone()),
         write: Field::Valid(args.write.clone()),
@@ -196,7 +227,7 @@ async fn set_topic(args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure
     done(target.json, &json!(permissions), &sentence)
 }
 
-async fn clear_topic(args: ClearTopicArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn clear_topic(args: TopicArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let mut path = path("topic-permissions", &vhost, &user);
@@ -218,45 +249,85 @@ async fn clear_topic(args: ClearTopicArgs, before: TargetArgs) -> Result<(), Fai
     done(target.json, &document, &sentence)
 }
 
-/// `row` returns the cells of an entry, starting with its user and virtual host.
-async fn list<T: DeserializeOwned>(
-    mut args: ListArgs,
-    before: TargetArgs,
-    path: &str,
-    columns: &[&str],
-    row: fn(T) -> [String; 5],
-) -> Result<(), Failure> {
+async fn show(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost_or_default().await?;
+    let found = PERMISSIONS
+        .read(&target, &[Some(&args.user), Some(&vhost)])
+        .await?;
+    if found.is_empty() {
+        return Err(PERMISSIONS.of(&args.user).missing());
+    }
+    found.show(&[], target.json)
+}
+
+async fn show_topic(args: TopicArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost_or_default().await?;
+    let wanted = [Some(&args.user), Some(&vhost), args.exchange.as_ref()];
+    let found = TOPIC_PERMISSIONS.read(&target, &wanted).await?;
+    if found.is_empty() {
+        return Err(TOPIC_PERMISSIONS.of(&args.user).missing());
+    }
+    found.print(&Selection::default(), target.json)
+}
+
+async fn list(mut args: ListArgs, before: TargetArgs, kind: &Kind) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     target.login.claim_user(&mut args.user);
     let vhost = target.take_vhost();
-    let http = target.http()?;
-    let is = |found: &String, wanted: &Option<String>| wanted.as_ref().is_none_or(|it| it == found);
-    let mut selected = Vec::new();
-    for entry in decode::<Vec<Value>>(&http.read(path).await?)? {
-        let cells = row(decode(&entry)?);
-        if is(&cells[0], &args.user) && is(&cells[1], &vhost) {
-            selected.push((entry, cells));
+    let found = kind
+        .read(&target, &[args.user.as_ref(), vhost.as_ref()])
+        .await?;
+    found.print(&args.selection, target.json)
+}
+
+struct Kind {
+    noun: &'static str,
+    /// The JSON fields, in upper case.
+    columns: &'static [&'static str; 5],
+}
+
+const PERMISSIONS: Kind = Kind {
+    noun: "permission",
+    columns: &["USER", "VHOST", "CONFIGURE", "WRITE", "READ"],
+};
+const TOPIC_PERMISSIONS: Kind = Kind {
+    noun: "topic-permission",
+    columns: &["USER", "VHOST", "EXCHANGE", "WRITE", "READ"],
+};
+
+impl Kind {
+    const fn of<'a>(&self, user: &'a str) -> Object<'a> {
+        Object {
+            noun: self.noun,
+            name: user,
         }
     }
-    if selected.is_empty() {
-        // An empty list must not hide a misspelled name.
-        for (list, name) in [("vhosts", &vhost), ("users", &args.user)] {
-            if let Some(name) = name {
-                http.read(&format!("/api/{list}/{}", segment(name))).await?;
+
+    /// The entries whose first columns have the wanted values.
+    async fn read(&self, target: &Target, wanted: &[Option<&String>]) -> Result<Listing, Failure> {
+        let api = target.http()?;
+        let mut listing = Listing::new(self.columns, &[]);
+        for entry in decode::<Vec<Value>>(&api.read(&format!("/api/{}s", self.noun)).await?)? {
+            let field = |name: &str| entry.get(name.to_lowercase())?.as_str();
+            let cells = self
+                .columns
+                .map(|it| field(it).unwrap_or_default().to_owned());
+            if cells
+                .iter()
+                .zip(wanted)
+                .all(|(cell, it)| it.is_none_or(|it| it == cell))
+            {
+                listing.add(entry, cells);
             }
         }
+        // An empty list must not hide a misspelled name.
+        for (list, name) in ["users", "vhosts"].iter().zip(wanted) {
+            if let Some(name) = name.filter(|_| listing.is_empty()) {
+                api.read(&format!("/api/{list}/{}", segment(name))).await?;
+            }
+        }
+        Ok(listing)
     }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&selected.into_iter().map(|(entry, _)| entry).collect())?;
-        return out.flush();
-    }
-    let headings: Vec<_> = columns.iter().map(|name| name.to_uppercase()).collect();
-    let headings: Vec<_> = headings.iter().map(String::as_str).collect();
-    let mut table = Table::new(&headings, &[]);
-    for (_, cells) in selected {
-        table.row(cells);
-    }
-    out.table(&table)?;
-    out.flush()
 }

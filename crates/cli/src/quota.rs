@@ -7,8 +7,8 @@ use tanda_api::quota::Quota;
 use crate::{
     failure::Failure,
     http_client::{HttpClient, decode, segment},
-    output::Output,
-    table::{Table, grouped},
+    listing::{Listing, Selection, cells},
+    output::done,
     target::TargetArgs,
 };
 
@@ -23,13 +23,23 @@ const LIMITS: [&str; 5] = [
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaCommand {
     /// List all limits with their use.
-    List(TargetArgs),
+    List(ListArgs),
     /// Show the use of a virtual host, user or API key, and its limits.
     Show(SubjectArgs),
     /// Set limits; those that are not given keep their value.
-    Set(SetArgs),
+    #[command(visible_alias = "set")]
+    Update(SetArgs),
     /// Remove limits.
-    Clear(ClearArgs),
+    #[command(visible_alias = "clear")]
+    Delete(ClearArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -78,13 +88,13 @@ type Change = (String, Option<u64>);
 
 pub(crate) async fn run(command: QuotaCommand, before: TargetArgs) -> Result<(), Failure> {
     let (subject, changes) = match command {
-        QuotaCommand::List(target) => return list(target, before).await,
+        QuotaCommand::List(args) => return list(args, before).await,
         QuotaCommand::Show(subject) => (subject, Vec::new()),
-        QuotaCommand::Set(args) => {
+        QuotaCommand::Update(args) => {
             let changes = args.changes()?;
             (args.subject, changes)
         }
-        QuotaCommand::Clear(ClearArgs { subject, limits }) => {
+        QuotaCommand::Delete(ClearArgs { subject, limits }) => {
             let is_named = |name: &&str| limits.iter().any(|it| it.eq_ignore_ascii_case(name));
             let names = LIMITS
                 .into_iter()
@@ -99,7 +109,10 @@ pub(crate) async fn run(command: QuotaCommand, before: TargetArgs) -> Result<(),
     let quota = api
         .read(&format!("/api/tanda/quotas/{kind}/{name}"))
         .await?;
-    print(target.json, &quota, &[decode(&quota)?])
+    if target.json {
+        return done(true, &quota, "");
+    }
+    listing(vec![quota], |_| true)?.print(&Selection::default(), false)
 }
 
 impl SetArgs {
@@ -133,36 +146,26 @@ async fn change(api: &HttpClient, path: &str, changes: Vec<Change>) -> Result<()
     Ok(())
 }
 
-async fn list(target: TargetArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = target.or(before);
-    let document = target.http()?.read("/api/tanda/quotas").await?;
-    let mut quotas: Vec<Quota> = decode(&document)?;
-    for quota in &mut quotas {
-        quota.limits.retain(|it| it.limit.is_some());
-    }
-    print(target.json, &document, &quotas)
+async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let quotas = decode(&target.http()?.read("/api/tanda/quotas").await?)?;
+    listing(quotas, Option::is_some)?.print(&args.selection, target.json)
 }
 
-fn print(is_json: bool, document: &Value, quotas: &[Quota]) -> Result<(), Failure> {
-    let mut out = Output::new();
-    if is_json {
-        out.document(document)?;
-        return out.flush();
+/// Has a row for each limit whose value `is_shown` accepts.
+fn listing(quotas: Vec<Value>, is_shown: fn(&Option<u64>) -> bool) -> Result<Listing, Failure> {
+    let mut listing = Listing::new(&["KIND", "NAME", "LIMIT"], &["VALUE", "USED", "REFUSALS"]);
+    for object in quotas {
+        let quota: Quota = decode(&object)?;
+        let rows = quota
+            .limits
+            .iter()
+            .filter(|it| is_shown(&it.limit))
+            .map(|it| {
+                let texts = [quota.kind.to_string(), quota.name.clone(), it.name.clone()];
+                cells(texts, [it.limit, it.used, Some(it.refusals)])
+            });
+        listing.add_rows(object, rows);
     }
-    let number = |it: Option<u64>| it.map_or_else(|| "-".to_owned(), grouped);
-    let mut table = Table::new(&["KIND", "NAME", "LIMIT"], &["VALUE", "USED", "REFUSALS"]);
-    for quota in quotas {
-        for it in &quota.limits {
-            table.row([
-                quota.kind.to_string(),
-                quota.name.clone(),
-                it.name.clone(),
-                number(it.limit),
-                number(it.used),
-                grouped(it.refusals),
-            ]);
-        }
-    }
-    out.table(&table)?;
-    out.flush()
+    Ok(listing)
 }

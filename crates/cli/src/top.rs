@@ -188,9 +188,9 @@ const HEADINGS: [&str; 9] = [
     "READY",
     "DELAYED",
     "THROTTLED",
-    "BEHIND",
+    "WAITING FOR ORDER",
     "PARKED",
-    "LEASED",
+    "IN FLIGHT",
     "CONSUMERS",
     "CHANGE",
 ];

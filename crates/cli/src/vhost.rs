@@ -1,7 +1,7 @@
 //! `tanda vhost`: manages virtual hosts.
 
 use clap::{Args, Subcommand};
-use serde_json::json;
+use serde_json::{Value, json};
 use tanda_api::{
     user::Tags,
     vhost::{PutVhost, Vhost},
@@ -11,21 +11,26 @@ use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
     http_client::{decode, segment},
-    output::{Output, done},
-    table::Table,
+    listing::{Listing, Selection},
+    output::done,
     target::TargetArgs,
+    verb::{Create, Object, Verb},
 };
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VhostCommand {
-    /// Create a virtual host, or update it if it exists.
-    Add(AddArgs),
+    /// Create a virtual host.
+    Create(Create<AddArgs>),
+    /// List the virtual hosts with their metadata.
+    List(ListArgs),
+    /// Show a virtual host.
+    Show(ShowArgs),
     /// Change a virtual host's metadata; options that are not given keep their value.
     Update(AddArgs),
     /// Delete a virtual host with all its queues, exchanges, messages and permissions.
     Delete(DeleteArgs),
-    /// List the virtual hosts.
-    List(ListArgs),
+    /// Create a virtual host, or update it if it exists.
+    Add(AddArgs),
 }
 
 #[derive(Args, Debug)]
@@ -66,17 +71,36 @@ pub(crate) struct DeleteArgs {
 }
 
 #[derive(Args, Debug)]
+pub(crate) struct ShowArgs {
+    /// Virtual host name
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
 pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
 
 pub(crate) async fn run(command: VhostCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        VhostCommand::Add(args) => add(args, before).await,
+        VhostCommand::Add(args) => add(Verb::Set, args, before).await,
+        VhostCommand::Create(it) => add(it.verb(), it.args, before).await,
+        VhostCommand::Show(args) => show(args, before).await,
         VhostCommand::Update(args) => update(args, before).await,
         VhostCommand::Delete(args) => delete(args, before).await,
         VhostCommand::List(args) => list(args, before).await,
+    }
+}
+
+const fn object(name: &str) -> Object<'_> {
+    Object {
+        noun: "vhost",
+        name,
     }
 }
 
@@ -84,11 +108,18 @@ fn path(name: &str) -> String {
     format!("/api/vhosts/{}", segment(name))
 }
 
-async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn add(verb: Verb, args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
     let body = args.body();
     let target = args.target.or(before);
     let name = args.name;
-    target.http()?.put(&path(&name), &body).await?;
+    let (api, path) = (target.http()?, path(&name));
+    if !verb
+        .proceeds(object(&name), api.exists(&path), target.json)
+        .await?
+    {
+        return Ok(());
+    }
+    api.put(&path, &body).await?;
     let sentence =
         format!("virtual host {name} is ready; grant access with `tanda permission set --vhost`");
     done(target.json, &json!({ "name": name }), &sentence)
@@ -129,23 +160,30 @@ async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
 async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
     let vhosts = target.http()?.read("/api/vhosts").await?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&vhosts)?;
-        return out.flush();
+    listing(decode(&vhosts)?)?.print(&args.selection, target.json)
+}
+
+async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let vhost = target.http()?.read(&path(&args.name)).await?;
+    listing(vec![vhost])?.show(&[], target.json)
+}
+
+fn listing(vhosts: Vec<Value>) -> Result<Listing, Failure> {
+    let mut listing = Listing::new(&["VHOST", "DEFAULT QUEUE TYPE", "TAGS", "DESCRIPTION"], &[]);
+    for object in vhosts {
+        let it: Vhost = decode(&object)?;
+        listing.add(
+            object,
+            [
+                it.name,
+                it.default_queue_type,
+                it.tags.join(", "),
+                it.description,
+            ],
+        );
     }
-    let mut table = Table::new(&["VHOST", "DEFAULT QUEUE TYPE", "TAGS", "DESCRIPTION"], &[]);
-    for vhost in decode::<Vec<Vhost>>(&vhosts)? {
-        let tags = vhost.tags.join(", ");
-        table.row([
-            vhost.name,
-            vhost.default_queue_type,
-            tags,
-            vhost.description,
-        ]);
-    }
-    out.table(&table)?;
-    out.flush()
+    Ok(listing)
 }
 
 #[cfg(test)]

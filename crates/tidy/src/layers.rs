@@ -118,6 +118,7 @@ pub const LAYERS: &[Layer] = &[
         "tanda-cli",
         &[
             "tanda-wire",
+            "tanda-model",
             "tanda-text",
             "tanda-api",
             "tanda-server",

@@ -26,7 +26,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(360);
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
     /// Show the nodes, groups and queues as one node sees them; this needs no quorum.
-    Status(StatusArgs),
+    #[command(visible_alias = "status")]
+    Show(StatusArgs),
     /// Move the leadership off a node and keep it away, before you stop the node.
     Drain(DrainArgs),
     /// Move the leadership of a queue to a node.
@@ -108,7 +109,7 @@ pub(crate) struct FinalizeArgs {
 
 pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        ClusterCommand::Status(args) => status::run(&args.target.or(before), args.queues).await,
+        ClusterCommand::Show(args) => status::run(&args.target.or(before), args.queues).await,
         ClusterCommand::Drain(args) => drain(args, before).await,
         ClusterCommand::Move(args) => move_leader(args, before).await,
         ClusterCommand::Rebalance(command) => rebalance(command, before).await,

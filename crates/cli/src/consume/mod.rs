@@ -46,7 +46,7 @@ extended while commands run.
 limits to each value of the header x-tenant. PARTS are header:NAME, attribute:NAME and
 fairness-key. Messages without the key share one bucket, or are not limited with
 missing=unthrottled. Consumers that use the same name share the counts, across queues. Throttled
-messages use no attempt; `tanda throttle stats NAME` shows them.
+messages use no attempt; `tanda throttle show NAME` shows them.
 
 On SIGINT or SIGTERM, running commands finish and their messages are settled. Messages that have
 not been started are requeued.")]
@@ -77,7 +77,7 @@ pub(crate) struct ConsumeArgs {
     /// Exit when no message has arrived for this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     wait: Option<Duration>,
-    /// Maximum number of leased messages [default: 100; with --exec, the value of --parallel]
+    /// Most messages in flight [default: 100; with --exec, the value of --parallel]
     #[arg(
         long, value_name = "N", conflicts_with = "exec",
         value_parser = clap::value_parser!(u32).range(1..),

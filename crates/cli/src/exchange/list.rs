@@ -7,13 +7,23 @@ use tanda_api::topology::{Binding, DestinationType, Exchange};
 use crate::{
     failure::Failure,
     http_client::{decode, segment},
-    output::Output,
-    table::Table,
+    listing::{Listing, Selection},
     target::TargetArgs,
+    verb::Object,
 };
 
 #[derive(Args, Debug)]
+pub(crate) struct ShowArgs {
+    /// Exchange name
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
 pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -22,6 +32,8 @@ pub(crate) struct ListArgs {
 pub(crate) struct BindingsArgs {
     /// Only bindings from or to this exchange
     exchange: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -44,27 +56,50 @@ pub(super) async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failu
     let mut target = args.target.or(before);
     let path = list_path("exchanges", target.take_vhost().as_deref());
     let exchanges = target.http()?.read(&path).await?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&exchanges)?;
-        return out.flush();
+    listing(decode(&exchanges)?)?.print(&args.selection, target.json)
+}
+
+pub(super) async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (name, mut target) = (&args.name, args.target.or(before));
+    let all = list_path("exchanges", Some(&target.take_vhost_or_default().await?));
+    let found = target
+        .http()?
+        .read(&format!("{all}/{}", segment(name)))
+        .await;
+    let found = found.map_err(|it| {
+        Object {
+            noun: "exchange",
+            name,
+        }
+        .name_if_missing(it)
+    })?;
+    let policy = found
+        .get("policy")
+        .and_then(Value::as_str)
+        .map(|it| ("policy", it.to_owned()));
+    listing(vec![found])?.show(policy.as_slice(), target.json)
+}
+
+fn listing(exchanges: Vec<Value>) -> Result<Listing, Failure> {
+    let mut listing = Listing::new(&["VHOST", "EXCHANGE", "TYPE", "FLAGS", "ARGUMENTS"], &[]);
+    for object in exchanges {
+        let it: Exchange = decode(&object)?;
+        listing.add(
+            object,
+            [
+                it.vhost.unwrap_or_default(),
+                it.name,
+                it.kind,
+                flags(
+                    it.durable,
+                    it.auto_delete,
+                    it.internal.then_some("internal"),
+                ),
+                arguments(&it.arguments),
+            ],
+        );
     }
-    let mut table = Table::new(&["VHOST", "EXCHANGE", "TYPE", "FLAGS", "ARGUMENTS"], &[]);
-    for it in decode::<Vec<Exchange>>(&exchanges)? {
-        table.row([
-            it.vhost.unwrap_or_default(),
-            it.name,
-            it.kind,
-            flags(
-                it.durable,
-                it.auto_delete,
-                it.internal.then_some("internal"),
-            ),
-            arguments(&it.arguments),
-        ]);
-    }
-    out.table(&table)?;
-    out.flush()
+    Ok(listing)
 }
 
 pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -98,25 +133,24 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
             )));
         }
     }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&selected.into_iter().map(|(entry, _)| entry).collect())?;
-        return out.flush();
+    let mut listing = Listing::new(
+        &["VHOST", "EXCHANGE", "TO", "NAME", "KEY", "ARGUMENTS"],
+        &[],
+    );
+    for (object, it) in selected {
+        listing.add(
+            object,
+            [
+                it.vhost.unwrap_or_default(),
+                it.source,
+                it.destination_type.to_string(),
+                it.destination,
+                it.routing_key,
+                arguments(&it.arguments),
+            ],
+        );
     }
-    let headings = ["VHOST", "EXCHANGE", "TO", "NAME", "KEY", "ARGUMENTS"];
-    let mut table = Table::new(&headings, &[]);
-    for (_, it) in selected {
-        table.row([
-            it.vhost.unwrap_or_default(),
-            it.source,
-            it.destination_type.to_string(),
-            it.destination,
-            it.routing_key,
-            arguments(&it.arguments),
-        ]);
-    }
-    out.table(&table)?;
-    out.flush()
+    listing.print(&args.selection, target.json)
 }
 
 /// Formats as `name=value name=value`, with non-string values as JSON.

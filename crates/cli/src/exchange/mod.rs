@@ -11,13 +11,21 @@ pub(crate) use list::{flags, list_path};
 use clap::Subcommand;
 use tanda_client::fire::{ReplyCode, RequestError};
 
-use crate::{failure::Failure, target::TargetArgs};
+use crate::{
+    failure::Failure,
+    target::TargetArgs,
+    verb::{Create, Verb},
+};
 use connect::{Connection, ConnectionArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ExchangeCommand {
+    /// Create an exchange.
+    Create(Create<topology::DeclareArgs>),
     /// List exchanges.
     List(list::ListArgs),
+    /// Show an exchange.
+    Show(list::ShowArgs),
     /// List bindings.
     Bindings(list::BindingsArgs),
     /// Declare an exchange; does nothing if it exists with the same properties.
@@ -38,7 +46,9 @@ pub(crate) async fn run(command: ExchangeCommand, before: TargetArgs) -> Result<
     match command {
         ExchangeCommand::List(args) => list::list(args, before).await,
         ExchangeCommand::Bindings(args) => list::bindings(args, before).await,
-        ExchangeCommand::Declare(args) => topology::declare(args, before).await,
+        ExchangeCommand::Declare(args) => topology::declare(Verb::Set, args, before).await,
+        ExchangeCommand::Create(it) => topology::declare(it.verb(), it.args, before).await,
+        ExchangeCommand::Show(args) => list::show(args, before).await,
         ExchangeCommand::Delete(args) => topology::delete(args, before).await,
         ExchangeCommand::Bind(args) => topology::bind(args, before).await,
         ExchangeCommand::Unbind(args) => topology::unbind(args, before).await,

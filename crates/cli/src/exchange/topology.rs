@@ -2,10 +2,15 @@
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
-use tanda_client::fire::{Binding, Exchange, Fields};
+use tanda_client::fire::{Binding, Exchange, Fields, ReplyCode};
 
 use super::{Connection, ConnectionArgs, refused};
-use crate::{failure::Failure, output::done, target::TargetArgs};
+use crate::{
+    failure::Failure,
+    output::done,
+    target::TargetArgs,
+    verb::{Object, Verb},
+};
 
 /// Exchange type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -119,9 +124,35 @@ impl DeclareArgs {
     }
 }
 
-pub(super) async fn declare(args: DeclareArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn declare(
+    verb: Verb,
+    args: DeclareArgs,
+    before: TargetArgs,
+) -> Result<(), Failure> {
     let arguments = args.arguments()?;
     let connection = args.connection.open(before).await?;
+    let name = args.name.as_str();
+    let exists = async {
+        match connection.fire.check_exchange(name).await {
+            Ok(()) => Ok(true),
+            Err(error) if error.code() == Some(ReplyCode::NotFound) => Ok(false),
+            Err(error) => Err(refused(&format!("create exchange {name:?}"), &error)),
+        }
+    };
+    if !verb
+        .proceeds(
+            Object {
+                noun: "exchange",
+                name,
+            },
+            exists,
+            connection.json,
+        )
+        .await?
+    {
+        connection.fire.close().await;
+        return Ok(());
+    }
     let kind = args.kind.name();
     let mut exchange = Exchange::with_type(args.name.as_str(), &kind).arguments(arguments);
     if !args.transient {
@@ -135,7 +166,12 @@ pub(super) async fn declare(args: DeclareArgs, before: TargetArgs) -> Result<(),
     }
     let declared = connection.fire.declare_exchange(exchange).await;
     declared.map_err(|error| refused(&format!("declare exchange {:?}", args.name), &error))?;
-    let sentence = format!("declared exchange {}: {kind}", args.name);
+    let did = if verb == Verb::Set {
+        "declared"
+    } else {
+        "created"
+    };
+    let sentence = format!("{did} exchange {name}: {kind}");
     end(connection, &json!({ "exchange": args.name }), &sentence).await
 }
 

@@ -20,8 +20,8 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::Forbidden,
-        "the login does not allow this. An API key needs a grant (`tanda acl get KEY_ID`, `tanda \
-         acl set`), and a user a permission (`tanda permission list`; sending needs write on \
+        "the login does not allow this. An API key needs a grant (`tanda key show KEY_ID`, `tanda \
+         key update`), and a user a permission (`tanda permission list`; sending needs write on \
          amq.default). Scripts and `config` need a user's administrator tag, and only \
          administrators and superadmins can manage API keys",
     ),
@@ -48,7 +48,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::ThrottleConflict,
         "other consumers declare a throttle of this name with another key; use the same key or \
-         a different name. `tanda throttle stats NAME` shows their declaration",
+         a different name. `tanda throttle show NAME` shows their declaration",
     ),
     (
         ErrorCode::InvalidThrottle,
@@ -57,8 +57,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::ThrottleNotFound,
-        "no connected consumer declares a throttle of this name; `tanda queue inspect` shows \
-         the throttles of a queue",
+        "there is no such throttle; `tanda throttle list` shows all throttles",
     ),
     (ErrorCode::NotLeader, "another node leads this queue"),
     (
@@ -99,7 +98,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::MessageNotFound,
-        "the message is no longer leased: its lease expired, or it was already settled",
+        "the message is no longer in flight: its lease expired, or it was already settled",
     ),
     (
         ErrorCode::QueueAlreadyExists,
@@ -108,8 +107,8 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::ReservedQueueName,
-        "names ending in .dlq are reserved for dead-letter queues, which are created, updated \
-         and deleted with their parent queue and receive messages only from it",
+        "names ending in .dlq are reserved for dead-letter queues, which are created and deleted \
+         with their parent queue and cannot be sent to",
     ),
     (ErrorCode::NotADLQ, "it is not a dead-letter queue"),
     (
@@ -119,7 +118,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::InvalidConfigValue,
         "one of the values is invalid, or the broker has reached its limit for objects of this \
-         kind. A queue declared by AMQP or FireMQ has no script, retry or durability settings",
+         kind. A policy may also override the setting; with --url, the broker gives the reason",
     ),
     (
         ErrorCode::ImmutableSetting,

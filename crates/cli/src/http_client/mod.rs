@@ -354,7 +354,7 @@ async fn error_body(body: Incoming) -> Value {
 }
 
 /// Converts an error body of either format to a failure.
-fn refusal(status: StatusCode, value: &Value) -> Failure {
+pub(crate) fn refusal(status: StatusCode, value: &Value) -> Failure {
     let error = decode(value).ok().and_then(|it: ErrorResponse| it.error);
     let error = error.unwrap_or_else(|| {
         let reason = decode(value).map(|it: RabbitError| it.reason);

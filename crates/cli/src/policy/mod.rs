@@ -3,8 +3,7 @@
 mod definition;
 pub(crate) mod losses;
 mod report;
-
-pub(crate) use definition::parse_ms;
+mod write;
 
 use std::time::Duration;
 
@@ -15,48 +14,31 @@ use tanda_api::policy::{Policy, PolicyStatus};
 use crate::{
     failure::Failure,
     http_client::{HttpClient, decode, segment},
-    note::note,
+    listing::{Cell, Listing, Selection, cells},
     output::{Output, done},
-    table::Table,
     target::TargetArgs,
+    verb::{Create, Verb},
 };
-use definition::DefinitionArgs;
+use write::{SetArgs, UpdateArgs};
 
 /// A dry run inspects each affected queue.
 const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// Create or replace a policy, and apply it to the matching queues and exchanges.
-    Set(Box<SetArgs>),
+    /// Create a policy, and apply it to the matching queues and exchanges.
+    Create(Box<Create<SetArgs>>),
     /// List the policies and operator policies.
     List(ListArgs),
     /// Show a policy, and the queues and exchanges that it applies to.
     Show(NameArgs),
+    /// Change a policy; keys and options that are not given keep their value.
+    Update(Box<UpdateArgs>),
     /// Delete a policy.
-    Clear(ClearArgs),
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct SetArgs {
-    /// Policy name
-    name: String,
-    /// Regular expression, which may match anywhere in a name, like '^orders\.'
-    pattern: String,
-    #[command(flatten)]
-    definition: DefinitionArgs,
-    /// queues, classic_queues, quorum_queues, exchanges or all [default: queues; all if the
-    /// definition has alternate-exchange]
-    #[arg(long, value_name = "OBJECTS")]
-    apply_to: Option<String>,
-    /// Of the policies that match a name, only the one with the highest priority applies
-    #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
-    priority: i64,
-    /// Report which queues would lose messages, and change nothing
-    #[arg(long)]
-    dry_run: bool,
-    #[command(flatten)]
-    scope: ScopeArgs,
+    #[command(visible_alias = "clear")]
+    Delete(ClearArgs),
+    /// Create a policy, or replace it as a whole.
+    Set(Box<SetArgs>),
 }
 
 #[derive(Args, Debug)]
@@ -93,18 +75,22 @@ pub(crate) struct ListArgs {
     #[arg(long)]
     operator: bool,
     #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
     target: TargetArgs,
 }
 
 pub(crate) async fn run(command: PolicyCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        PolicyCommand::Set(args) => set(*args, before).await,
+        PolicyCommand::Set(args) => write::set(Verb::Set, *args, before).await,
+        PolicyCommand::Create(it) => write::set(it.verb(), it.args, before).await,
+        PolicyCommand::Update(args) => write::update(*args, before).await,
         PolicyCommand::List(args) => list(args, before).await,
         PolicyCommand::Show(args) => {
             let policy = Remote::new(args.name, args.scope, before).await?;
             policy.print(&policy.status().await?)
         }
-        PolicyCommand::Clear(args) => {
+        PolicyCommand::Delete(args) => {
             let policy = Remote::new(args.name, args.scope, before).await?;
             if args.dry_run {
                 policy.status().await?;
@@ -115,59 +101,11 @@ pub(crate) async fn run(command: PolicyCommand, before: TargetArgs) -> Result<()
     }
 }
 
-async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
-    let definition = args.definition.build().map_err(Failure::Usage)?;
-    let is_for_exchanges = definition.contains_key("alternate-exchange");
-    let default = if is_for_exchanges { "all" } else { "queues" };
-    let body = Policy {
-        pattern: args.pattern,
-        apply_to: args.apply_to.unwrap_or_else(|| default.to_owned()),
-        priority: args.priority,
-        definition,
-        ..Policy::default()
-    };
-    let policy = Remote::new(args.name, args.scope, before).await?;
-    // This request comes first, because its error names a missing virtual host.
-    let queues = format!(
-        "/api/queues/{}?columns=name,{}",
-        segment(&policy.vhost),
-        policy.field()
-    );
-    let previous = policy.api.read(&queues).await?;
-    let stored = format!(
-        "/api/{}/{}",
-        collection(policy.is_operator),
-        segment(&policy.vhost)
-    );
-    let stored: Vec<Policy> = decode(&policy.api.read(&stored).await?)?;
-    if let Some(old) = stored
-        .iter()
-        .find(|it| it.name == policy.name && it.queue_types.is_some())
-    {
-        note(format_args!(
-            "this replaces a policy for {} with one for {}; --apply-to selects a queue type",
-            report::objects(old),
-            body.apply_to
-        ));
-    }
-    if args.dry_run {
-        return policy.dry_run("set", &json!(body)).await;
-    }
-    policy.api.put(&policy.path(), &body).await?;
-    let status = policy.status().await?;
-    policy.print(&status)?;
-    for line in report::replaced(&decode(&status)?, &previous, policy.field()) {
-        note(format_args!("{line}"));
-    }
-    Ok(())
-}
-
 async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     let vhost = target.take_vhost().map(|it| format!("/{}", segment(&it)));
     let api = target.http()?;
-    let mut rows = Vec::new();
-    let columns = [
+    let columns = &[
         "POLICY",
         "VHOST",
         "PATTERN",
@@ -175,7 +113,7 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         "PRIORITY",
         "DEFINITION",
     ];
-    let mut table = Table::new(&columns, &[]);
+    let mut listing = Listing::new(columns, &[]);
     for is_operator in [false, true].into_iter().filter(|it| *it || !args.operator) {
         let path = format!(
             "/api/{}{}",
@@ -186,27 +124,21 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
             let it: Policy = decode(&row)?;
             let mark = if is_operator { " (operator)" } else { "" };
             let objects = report::objects(&it);
-            table.row([
+            let texts = [
                 format!("{}{mark}", it.name),
                 it.vhost.unwrap_or_default(),
                 it.pattern,
                 objects,
-                it.priority.to_string(),
-                Value::Object(it.definition).to_string(),
-            ]);
+            ];
+            let priority = Cell::number(it.priority, it.priority.to_string());
+            let definition = Value::Object(it.definition).to_string().into();
             if let Some(fields) = row.as_object_mut() {
                 fields.insert("operator".to_owned(), is_operator.into());
             }
-            rows.push(row);
+            listing.add(row, cells(texts, [priority, definition]));
         }
     }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&rows.into())?;
-    } else {
-        out.table(&table)?;
-    }
-    out.flush()
+    listing.print(&args.selection, target.json)
 }
 
 const fn collection(is_operator: bool) -> &'static str {

@@ -46,7 +46,8 @@ pub(super) fn rows(status: &PolicyStatus, kind: &str) -> Vec<(String, String)> {
         row("no effect", format!("{key}, which Tanda does not use"));
     }
     for (key, names) in by_key(status, |it| &it.without_effect) {
-        let reason = "an argument overrides it, or it is for another kind of object";
+        let reason = "the queue's own value overrides it, or it is for another kind of object; \
+                      the type fila may need --apply-to fila_queues";
         row("no effect", format!("{key} on {names}: {reason}"));
     }
     rows

@@ -1,121 +1,122 @@
 //! `tanda queue create`.
 
-use clap::{Args, ValueEnum};
-use serde_json::json;
-use tanda_client::{
-    PropertyKey,
-    admin::{Ordering, QueueSettings},
-};
+use clap::Args;
+use hyper::Method;
+use serde_json::{Value, json};
+use tanda_api::settings::Settings;
+use tanda_client::{ErrorCode, admin::QueueSettings};
 
 use super::{
-    policies::PolicyArgs,
-    scripts::{self, NewScriptArgs},
+    Effective, fila_settings,
+    route::{Route, Sent},
 };
-use crate::{failure::Failure, key_parts, output::Output, target::TargetArgs};
+use crate::{
+    failure::Failure,
+    http_client::decode,
+    output::done,
+    settings::{Given, NewQueue, Setting, SettingFlags},
+    target::{Target, TargetArgs},
+    verb::{Create, Object},
+};
 
 #[derive(Args, Debug)]
+#[command(after_help = "The defaults above are those of the type fila.")]
 pub(crate) struct CreateArgs {
     /// 1 to 255 bytes, no control characters, not ending in .dlq
     name: String,
-    /// Delivery order: none; queue, one message at a time; or key, one at a time per value of
-    /// --ordering-key. Fixed at creation
-    #[arg(long, value_enum)]
-    ordering: Option<OrderingKind>,
-    /// Comma-separated parts: header:NAME, attribute:NAME, fairness-key. Implies --ordering key
-    #[arg(long, value_name = "PARTS", value_parser = key_parts::parse_ordering)]
-    ordering_key: Option<PropertyKey>,
-    /// How to handle a message that lacks a part of the ordering key [default: reject]
-    #[arg(long, value_enum)]
-    missing_ordering_key: Option<MissingKey>,
-    /// Deduplication key to use instead of the sender's idempotency key: the parts of
-    /// --ordering-key, plus idempotency-key, payload and headers. Fixed at creation
-    #[arg(long, value_name = "PARTS", value_parser = key_parts::parse_dedup)]
-    dedup_key: Option<PropertyKey>,
     #[command(flatten)]
-    scripts: NewScriptArgs,
-    #[command(flatten)]
-    policies: PolicyArgs,
+    settings: SettingFlags<NewQueue>,
     #[command(flatten)]
     target: TargetArgs,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum OrderingKind {
-    None,
-    Queue,
-    Key,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum MissingKey {
-    /// Reject the message.
-    Reject,
-    /// Deliver it outside any ordering group.
-    Unordered,
-}
-
-pub(super) async fn run(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
-    let ordering = args.ordering().map_err(Failure::Usage)?;
-    let mut settings = QueueSettings::new(&args.name).ordering(ordering);
-    if let Some(key) = args.dedup_key {
-        settings = settings.dedup_key(key);
-    }
-    let settings = args.policies.apply_to(settings);
-    let texts = args.scripts.texts();
-    let settings = args.scripts.apply_to(settings)?;
-    let target = args.target.or(before);
-    let name = args.name;
-    let admin = target.connect().await?.admin();
-    let id = match admin.create_queue(&settings).await {
-        Ok(id) => id,
-        Err(error) => {
-            let action = format!("create queue {name:?}");
-            return Err(scripts::failed(action, &error, &target, texts).await);
-        }
+pub(super) async fn run(command: Create<CreateArgs>, before: TargetArgs) -> Result<(), Failure> {
+    let Create { if_absent, args } = command;
+    let (name, mut given) = (args.name.as_str(), args.settings.load()?);
+    given.retain(|_, value| !value.is_null());
+    check_ordering(&given).map_err(|text| Failure::Usage(text.to_owned()))?;
+    let mut target = args.target.or(before);
+    let route = Route::choose(&mut target, name, fila_settings::creation(name, &given)).await?;
+    let created = match route.send(Method::POST, &given).await? {
+        Sent::Applied(settings) => Some(decode(&settings)?),
+        Sent::NameIsTaken => None,
+        Sent::UseFila(request) => over_fila(&target, name, &request, &given).await?,
     };
-    let mut out = Output::new();
-    let dead_letter_queue = format!("{name}.dlq");
-    if target.json {
-        let response = json!({"name": name, "id": id, "dead_letter_queue": dead_letter_queue});
-        out.document(&response)?;
-    } else {
-        out.line(format_args!(
-            "created queue {name}, with dead-letter queue {dead_letter_queue}"
-        ))?;
-    }
-    out.flush()
+    let Some(queue) = created else {
+        let object = Object {
+            noun: "queue",
+            name,
+        };
+        return if if_absent {
+            object.report_kept(target.json)
+        } else {
+            Err(object.taken())
+        };
+    };
+    let mut sentence = format!("created queue {name}");
+    sentence.extend(
+        queue
+            .dead_letter_queue
+            .iter()
+            .map(|it| format!(", with dead-letter queue {it}")),
+    );
+    let document =
+        json!({"name": name, "id": queue.id, "dead_letter_queue": queue.dead_letter_queue});
+    done(target.json, &document, &sentence)?;
+    Effective(queue).warn(&given);
+    Ok(())
 }
 
-impl CreateArgs {
-    /// Combines the three ordering flags.
-    fn ordering(&self) -> Result<Ordering, String> {
-        let key = self.ordering_key.clone();
-        let by_key = match (self.ordering, &key) {
-            (Some(OrderingKind::Key), None) => {
-                return Err(
-                    "--ordering key requires --ordering-key, like --ordering-key header:account"
-                        .to_owned(),
-                );
-            }
-            (Some(OrderingKind::None | OrderingKind::Queue), Some(_)) => {
-                return Err("--ordering-key can only be used with --ordering key".to_owned());
-            }
-            (None | Some(OrderingKind::Key), _) => key,
-            (Some(OrderingKind::None | OrderingKind::Queue), None) => None,
-        };
-        match (by_key, self.missing_ordering_key) {
-            (Some(key), None | Some(MissingKey::Reject)) => Ok(Ordering::ByKey(key)),
-            (Some(key), Some(MissingKey::Unordered)) => Ok(Ordering::ByKeyIfPresent(key)),
-            (None, Some(_)) => Err("--missing-ordering-key requires --ordering-key".to_owned()),
-            (None, None) if self.ordering == Some(OrderingKind::Queue) => Ok(Ordering::WholeQueue),
-            (None, None) => Ok(Ordering::Unordered),
+/// `None` if the queue exists.
+async fn over_fila(
+    target: &Target,
+    name: &str,
+    request: &QueueSettings,
+    given: &Given,
+) -> Result<Option<Settings>, Failure> {
+    let admin = target.connect().await?.admin();
+    match admin.create_queue(request).await {
+        Ok(id) => Ok(Some(Settings {
+            id,
+            dead_letter_queue: Some(format!("{name}.dlq")),
+            ..Settings::default()
+        })),
+        // The code also means that only the dead-letter queue's name is taken.
+        Err(error)
+            if error.code() == Some(ErrorCode::QueueAlreadyExists)
+                && admin.queue_stats(name).await.is_ok() =>
+        {
+            Ok(None)
         }
+        Err(error) => {
+            Err(
+                fila_settings::failed(format!("create queue {name:?}"), &error, target, given)
+                    .await,
+            )
+        }
+    }
+}
+
+fn check_ordering(given: &Given) -> Result<(), &'static str> {
+    let ordering = given.get(&Setting::Ordering).and_then(Value::as_str);
+    match (ordering, given.contains_key(&Setting::OrderingKey)) {
+        (Some("key"), false) => {
+            Err("--ordering key requires --ordering-key, like --ordering-key header:account")
+        }
+        (Some("none" | "queue"), true) => {
+            Err("--ordering-key can only be used with --ordering key")
+        }
+        (_, false) if given.contains_key(&Setting::MissingOrderingKey) => {
+            Err("--missing-ordering-key requires --ordering-key")
+        }
+        _ => Ok(()),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use tanda_client::{PropertyKey, admin::Ordering};
 
     use super::*;
 
@@ -125,9 +126,15 @@ mod tests {
         args: CreateArgs,
     }
 
-    fn ordering(flags: &str) -> Result<Ordering, String> {
+    fn ordering(flags: &str) -> Result<QueueSettings, &'static str> {
         let words = ["create", "q"].into_iter().chain(flags.split_whitespace());
-        Line::try_parse_from(words).unwrap().args.ordering()
+        let given = Line::try_parse_from(words)
+            .unwrap()
+            .args
+            .settings
+            .load()
+            .unwrap();
+        check_ordering(&given).map(|()| fila_settings::creation("q", &given).unwrap())
     }
 
     #[test]
@@ -144,7 +151,11 @@ mod tests {
             ),
         ];
         for (flags, wanted) in cases {
-            assert_eq!(ordering(flags), Ok(wanted), "{flags}");
+            assert_eq!(
+                ordering(flags),
+                Ok(QueueSettings::new("q").ordering(wanted)),
+                "{flags}"
+            );
         }
     }
 

@@ -1,4 +1,4 @@
-//! A queue's type, arguments and policies, for `tanda queue inspect`.
+//! A queue's type, arguments and policies, for `tanda queue show`.
 
 use serde_json::{Map, Value};
 

@@ -3,25 +3,16 @@
 use clap::Args;
 use serde_json::{Map, Value, json};
 
-use crate::{failure::Failure, http_client::segment, output::done, target::TargetArgs};
+use super::Effective;
+use crate::{
+    failure::Failure,
+    http_client::{queue_path, segment},
+    output::done,
+    settings::{Given, Setting, ValueType, parse_ms},
+    target::TargetArgs,
+};
 
-const TYPES: [&str; 2] = ["classic", "quorum"];
-/// Arguments in milliseconds, which may be given with a unit.
-const DURATIONS: [&str; 6] = [
-    "x-message-ttl",
-    "x-expires",
-    "x-consumer-timeout",
-    "x-dedup-window",
-    "x-delayed-retry-min",
-    "x-delayed-retry-max",
-];
-/// Arguments that are names, even if they look like numbers.
-const NAMES: [&str; 4] = [
-    "x-dead-letter-exchange",
-    "x-dead-letter-routing-key",
-    "x-fairness-key",
-    "x-ordering-key",
-];
+const TYPES: [&str; 3] = ["classic", "quorum", "fila"];
 
 #[derive(Args, Debug)]
 pub(crate) struct DeclareArgs {
@@ -64,7 +55,12 @@ pub(super) async fn run(args: DeclareArgs, before: TargetArgs) -> Result<(), Fai
         "auto_delete": args.auto_delete,
         "arguments": arguments,
     });
-    target.http()?.put(&path, &queue).await?;
+    let api = target.http()?;
+    api.put(&path, &queue).await?;
+    // The queue exists by now, so a failed read does not fail the command.
+    if let Ok(Some(settings)) = Effective::read(&api, &queue_path(Some(&vhost), &args.name)).await {
+        settings.warn(&Given::new());
+    }
     done(
         target.json,
         &queue,
@@ -82,11 +78,20 @@ fn parse_argument(text: &str) -> Result<(String, Value), String> {
             "the name of a queue argument starts with x-, like x-{name}"
         ));
     }
-    let value = match serde_json::from_str(value) {
-        _ if NAMES.contains(&name) => value.into(),
-        Ok(parsed) => parsed,
-        Err(_) if DURATIONS.contains(&name) => crate::policy::parse_ms(value)?.into(),
-        Err(_) => value.into(),
+    let value_type = Setting::from_argument(name.as_bytes()).map(|it| it.spec().value_type);
+    let value = match (value_type, serde_json::from_str(value)) {
+        (Some(ValueType::Queue), Ok(it @ Value::Bool(_)))
+        | (Some(ValueType::Key { .. }), Ok(it @ Value::Array(_))) => it,
+        // A name may look like a number.
+        (Some(ValueType::Text { .. } | ValueType::Key { .. } | ValueType::Queue), _) => {
+            value.into()
+        }
+        (_, Ok(parsed)) => parsed,
+        (Some(ValueType::Duration { .. }), _) => parse_ms(value)?.into(),
+        (Some(ValueType::Bytes), _) => tanda_text::parse_size(value)
+            .map_err(|it| it.to_string())?
+            .into(),
+        _ => value.into(),
     };
     Ok((name.to_owned(), value))
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tanda_api::{
     queue::List,
     rabbit_queue::{DOWN, Queue},
@@ -15,8 +15,7 @@ use crate::{
     exchange::{flags, list_path},
     failure::Failure,
     http_client::decode,
-    output::Output,
-    table::{Table, grouped},
+    listing::{Listing, Selection, cells},
     target::{Target, TargetArgs},
 };
 
@@ -28,6 +27,8 @@ const FILA_WAIT: Duration = Duration::from_secs(1);
 With --vhost, lists the queues of that virtual host and their AMQP and FireMQ properties.
 Without it, lists the queues of the virtual host that Fila serves.")]
 pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -46,7 +47,9 @@ struct Row {
 pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     if let Some(vhost) = target.take_vhost() {
-        return of_vhost(&vhost, &target).await;
+        return of_vhost(&vhost, &target)
+            .await?
+            .print(&args.selection, target.json);
     }
     let mut queues = if target.is_user() {
         over_http(&target).await?
@@ -54,13 +57,16 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
         over_fila(&target).await?
     };
     queues.sort_by(|a, b| a.name.cmp(&b.name));
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!(queues))?;
-    } else {
-        out.table(&table(&queues))?;
+    let mut listing = Listing::new(&["QUEUE"], &["WAITING", "IN FLIGHT", "CONSUMERS"]);
+    for it in queues {
+        let counts = [it.depth, it.in_flight, it.active_consumers.map(u64::from)];
+        if it.unavailable {
+            listing.add(json!(it), [it.name, "unavailable".to_owned()]);
+        } else {
+            listing.add(json!(it), cells([it.name], counts));
+        }
     }
-    out.flush()
+    listing.print(&args.selection, target.json)
 }
 
 async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
@@ -107,58 +113,34 @@ async fn over_http(target: &Target) -> Result<Vec<Row>, Failure> {
     Ok(summaries.collect())
 }
 
-async fn of_vhost(vhost: &str, target: &Target) -> Result<(), Failure> {
+async fn of_vhost(vhost: &str, target: &Target) -> Result<Listing, Failure> {
     let queues = target
         .http()?
         .read(&list_path("queues", Some(vhost)))
         .await?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&queues)?;
-        return out.flush();
-    }
-    let numbers = ["MESSAGES", "READY", "UNACKED", "CONSUMERS"];
-    let mut table = Table::new(&["QUEUE", "FLAGS"], &numbers);
-    for it in decode::<Vec<Queue>>(&queues)? {
+    let numbers = &["MESSAGES", "READY", "IN FLIGHT", "CONSUMERS", "WAITING"];
+    let mut listing = Listing::new(&["QUEUE", "FLAGS"], numbers);
+    for object in decode::<Vec<Value>>(&queues)? {
+        let it: Queue = decode(&object)?;
         let flags = flags(
             it.durable,
             it.auto_delete,
             it.exclusive.then_some("exclusive"),
         );
-        if it.state == DOWN {
-            table.unavailable_row([it.name, flags]);
-            continue;
-        }
-        table.row([
-            it.name,
-            flags,
-            grouped(it.messages),
-            grouped(it.messages_ready),
-            grouped(it.messages_unacknowledged),
-            grouped(it.consumers.into()),
-        ]);
-    }
-    out.table(&table)?;
-    out.flush()
-}
-
-fn table(queues: &[Row]) -> Table {
-    let mut table = Table::new(&["QUEUE"], &["WAITING", "LEASED", "CONSUMERS"]);
-    for queue in queues {
-        let name = [queue.name.clone()];
+        let (all, in_flight) = (it.messages, it.messages_unacknowledged);
+        let waiting = all.saturating_sub(in_flight);
         let counts = [
-            queue.depth,
-            queue.in_flight,
-            queue.active_consumers.map(u64::from),
+            all,
+            it.messages_ready,
+            in_flight,
+            it.consumers.into(),
+            waiting,
         ];
-        if queue.unavailable {
-            table.unavailable_row(name);
+        if it.state == DOWN {
+            listing.add(object, [it.name, flags, "unavailable".to_owned()]);
         } else {
-            table.row(
-                name.into_iter()
-                    .chain(counts.into_iter().flatten().map(grouped)),
-            );
+            listing.add(object, cells([it.name, flags], counts));
         }
     }
-    table
+    Ok(listing)
 }

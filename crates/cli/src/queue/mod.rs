@@ -4,36 +4,39 @@ mod create;
 mod declaration;
 mod declare;
 mod delete;
+mod effective;
 mod explain;
-mod inspect;
+mod fila_settings;
 mod list;
 pub(crate) mod peek;
-mod policies;
 mod purge;
-mod scripts;
+mod route;
+mod show;
 mod update;
 
 use clap::Subcommand;
 
-use crate::{failure::Failure, target::TargetArgs};
+use crate::{failure::Failure, target::TargetArgs, verb::Create};
+pub(crate) use effective::Effective;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
-    /// Create a queue and its dead-letter queue.
-    Create(Box<create::CreateArgs>),
+    /// Create a queue, by default with a dead-letter queue.
+    Create(Box<Create<create::CreateArgs>>),
     /// Declare a queue as an AMQP client does, with a type and arguments.
     Declare(declare::DeclareArgs),
     /// Change a queue's settings; options that are not given keep their value.
     Update(Box<update::UpdateArgs>),
     /// List the queues with their counts.
     List(list::ListArgs),
-    /// Show a queue's settings, arguments, policy, counts and fairness keys.
-    Inspect(inspect::InspectArgs),
+    /// Show a queue's counts, its settings with their sources, and its fairness keys.
+    #[command(visible_alias = "inspect")]
+    Show(show::ShowArgs),
     /// Show messages without consuming or changing them.
     Peek(peek::PeekArgs),
     /// Delete a queue, its dead-letter queue and all their messages.
     Delete(delete::DeleteArgs),
-    /// Remove all waiting messages from a queue; leased messages are kept.
+    /// Remove all waiting messages from a queue; those in flight are kept.
     Purge(purge::PurgeArgs),
     /// Explain why a queue, or one message, is not being delivered.
     Explain(explain::ExplainArgs),
@@ -45,7 +48,7 @@ pub(crate) async fn run(command: QueueCommand, before: TargetArgs) -> Result<(),
         QueueCommand::Declare(args) => declare::run(args, before).await,
         QueueCommand::Update(args) => update::run(*args, before).await,
         QueueCommand::List(args) => list::run(args, before).await,
-        QueueCommand::Inspect(args) => inspect::run(args, before).await,
+        QueueCommand::Show(args) => show::run(args, before).await,
         QueueCommand::Peek(args) => peek::run(args, before).await,
         QueueCommand::Delete(args) => delete::run(args, before).await,
         QueueCommand::Purge(args) => purge::run(args, before).await,

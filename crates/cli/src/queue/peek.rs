@@ -1,6 +1,9 @@
 //! `tanda queue peek`.
 
-use clap::Args;
+use clap::{
+    Args,
+    builder::{StringValueParser, TypedValueParser},
+};
 use serde_json::{Value, json};
 use tanda_api::message::{Encoding, Filter, Message, Page};
 
@@ -16,6 +19,13 @@ use crate::{
 
 /// The most messages that the broker returns at once.
 const PAGE_MESSAGES_MAX: u64 = 1000;
+/// The states that have another name in the HTTP API.
+const STATES: [(&str, &str); 4] = [
+    ("in flight", "leased"),
+    ("waiting for order", "behind"),
+    ("waiting for order (after parked)", "stopped"),
+    ("dead-lettering", "dead_lettering"),
+];
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -46,9 +56,9 @@ pub(crate) struct PeekArgs {
 #[derive(Args, Debug, Default, PartialEq, Eq)]
 #[command(next_help_heading = "Filter")]
 pub(crate) struct FilterArgs {
-    /// Only messages in this state: ready, delayed, throttled, behind, leased, parked, stopped,
-    /// deciding, dead_lettering or redriving
-    #[arg(long)]
+    /// Only messages in this state: ready, delayed, in-flight, throttled, waiting-for-order,
+    /// parked, waiting-for-order-after-parked, deciding, dead-lettering or redriving
+    #[arg(long, value_parser = StringValueParser::new().map(|it| api_state(&it)))]
     state: Option<String>,
     /// Only messages with this fairness key
     #[arg(long, value_name = "KEY")]
@@ -62,6 +72,13 @@ pub(crate) struct FilterArgs {
     /// Only dead letters with this reason, like rejected, expired or max_attempts
     #[arg(long)]
     reason: Option<String>,
+}
+
+/// The API's name of a state. The broker checks it.
+fn api_state(text: &str) -> String {
+    let letters = |it: &str| it.to_lowercase().replace([' ', '-', '_', '(', ')'], "");
+    let found = STATES.iter().find(|it| letters(it.0) == letters(text));
+    found.map_or(text, |it| it.1).to_lowercase()
 }
 
 /// Converts the form that `tanda send` takes to the API's `NAME:VALUE`, which is accepted too.
@@ -149,7 +166,12 @@ pub(crate) fn plain(value: &Value) -> String {
 }
 
 fn lines(it: &Message) -> Vec<String> {
-    let mut title = format!("{}  {}  {}", it.id, it.state, utc(it.enqueued_at_ms));
+    let state = it.state.to_string();
+    let state = STATES
+        .iter()
+        .find(|it| it.1 == state)
+        .map_or(&*state, |it| it.0);
+    let mut title = format!("{}  {state}  {}", it.id, utc(it.enqueued_at_ms));
     if it.attempts > 0 {
         title.push_str(&format!(
             "  {}",

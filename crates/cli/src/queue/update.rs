@@ -1,66 +1,127 @@
 //! `tanda queue update`.
 
+use std::io::{self, IsTerminal};
+
 use clap::Args;
-use serde_json::json;
+use hyper::Method;
+use serde_json::{Value, json};
 use tanda_api::queue::Details;
-use tanda_client::ErrorCode;
 
 use super::{
-    policies::PolicyArgs,
-    scripts::{self, ScriptChangeArgs},
+    Effective,
+    effective::LIMITS,
+    fila_settings,
+    route::{Route, Sent},
 };
 use crate::{
+    confirm::ConfirmArgs,
     failure::Failure,
-    http_client::{decode, queue_path},
-    output::Output,
-    target::{Target, TargetArgs},
+    http_client::{HttpClient, decode},
+    note::note,
+    output::done,
+    settings::{Given, QueueChange, Setting, SettingFlags, parse_name},
+    target::TargetArgs,
+    verb::Object,
 };
 
 #[derive(Args, Debug)]
 pub(crate) struct UpdateArgs {
-    /// Queue name
+    /// Queue or dead-letter queue name
     name: String,
+    /// Restore the defaults of these comma-separated settings; may be repeated
+    #[arg(long, value_name = "SETTING", value_delimiter = ',', value_parser = parse_name)]
+    unset: Vec<Setting>,
+    /// The same as --unset on-enqueue
+    #[arg(long, conflicts_with = "on-enqueue", hide_short_help = true)]
+    remove_on_enqueue: bool,
+    /// The same as --unset on-failure
+    #[arg(long, conflicts_with = "on-failure", hide_short_help = true)]
+    remove_on_failure: bool,
     #[command(flatten)]
-    scripts: ScriptChangeArgs,
+    confirm: ConfirmArgs,
     #[command(flatten)]
-    policies: PolicyArgs,
+    settings: SettingFlags<QueueChange>,
     #[command(flatten)]
     target: TargetArgs,
 }
 
 pub(super) async fn run(args: UpdateArgs, before: TargetArgs) -> Result<(), Failure> {
-    let name = args.name;
-    if args.policies.is_empty() && args.scripts.is_empty() {
-        let text = "nothing to change: pass at least one setting or script option; `tanda help \
-             queue update` lists them";
-        return Err(Failure::Usage(text.to_owned()));
-    }
-    let texts = args.scripts.texts();
-    let changes = args.scripts.apply_to(args.policies.changes())?;
-    let target = args.target.or(before);
-    let admin = target.connect().await?.admin();
-    if let Err(error) = admin.update_queue(&name, &changes).await {
-        let action = format!("update queue {name:?}");
-        if error.code() != Some(ErrorCode::Forbidden) && is_declared(&target, &name).await {
-            return Err(Failure::Refused(format!(
-                "cannot {action}: it was declared over AMQP or FireMQ, so change it with a \
-                 policy; `tanda policy set --help` lists the options"
+    let (name, mut given, mut unset) = (args.name.as_str(), args.settings.load()?, args.unset);
+    unset.extend(args.remove_on_enqueue.then_some(Setting::OnEnqueue));
+    unset.extend(args.remove_on_failure.then_some(Setting::OnFailure));
+    for setting in unset {
+        if given
+            .insert(setting, Value::Null)
+            .is_some_and(|it| !it.is_null())
+        {
+            return Err(Failure::Usage(format!(
+                "{} is both set and unset; remove one",
+                setting.name()
             )));
         }
-        return Err(scripts::failed(action, &error, &target, texts).await);
     }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!({"name": name, "updated": true}))?;
-    } else {
-        out.line(format_args!("updated queue {name}"))?;
+    if given.is_empty() {
+        let text = "nothing to change: pass a setting or --unset; `tanda help queue update` lists \
+                    the settings";
+        return Err(Failure::Usage(text.to_owned()));
     }
-    out.flush()
+    let mut target = args.target.or(before);
+    let route = Route::choose(&mut target, name, fila_settings::changes(&given)).await?;
+    if let Route::Http(it) = &route
+        && LIMITS.iter().any(|it| given.contains_key(it))
+    {
+        confirm_losses(&it.api, &it.queue_path, &given, args.confirm).await?;
+    }
+    match route.send(Method::PATCH, &given).await? {
+        Sent::Applied(settings) => Effective(decode(&settings)?).warn(&given),
+        Sent::NameIsTaken => {
+            return Err(Object {
+                noun: "queue",
+                name,
+            }
+            .taken());
+        }
+        Sent::UseFila(changes) => {
+            if let Err(error) = target
+                .connect()
+                .await?
+                .admin()
+                .update_queue(name, &changes)
+                .await
+            {
+                let action = format!("update queue {name:?}");
+                return Err(fila_settings::failed(action, &error, &target, &given).await);
+            }
+        }
+    }
+    done(
+        target.json,
+        &json!({"name": name, "updated": true}),
+        &format!("updated queue {name}"),
+    )
 }
 
-/// Whether AMQP or FireMQ declared the queue; false if the HTTP API does not say.
-async fn is_declared(target: &Target, name: &str) -> bool {
-    let details = async { decode::<Details>(&target.http()?.read(&queue_path(None, name)).await?) };
-    // Only Fila queues come with a dead-letter queue.
-    (details.await).is_ok_and(|it| it.dead_letter_queue.is_none() && it.parent.is_none())
+/// Without a terminal this only warns, so that a script's success does not depend on the backlog.
+async fn confirm_losses(
+    api: &HttpClient,
+    path: &str,
+    changes: &Given,
+    confirm: ConfirmArgs,
+) -> Result<(), Failure> {
+    let Some(current) = Effective::read(api, path).await? else {
+        return Ok(());
+    };
+    let Details { name, counts, .. } = decode(&api.read(path).await?)?;
+    let losses = current.losses(changes, &counts).join(", and ");
+    if losses.is_empty() {
+        return Ok(());
+    }
+    note(format_args!(
+        "warning: with this update, queue {name:?} discards {losses}; no dead-letter target \
+         receives them"
+    ));
+    if io::stdin().is_terminal() {
+        confirm.ask(&format!("update queue {name:?}"), "Update the queue?")?;
+    }
+    Ok(())
 }

@@ -29,8 +29,7 @@ pub(super) async fn redrive(
         never = watch(admin, dlq, depth, total) => match never {},
     };
     let queue = dlq.strip_suffix(DEAD_LETTER_SUFFIX).unwrap_or(dlq);
-    let unclassified =
-        "no script has classified them yet; --reclassify unclassified lets the script try";
+    let unclassified = "no script has classified them yet; --reclassify parked lets the script try";
     let failed = format!("the on_enqueue script of {queue} failed on them");
     let skipped = [
         ("unclassified", done.left_unclassified, unclassified),

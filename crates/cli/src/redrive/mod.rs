@@ -11,7 +11,8 @@ use tanda_client::admin::Reclassify;
 
 use self::job::Redrives;
 use crate::{
-    failure::Failure, output::Output, queue::peek::FilterArgs, table::counted, target::TargetArgs,
+    failure::Failure, listing::Selection, output::Output, queue::peek::FilterArgs, table::counted,
+    target::TargetArgs,
 };
 
 const DEAD_LETTER_SUFFIX: &str = ".dlq";
@@ -23,9 +24,9 @@ queue, or the queue in its x-death header. A message stays where it is if that q
 missing, or if you may not write to it. Ctrl-C cancels the redrive.
 
 --reclassify selects the Fila dead letters that run through the current on_enqueue script:
-  all           every message
-  unclassified  only messages that were never classified; the others keep their classification
-  none          no message; unclassified messages stay in the dead-letter queue")]
+  all     every message
+  parked  only messages that were parked; the others keep their classification
+  none    no message; those that were parked stay in the dead-letter queue")]
 pub(crate) struct RedriveArgs {
     /// The queue that holds the dead letters; NAME stands for NAME.dlq if that exists
     #[arg(value_name = "QUEUE_OR_DLQ")]
@@ -35,10 +36,12 @@ pub(crate) struct RedriveArgs {
     count: Option<u64>,
     /// Which messages to run through the queue's on_enqueue script again, if it has one
     #[arg(long, value_enum, default_value_t = Mode::All, hide_possible_values = true,
-        value_name = "all|unclassified|none")]
+        value_name = "all|parked|none")]
     reclassify: Mode,
     #[command(flatten)]
     job: JobArgs,
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -77,7 +80,8 @@ struct JobArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Mode {
     All,
-    Unclassified,
+    #[value(alias = "unclassified")]
+    Parked,
     None,
 }
 
@@ -85,7 +89,7 @@ impl Mode {
     const fn to_client(self) -> Reclassify {
         match self {
             Self::All => Reclassify::All,
-            Self::Unclassified => Reclassify::UnclassifiedOnly,
+            Self::Parked => Reclassify::UnclassifiedOnly,
             Self::None => Reclassify::None,
         }
     }
@@ -93,13 +97,18 @@ impl Mode {
     const fn to_api(self) -> redrive::Reclassify {
         match self {
             Self::All => redrive::Reclassify::All,
-            Self::Unclassified => redrive::Reclassify::Unclassified,
+            Self::Parked => redrive::Reclassify::Unclassified,
             Self::None => redrive::Reclassify::None,
         }
     }
 }
 
 pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Failure> {
+    if args.selection.is_given() && !args.job.list {
+        let text = "--filter, --sort, --reverse and --limit need --list; select the messages to \
+                    move with --count, --header or --contains";
+        return Err(Failure::Usage(text.to_owned()));
+    }
     let mut target = args.target.or(before);
     let (flags, name) = (args.job, args.queue);
     let dlq = match flags.exact || name.ends_with(DEAD_LETTER_SUFFIX) {
@@ -135,7 +144,7 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
         }
     };
     if flags.list {
-        return list::print(&redrives.list().await?, target.json);
+        return list::print(redrives.list().await?, &args.selection, target.json);
     }
     if flags.cancel {
         return report(&redrives.cancel_running().await?, None, target.json);

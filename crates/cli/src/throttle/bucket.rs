@@ -12,7 +12,7 @@ use crate::{failure::Failure, output::Output, table::grouped, target::TargetArgs
      even if it had some earlier."
 )]
 pub(crate) struct BucketArgs {
-    /// Throttle name, as declared by consumers
+    /// Throttle name, as `tanda throttle list` shows it
     name: String,
     /// Values of the throttle's key, one per part; none for a throttle without a key
     #[arg(value_name = "VALUE")]
@@ -67,7 +67,7 @@ pub(super) async fn run(args: BucketArgs, before: TargetArgs) -> Result<(), Fail
     }
     out.line(format_args!(
         "{:<22}{}",
-        "messages waiting",
+        "throttled",
         grouped(bucket.waiting)
     ))?;
     out.line(format_args!("{:<22}{}", "capacity", next_capacity(&bucket)))?;

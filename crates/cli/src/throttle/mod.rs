@@ -1,7 +1,8 @@
-//! `tanda throttle`: shows the throttles that consumers declare, and their buckets.
+//! `tanda throttle`: shows throttles and their buckets.
 
 mod bucket;
-mod stats;
+mod list;
+mod show;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -15,15 +16,19 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ThrottleCommand {
-    /// Show a throttle and the buckets with the most waiting messages.
-    Stats(stats::StatsArgs),
+    /// List the throttles of consumers, queues and policies.
+    List(list::ListArgs),
+    /// Show a throttle and the buckets with the most throttled messages.
+    #[command(visible_alias = "stats")]
+    Show(show::ShowArgs),
     /// Show one bucket of a throttle.
     Bucket(bucket::BucketArgs),
 }
 
 pub(crate) async fn run(command: ThrottleCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        ThrottleCommand::Stats(args) => stats::run(args, before).await,
+        ThrottleCommand::List(args) => list::run(args, before).await,
+        ThrottleCommand::Show(args) => show::run(args, before).await,
         ThrottleCommand::Bucket(args) => bucket::run(args, before).await,
     }
 }

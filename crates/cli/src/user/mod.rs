@@ -3,7 +3,7 @@
 mod password;
 
 use clap::{Args, Subcommand};
-use serde_json::json;
+use serde_json::{Value, json};
 use tanda_api::{
     Field,
     user::{Authenticate, Authenticated, PutUser, Tags, User},
@@ -16,19 +16,28 @@ use crate::{
     failure::Failure,
     health,
     http_client::{decode, segment},
-    output::{Output, done},
-    table::Table,
+    listing::{Listing, Selection},
+    output::done,
     target::TargetArgs,
+    verb::{Create, Object, Verb},
 };
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
     /// Create a user; grant permissions with `tanda permission set`.
-    Add(AddArgs),
-    /// Delete a user and their permissions, and close their connections.
-    Delete(DeleteArgs),
+    #[command(visible_alias = "add")]
+    #[command(after_help = "\
+The command prompts for the password, or reads it from standard input if that is not a terminal:
+  tanda user create anna --tag monitoring < anna.password")]
+    Create(Create<UserArgs>),
     /// List the users.
     List(ListArgs),
+    /// Show a user.
+    Show(ShowArgs),
+    /// Replace a user's tags or password; --tag '' removes all tags.
+    Update(UserArgs),
+    /// Delete a user and their permissions, and close their connections.
+    Delete(DeleteArgs),
     /// Change a user's password and close their connections.
     SetPassword(SetPasswordArgs),
     /// Replace a user's tags.
@@ -38,10 +47,7 @@ pub(crate) enum UserCommand {
 }
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
-The command prompts for the password, or reads it from standard input if that is not a terminal:
-  tanda user add anna --tag monitoring < anna.password")]
-pub(crate) struct AddArgs {
+pub(crate) struct UserArgs {
     /// User name
     name: String,
     /// Comma-separated user tags: administrator, monitoring, management, policymaker or
@@ -68,7 +74,17 @@ pub(crate) struct DeleteArgs {
 }
 
 #[derive(Args, Debug)]
+pub(crate) struct ShowArgs {
+    /// User name
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
 pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -105,7 +121,9 @@ pub(crate) struct AuthenticateArgs {
 
 pub(crate) async fn run(command: UserCommand, before: TargetArgs) -> Result<(), Failure> {
     match command {
-        UserCommand::Add(args) => add(args, before).await,
+        UserCommand::Create(it) => create(it.verb(), it.args, before).await,
+        UserCommand::Show(args) => show(args, before).await,
+        UserCommand::Update(args) => update(args, before).await,
         UserCommand::Delete(args) => delete(args, before).await,
         UserCommand::List(args) => list(args, before).await,
         UserCommand::SetPassword(args) => set_password(args, before).await,
@@ -133,16 +151,20 @@ fn with_tags(tags: &[String]) -> PutUser {
     }
 }
 
-async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn create(verb: Verb, args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
     let api = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
     // Otherwise a typo could change another user's password.
-    if api.exists(&path(&name)).await? {
-        return Err(Failure::Refused(format!(
-            "user {name:?} already exists; change it with `tanda user set-password` or `tanda \
-             user set-tags`"
-        )));
+    let object = Object {
+        noun: "user",
+        name: &name,
+    };
+    if !verb
+        .proceeds(object, api.exists(&path(&name)), target.json)
+        .await?
+    {
+        return Ok(());
     }
     let mut user = with_tags(&tags);
     if args.no_password {
@@ -180,24 +202,55 @@ async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let mut users = target.http()?.read("/api/users").await?;
-    // A list of users often ends up in logs and tickets.
-    let all = users.as_array_mut().into_iter().flatten();
-    for user in all.filter_map(serde_json::Value::as_object_mut) {
-        user.retain(|key, _| !["password_hash", "hashing_algorithm", "limits"].contains(&&**key));
-    }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&users)?;
-        return out.flush();
-    }
-    let mut table = Table::new(&["USER", "PASSWORD", "TAGS"], &[]);
-    for user in decode::<Vec<User>>(&users)? {
+    let users = target.http()?.read("/api/users").await?;
+    listing(decode(&users)?)?.print(&args.selection, target.json)
+}
+
+async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let user = target.http()?.read(&path(&args.name)).await?;
+    listing(vec![user])?.show(&[], target.json)
+}
+
+fn listing(users: Vec<Value>) -> Result<Listing, Failure> {
+    let mut listing = Listing::new(&["USER", "PASSWORD", "TAGS"], &[]);
+    for mut object in users {
+        // The output often ends up in logs and tickets.
+        if let Some(user) = object.as_object_mut() {
+            user.retain(|key, _| {
+                !["password_hash", "hashing_algorithm", "limits"].contains(&&**key)
+            });
+        }
+        let user: User = decode(&object)?;
         let has = if user.has_password { "yes" } else { "none" };
-        table.row([user.name, has.to_owned(), user.tags.join(", ")]);
+        listing.add(object, [user.name, has.to_owned(), user.tags.join(", ")]);
     }
-    out.table(&table)?;
-    out.flush()
+    Ok(listing)
+}
+
+async fn update(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut user = match args.tags.as_slice() {
+        [] => PutUser::default(),
+        tags => with_tags(&split_tags(tags)),
+    };
+    if args.no_password {
+        user.password_hash = Field::Valid(String::new());
+    } else if args.password.is_given() {
+        user.password = Field::Valid(args.password.load()?);
+    } else if args.tags.is_empty() {
+        let text = "nothing to change: pass --tag, --password-file or --no-password; `tanda user \
+                    set-password` prompts for a password";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let (name, target) = (args.name, args.target.or(before));
+    let api = target.http()?;
+    api.read(&path(&name)).await?;
+    api.put(&path(&name), &user).await?;
+    done(
+        target.json,
+        &json!({"name": name, "updated": true}),
+        &format!("updated user {name}"),
+    )
 }
 
 async fn set_password(args: SetPasswordArgs, before: TargetArgs) -> Result<(), Failure> {

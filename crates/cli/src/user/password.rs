@@ -21,6 +21,10 @@ pub(super) struct PasswordArgs {
 }
 
 impl PasswordArgs {
+    pub(super) const fn is_given(&self) -> bool {
+        self.password.is_some() || self.password_file.is_some()
+    }
+
     /// Reads the password from the flags or standard input, prompting on a terminal.
     pub(super) fn load(&self) -> Result<String, Failure> {
         let password = match (&self.password, &self.password_file) {

@@ -34,7 +34,7 @@ fn a_connection_is_listed_shown_and_closed_by_its_address() {
     );
     let shown = broker.ok(&format!("connection show {address}"));
     assert!(
-        shown.contains("running") && shown.contains("UNACKED"),
+        shown.contains("running") && shown.contains("IN FLIGHT"),
         "{shown}"
     );
     let shown = broker.json(&format!("connection show {address}"));

@@ -30,21 +30,26 @@ const OFFLINE: [&str; 7] = [
 
 /// Arguments for commands whose usage line does not suffice, or that have several ways to connect.
 const ARGUMENTS: &[(&str, &[&str])] = &[
-    ("acl set", &["1 admin:q"]),
+    ("acl update", &["1 admin:q"]),
     ("amaquet", &["server.ping", ""]),
     ("backup", &["new-file"]),
     ("cluster rebalance pause", &["1s"]),
-    ("connection close", &["c"]),
+    ("connection delete", &["c"]),
     ("consume", &["q", "q --ack", "q --vhost v"]),
     ("health", &["", "--probe"]),
     ("key create", &["k", "k --user u --password p"]),
+    ("key update", &["1 --no-grants"]),
+    ("policy create", &["p q --max-length 1"]),
+    ("policy update", &["p --max-length 1"]),
     ("policy set", &["p q --max-length 1"]),
+    ("queue create", &["q", "q --max-length 1"]),
     ("queue delete", &["q", "q --vhost v"]),
     ("queue list", &["", "--vhost v"]),
-    ("queue update", &["q --max-attempts 1"]),
-    ("quota clear", &["user u"]),
-    ("quota set", &["user u --max-connections 1"]),
+    ("queue update", &["q --max-attempts 1", "q --max-length 1"]),
+    ("quota delete", &["user u"]),
+    ("quota update", &["user u --max-connections 1"]),
     ("quota show", &["user u"]),
+    ("user update", &["u --tag t"]),
     ("vhost update", &["v --description d"]),
 ];
 

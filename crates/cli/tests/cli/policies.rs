@@ -130,7 +130,7 @@ fn a_wrong_policy_is_not_stored() {
 }
 
 #[test]
-fn a_queue_is_declared_with_arguments_and_changed_by_policy() {
+fn a_queue_is_declared_with_arguments_and_again_after_an_update() {
     let broker = Broker::start();
     let declare = "queue declare jobs --type quorum --arg x-message-ttl=1m";
     let arguments = json!({"x-queue-type": "quorum", "x-message-ttl": 60_000});
@@ -145,10 +145,9 @@ fn a_queue_is_declared_with_arguments_and_changed_by_policy() {
         &broker.run("queue declare jobs --type quorum").err,
         &["x-message-ttl"],
     );
-    assert_has(
-        &broker.run("queue update jobs --max-attempts 2").err,
-        &["tanda policy set"],
-    );
+    broker.ok("queue update jobs --message-ttl 2m");
+    broker.ok(declare);
+    assert_has(&broker.ok("queue show jobs"), &["message-ttl 2m queue"]);
 }
 
 #[test]

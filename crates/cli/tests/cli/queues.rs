@@ -40,11 +40,12 @@ fn a_queue_is_created_inspected_updated_purged_and_deleted() {
     );
 
     let text = broker.ok("queue inspect orders");
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
-        text.contains("ordering              by header:account,fairness-key"),
+        text.contains("ordering-key header:account,fairness-key"),
         "{text}"
     );
-    assert!(text.contains("visibility timeout    1m30s"), "{text}");
+    assert!(text.contains("visibility-timeout 1m30s"), "{text}");
 
     broker.ok("send orders a b c");
     let list = broker.json("queue list");

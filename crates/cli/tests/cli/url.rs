@@ -31,6 +31,8 @@ const IN_VHOST: &str = "\
     consume q --exec false --count 1 => 1 failed
     redrive q --json => \"redriven\": 1
     queue purge q --yes => 1 message
+    exchange create x --type fanout
+    exchange show x => fanout
     exchange declare x --type fanout
     exchange bind x q
     exchange list => fanout
@@ -40,13 +42,20 @@ const IN_VHOST: &str = "\
     exchange listen missing => exit 3: missing
     exchange unbind x q
     exchange delete x
+    config create old 1
+    config update old 2
+    config unset old
+    config show old => exit 3: not set
     config set tier gold
     config get tier => gold
     config list => tier
+    throttle list => api
     throttle stats api => busy
     throttle bucket api
     consumer list => busy
     connection list => Fila
+    policy create cap ^plain$ --max-length 3
+    policy update cap --max-length 2 => plain
     policy set cap ^plain$ --max-length 1 => plain
     policy list => cap
     policy show cap => plain
@@ -60,20 +69,32 @@ const IN_VHOST: &str = "\
 const IN_BROKER: &str = "\
     key create worker --grant consume:q => k2
     key list => worker
+    key update k2 --grant admin:jobs
+    key show k2 => admin:jobs
     acl set k2 produce:mail
     acl get k2 => mail
     key revoke k2
     acl get k2 => exit 3: k2
+    vhost create other
+    vhost show other => other
     vhost add other
     vhost update other --description second
     vhost list => second
     user add bert --password one
     user set-password bert --password two
+    user update bert --tag management
+    user show bert => management
     user authenticate bert --password two
     user set-tags bert monitoring
     user list => monitoring
+    permission create bert . . . --vhost other
+    permission update bert new . . --vhost other
+    permission show bert --vhost other => new
     permission set bert a b c --vhost other
     permission list => bert
+    topic-permission create bert amq.topic . . --vhost other
+    topic-permission update bert amq.topic new . --vhost other
+    topic-permission show bert --vhost other => new
     topic-permission set bert amq.topic a b --vhost other
     topic-permission list => bert
     topic-permission clear bert --vhost other

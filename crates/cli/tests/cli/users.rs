@@ -165,7 +165,7 @@ fn invalid_user_commands_suggest_a_fix() {
     let broker = Broker::start();
     broker.ok_with("user add anna", "pw\n");
     let twice = run_with(&broker, "user add anna", "pw2\n");
-    assert!(twice.err.contains("set-password"), "{twice:?}");
+    assert!(twice.err.contains("user update"), "{twice:?}");
     for (line, says) in [
         ("permission set anna ( .* .*", "unclosed group"),
         ("permission set anna (?<!x+)y .* .*", "fixed length"),

@@ -93,7 +93,7 @@ fn script(facts: &Facts<'_>) -> Option<Finding> {
         );
         let inspect = facts
             .commands()
-            .queue("queue inspect", &[&facts.queue.name], "");
+            .queue("queue show", &[&facts.queue.name], "");
         let finding = Draft::new("script_error", Severity::Warning, cause)
             .object(ObjectKind::Queue, &facts.queue.name)
             .advice(format!(

@@ -29,7 +29,7 @@ fn an_empty_an_unconsumed_and_a_healthy_queue_are_told_apart() {
         &broker,
         &format!("q {id}"),
         "message_ready",
-        &["behind 0 messages"],
+        &["after 0 messages"],
     );
     let mut peer = peer(&broker);
     consume(&mut peer, "q", "w");

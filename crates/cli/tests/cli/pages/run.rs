@@ -20,11 +20,11 @@ use crate::cli::broker::{Broker, TANDA};
 /// These are retried until their output matches the page, since background workers take time.
 const READ_ONLY_COMMANDS: [&str; 6] = [
     "tanda queue explain",
-    "tanda queue inspect",
+    "tanda queue show",
     "tanda queue list",
     "tanda throttle",
     "tanda key list",
-    "tanda acl get",
+    "tanda acl show",
 ];
 
 pub(super) fn run(page: &Page) {

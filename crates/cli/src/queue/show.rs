@@ -1,16 +1,12 @@
-//! `tanda queue inspect`.
+//! `tanda queue show`.
 
 use clap::Args;
 use serde_json::{Value, json};
-use tanda_api::queue::{
-    Backoff, Config, Details, FairnessKey, KeyKind, KeyPart, Ordering, Retry, Script,
-    ScriptFailure, Stats,
-};
+use tanda_api::queue::{Config, Details, FairnessKey, Script, Stats};
 use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
-use super::declaration::Declaration;
+use super::{Effective, declaration::Declaration};
 use crate::{
-    durations,
     failure::Failure,
     health,
     http_client::{decode, queue_path},
@@ -26,7 +22,7 @@ use crate::{
 const KEYS_SHOWN: usize = 20;
 
 #[derive(Args, Debug)]
-pub(crate) struct InspectArgs {
+pub(crate) struct ShowArgs {
     /// Queue or dead-letter queue name
     name: String,
     /// Also print the queue's scripts
@@ -36,7 +32,7 @@ pub(crate) struct InspectArgs {
     target: TargetArgs,
 }
 
-pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
     let name = args.name;
     let mut target = args.target.or(before);
     let vhost = target.take_vhost();
@@ -45,7 +41,12 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     let mut response = api.read(&path).await?;
     let details: Details = decode(&response)?;
     let declaration = Declaration::read(&api, &details.vhost, &name).await?;
-    let (mut keys, throttles) = if vhost.is_none() && !target.is_user() {
+    let settings = Effective::read(&api, &path).await?;
+    let mut declared = declaration.rows();
+    // RabbitMQ's format reports the type fila as classic.
+    declared.retain(|it| settings.is_none() || !["type", "durable"].contains(&it.0));
+    let settings = settings.unwrap_or_else(|| Effective::of_config(&details.config));
+    let (mut keys, throttles) = if vhost.is_none() && !target.is_user() && !target.has_url() {
         fila_stats(&target, &name).await?
     } else {
         let vhost = vhost.unwrap_or_else(|| details.vhost.clone());
@@ -58,6 +59,7 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     if target.json {
         if let Some(fields) = response.as_object_mut() {
             fields.extend(declaration.0);
+            fields.insert("settings".to_owned(), json!(settings.0.settings));
             let keys = keys.iter().map(key_json).collect();
             fields.insert("fairness_keys".to_owned(), keys);
             let throttles = throttles.iter().map(summary_json).collect();
@@ -66,9 +68,11 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
         out.document(&response)?;
         return out.flush();
     }
-    for (label, value) in facts(&details).into_iter().chain(declaration.rows()) {
+    for (label, value) in facts(&details).into_iter().chain(declared) {
         out.line(format_args!("{label:<22}{value}"))?;
     }
+    out.line("")?;
+    out.table(&settings.table())?;
     if !throttles.is_empty() {
         out.line("")?;
         out.table(&throttles_table(&throttles))?;
@@ -130,19 +134,6 @@ fn script(script: &Script) -> String {
 
 const HASH_SHOWN: usize = 12;
 
-/// The script failure policy, if the queue has an `on_enqueue` script.
-fn script_failure(config: &Config) -> Option<String> {
-    config.on_enqueue.as_ref()?;
-    match (&config.script_failure, config.park_dead_letter_after) {
-        (ScriptFailure::Park, 1) => Some("park, dead letter after a failed try".to_owned()),
-        (ScriptFailure::Park, tries @ 2..) => {
-            let tries = grouped(tries.into());
-            Some(format!("park, dead letter after {tries} failed tries"))
-        }
-        (policy, _) => Some(policy.to_string()),
-    }
-}
-
 fn throttles_table(throttles: &[ThrottleSummary]) -> Table {
     let mut table = Table::new(&["THROTTLE", "AT MOST", "FOR EACH"], &["DECLARED BY"]);
     for throttle in throttles {
@@ -183,44 +174,28 @@ fn facts(details: &Details) -> Vec<(&'static str, String)> {
     let count = |count: u64| Some(grouped(count));
     // Hidden when zero, which they are for most queues.
     let some = |count: u64| (count > 0).then(|| grouped(count));
-    let duration = |ms: u64| Some(durations::exact(ms));
     let list = [
         ("queue", Some(details.name.clone())),
         ("id", Some(details.id.clone())),
-        ("dead letters go to", details.dead_letter_queue.clone()),
+        ("dead-letter queue", details.dead_letter_queue.clone()),
         ("dead letters of", details.parent.clone()),
         ("waiting", count(counts.depth)),
         ("  ready", count(counts.ready)),
         ("  delayed", count(counts.delayed)),
         ("  throttled", some(counts.throttled)),
-        ("  behind their group", count(counts.behind)),
+        ("  waiting for order", count(counts.behind + counts.stopped)),
+        ("    after parked", some(counts.stopped)),
         ("  parked", some(counts.unclassified)),
-        ("  behind a parked one", some(counts.stopped)),
         (
             "  oldest parked",
             counts.oldest_unclassified_at_ms.map(timestamps::utc),
         ),
-        ("leased", count(counts.in_flight)),
+        ("in flight", count(counts.in_flight)),
         ("bytes", count(counts.bytes)),
         ("consumers", count(counts.active_consumers.into())),
         ("remembered keys", count(counts.remembered_keys)),
-        ("visibility timeout", duration(config.visibility_timeout_ms)),
-        ("ordering", ordering(&config.ordering)),
-        ("dedup key", config.dedup_key.as_deref().map(key)),
-        ("dedup window", duration(config.dedup_window_ms)),
-        (
-            "max attempts",
-            match config.retry.max_attempts {
-                u32::MAX => Some("unlimited".to_owned()),
-                attempts => count(attempts.into()),
-            },
-        ),
-        ("backoff", Some(backoff(&config.retry))),
-        ("durability", Some(config.delivery_durability.to_string())),
-        ("reclaim grace", duration(config.reclaim_grace_ms)),
         ("on_enqueue", config.on_enqueue.as_ref().map(script)),
         ("on_failure", config.on_failure.as_ref().map(script)),
-        ("when on_enqueue fails", script_failure(config)),
         ("broker low on", low_on(details)),
     ];
     let known = |(label, value): (&'static str, Option<String>)| Some((label, value?));
@@ -231,37 +206,6 @@ fn facts(details: &Details) -> Vec<(&'static str, String)> {
 fn low_on(details: &Details) -> Option<String> {
     let names = health::alarms(&details.alarms);
     (!names.is_empty()).then(|| format!("{names}: AMQP and FireMQ publishers are blocked"))
-}
-
-fn ordering(ordering: &Ordering) -> Option<String> {
-    let Some(key) = ordering.key.as_deref().map(key) else {
-        return Some(ordering.by.to_string());
-    };
-    let missing = ordering.missing.as_ref()?;
-    Some(format!("by {key}, messages without it: {missing}"))
-}
-
-/// Formats a key in the syntax of `queue create`.
-fn key(parts: &[KeyPart]) -> String {
-    let part = |KeyPart { kind, name }: &KeyPart| {
-        let kind = if *kind == KeyKind::AllHeaders {
-            "headers".to_owned()
-        } else {
-            kind.to_string().replace('_', "-")
-        };
-        let colon = if name.is_empty() { "" } else { ":" };
-        format!("{kind}{colon}{}", printable(name.as_bytes()))
-    };
-    parts.iter().map(part).collect::<Vec<_>>().join(",")
-}
-
-fn backoff(retry: &Retry) -> String {
-    let [initial, max] = [retry.initial_ms, retry.max_ms].map(durations::exact);
-    match &retry.backoff {
-        Backoff::Fixed => format!("fixed, {initial}"),
-        Backoff::Exponential => format!("exponential, {initial} to {max}"),
-        other @ (Backoff::None | Backoff::Other(_)) => other.to_string(),
-    }
 }
 
 #[cfg(test)]
@@ -283,8 +227,6 @@ mod tests {
             "config": {
                 "on_enqueue": {"bytes": 1_234, "sha256": "0123456789abcdef", "text": "x = 1\n"},
                 "on_failure": null,
-                "script_failure": "park",
-                "park_dead_letter_after": 3,
             },
             "alarms": ["memory", "disk"],
         });
@@ -295,10 +237,6 @@ mod tests {
                 ("  parked", "2".to_owned()),
                 ("  oldest parked", "1970-01-01 00:00:00.001 UTC".to_owned()),
                 ("on_enqueue", "1,234 bytes, sha256 0123456789ab".to_owned()),
-                (
-                    "when on_enqueue fails",
-                    "park, dead letter after 3 failed tries".to_owned()
-                ),
                 (
                     "broker low on",
                     "memory and disk: AMQP and FireMQ publishers are blocked".to_owned()
@@ -314,37 +252,6 @@ mod tests {
         assert_eq!(
             texts,
             [("on_enqueue", Some("x = 1\n")), ("on_failure", None)]
-        );
-    }
-
-    #[test]
-    fn policies_are_shown_as_they_are_typed() {
-        let details = json!({
-            "name": "q",
-            "config": {
-                "visibility_timeout_ms": 90_000,
-                "ordering": {
-                    "by": "key",
-                    "key": [{"kind": "header", "name": "a"}, {"kind": "fairness_key", "name": ""}],
-                    "missing": "reject",
-                },
-                "dedup_key": [{"kind": "all_headers", "name": ""}],
-                "retry": {"backoff": "exponential", "initial_ms": 1_000, "max_ms": 60_000},
-            },
-        });
-        let details: Details = decode(&details).unwrap();
-        assert_eq!(
-            changed_facts(&details),
-            [
-                ("queue", "q".to_owned()),
-                ("visibility timeout", "1m30s".to_owned()),
-                (
-                    "ordering",
-                    "by header:a,fairness-key, messages without it: reject".to_owned()
-                ),
-                ("dedup key", "headers".to_owned()),
-                ("backoff", "exponential, 1s to 1m".to_owned()),
-            ]
         );
     }
 }

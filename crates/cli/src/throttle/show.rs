@@ -1,4 +1,4 @@
-//! `tanda throttle stats`.
+//! `tanda throttle show`.
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -16,17 +16,17 @@ use crate::{
 };
 
 #[derive(Args, Debug)]
-pub(crate) struct StatsArgs {
-    /// Throttle name, as declared by consumers
+pub(crate) struct ShowArgs {
+    /// Throttle name, as `tanda throttle list` shows it
     name: String,
-    /// Number of buckets to show, those with the most waiting messages first
+    /// Number of buckets to show, those with the most throttled messages first
     #[arg(long, value_name = "N", default_value_t = 10)]
     top: u32,
     #[command(flatten)]
     target: TargetArgs,
 }
 
-pub(super) async fn run(args: StatsArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
     let name = args.name;
     let target = args.target.or(before);
     let admin = target.connect().await?.admin();
@@ -87,7 +87,7 @@ fn facts(stats: &ThrottleStats) -> Vec<(&'static str, String)> {
         ("queues", queues.collect::<Vec<_>>().join(", ")),
         ("buckets in use", grouped(stats.active_buckets)),
         ("buckets at the limit", grouped(stats.buckets_at_limit)),
-        ("messages waiting", grouped(stats.waiting)),
+        ("throttled", grouped(stats.waiting)),
     ]);
     facts
 }
@@ -102,7 +102,7 @@ fn buckets(stats: &ThrottleStats, now_ms: u64) -> Table {
         format!("IN {window}")
     });
     let windows: Vec<String> = windows.collect();
-    let mut numbers = vec!["WAITING"];
+    let mut numbers = vec!["THROTTLED"];
     numbers.extend(windows.iter().map(String::as_str));
     let mut table = Table::new(&["BUCKET", "CAPACITY"], &numbers);
     for bucket in &stats.buckets {
@@ -173,9 +173,9 @@ mod tests {
         assert!(facts.contains(&("messages without it", "share one bucket".to_owned())));
         assert_eq!(
             buckets(&stats, 1_000).lines().join("\n"),
-            "BUCKET                      CAPACITY   WAITING    IN 1s     IN 1m\n\
-             acme \"\"                     in 350 ms    1,230  100/100  400/1,000\n\
-             (messages without the key)  now              4  100/100  400/1,000"
+            "BUCKET                      CAPACITY   THROTTLED    IN 1s     IN 1m\n\
+             acme \"\"                     in 350 ms      1,230  100/100  400/1,000\n\
+             (messages without the key)  now                4  100/100  400/1,000"
                 .replace("    IN 1s     IN 1m", "    IN 1s      IN 1m")
         );
     }

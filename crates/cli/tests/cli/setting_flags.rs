@@ -1,0 +1,149 @@
+//! Queue settings as flags, over HTTP and over Fila.
+
+use std::io::Write;
+
+use serde_json::json;
+use tanda_test_support::TempDir;
+
+use super::{
+    broker::{Broker, run},
+    other_broker::serve,
+};
+
+#[test]
+fn each_value_is_shown_with_its_source() {
+    let broker = Broker::start();
+    broker.ok("vhost create shop");
+    let ok = |line: &str| broker.ok(&format!("{line} --vhost shop"));
+    ok("queue create q --message-ttl 1h --max-length 9 --expires 1d --throttle api=5/1s");
+    ok("queue update q --unset expires --max-length-bytes 1KiB");
+    ok("policy create p ^q$ --apply-to fila_queues --message-ttl 5m");
+    ok("policy create cap ^q$ --operator --max-length 3");
+    let text = ok("queue show q")
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    for row in [
+        "queue-type fila",
+        "message-ttl 5m policy p (queue: 1h)",
+        "max-length 3 operator policy cap",
+        "max-length-bytes 1,024 queue",
+        "max-attempts 3 default",
+    ] {
+        assert!(text.contains(row), "{row}: {text}");
+    }
+    let expires = &broker.json("queue show q --vhost shop")["settings"]["expires"];
+    assert_eq!(
+        *expires,
+        json!({"value": null, "source": "default", "pending": false})
+    );
+    assert!(ok("throttle list").contains("5 in 1s"));
+    assert_eq!(broker.json("throttle list --vhost /"), json!([]));
+    for line in [
+        "throttle list",
+        "queue create q",
+        "queue update q --max-attempts 1",
+        "config unset a",
+    ] {
+        assert_eq!(
+            broker.run(&format!("{line} --vhost none")).code,
+            3,
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn a_command_warns_if_the_queue_will_discard_messages() {
+    let broker = Broker::start();
+    let discards = "discards a message after 2 failed attempts";
+    for (line, warning) in [
+        ("queue create a --type classic --max-attempts 2", discards),
+        ("queue declare b --arg x-max-attempts=2", discards),
+        ("queue create q --max-attempts 2", ""),
+        ("queue update a --dead-letter-queue typo", "does not exist"),
+        ("send q 1 2 3", ""),
+        ("queue update q --message-ttl 1d", ""),
+        ("queue update q --ordering queue", "pending"),
+        ("queue update q --dead-letter-queue false", discards),
+        ("queue update q --max-attempts unlimited", ""),
+        (
+            "queue update q --message-ttl 1h",
+            "up to 3 messages older than 1h",
+        ),
+        (
+            "queue update q --max-length 1",
+            "2 messages over max-length",
+        ),
+        ("policy set p ^q$ --max-attempts 2", discards),
+    ] {
+        let ran = broker.run(line);
+        assert_eq!(
+            (ran.code, ran.err.is_empty()),
+            (0, warning.is_empty()),
+            "{line}: {ran:?}"
+        );
+        assert!(ran.err.contains(warning), "{line}: {ran:?}");
+    }
+}
+
+#[test]
+fn released_flags_have_the_same_effect_over_fila() {
+    let (broker, directory) = (Broker::start(), TempDir::new());
+    directory.write("a", "function on_enqueue() end function on_failure() end");
+    let tanda = |http: &str, line: &str| {
+        let mut command = broker.command(line);
+        if http != broker.http {
+            command.args(["--api-key-file", "/dev/stdin"]);
+        }
+        command
+            .env("TANDA_HTTP", http)
+            .current_dir(directory.path());
+        run(command, b"a-key-that-can-be-read-only-once")
+    };
+    let configs = |http: &str, name: &str| {
+        [
+            "create NAME --visibility-timeout 7s --ordering-key header:a,fairness-key \
+             --missing-ordering-key unordered --dedup-key headers --dedup-window 1h \
+             --max-attempts 7 --backoff fixed --backoff-initial 2s --backoff-max 9s \
+             --durability fast --reclaim-grace 0 --on-enqueue a --script-failure park \
+             --park-dead-letter-after 4",
+            "create NAME --if-absent",
+            "update NAME --backoff-initial 5m --backoff-max 1m",
+            "update NAME --max-attempts 0 --visibility-timeout 0s --remove-on-enqueue \
+             --on-failure a --unset backoff --durability committed --reclaim-grace 3s",
+        ]
+        .map(|line| {
+            let ran = tanda(http, &format!("queue {}", line.replace("NAME", name)));
+            assert_eq!(ran.code, 0, "{name}: {line}: {ran:?}");
+            broker.json(&format!("queue show {name}"))["config"].take()
+        })
+    };
+    let expected = configs(&broker.http, "http");
+    for (name, response, advice) in [
+        (
+            "old",
+            "404 No\r\n\r\n{\"error\":{\"code\":\"not_found\"}}",
+            "0.1.2",
+        ),
+        (
+            "mixed",
+            "409 No\r\n\r\n{\"error\":{\"code\":\"needs_finalize\"}}",
+            "finalize",
+        ),
+        (
+            "open",
+            "401 No\r\n\r\n{\"error\":{\"code\":\"unauthorized\"}}",
+            "API key",
+        ),
+        ("proxy", "403 No\r\n\r\n<html>", "--url"),
+        ("down", "", "cannot reach"),
+    ] {
+        let response = format!("HTTP/1.1 {response}");
+        let http = serve(move |mut client, _| client.write_all(response.as_bytes()));
+        assert_eq!(configs(&http, name), expected, "{name}");
+        let ran = tanda(&http, "queue create new --message-ttl 1s");
+        assert!(ran.code == 1 && ran.err.contains(advice), "{name}: {ran:?}");
+    }
+    assert_eq!(broker.run("queue show new").code, 3);
+}
