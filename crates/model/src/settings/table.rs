@@ -35,7 +35,7 @@ pub struct Spec {
     /// An automatic dead-letter queue takes its default from its source queue.
     pub is_inherited: bool,
     /// Release 0.1.1 reads the argument, so its queue records can hold the setting.
-    pub(crate) is_legacy_argument: bool,
+    pub is_legacy_argument: bool,
 }
 
 /// The value of a setting that neither the queue nor a policy sets.

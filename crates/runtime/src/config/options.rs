@@ -362,10 +362,10 @@ options! {
     /// Heartbeat interval for AMQP and FireMQ, unless the client requests another. 0s disables
     /// heartbeats.
     limits_heartbeat: Duration = "limits.heartbeat", "60s", "0s" ..= "10h";
-    /// Maximum unacknowledged deliveries per AMQP channel; it also bounds consumers without a
+    /// Maximum messages in flight per AMQP channel; it also bounds consumers without a
     /// prefetch limit.
     limits_unacked_max: u32 = "limits.unacked_max", "1000000", "1" ..= "16000000";
-    /// How long an AMQP delivery may stay unacknowledged before it is requeued and its channel
+    /// How long an AMQP delivery may stay in flight before it is requeued and its channel
     /// closed. 0s disables the timeout.
     limits_ack_timeout: Duration = "limits.ack_timeout", "30m", "0s" ..= "365d";
 

@@ -71,11 +71,15 @@ impl QueueExport<'_> {
         }
         let declared = self.declare(&args).or_else(|| {
             // Earlier releases stored arguments that they ignored without checking them.
-            args.retain(|key, _| {
+            let ignored = |key: &str| {
                 Setting::from_argument(key.as_bytes())
-                    .is_none_or(|it| it == Setting::QueueType || own.values.has(it))
-            });
-            self.declare(&args)
+                    .filter(|it| *it != Setting::QueueType && !own.values.has(*it))
+            };
+            // A redeclaration may have to repeat those that 0.1.1 exported and knew.
+            args.retain(|key, _| ignored(key).is_none_or(|it| it.spec().is_legacy_argument));
+            let mut valid = args.clone();
+            valid.retain(|key, _| ignored(key).is_none());
+            self.declare(&valid)
         });
         // As in the field `fila`, the importing broker's configuration changes nothing.
         let is_configured = |it: Setting| {

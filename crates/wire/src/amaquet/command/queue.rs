@@ -19,7 +19,7 @@ commands! {
     QueueCreate<'a> = "queue.create", Admin(queue) {
         /// The queue.
         must queue: QueueName<'a>,
-        /// How long a popped message is leased, in milliseconds.
+        /// The lease of a popped message, in milliseconds.
         may visibility_timeout_ms: u64,
         /// Attempts before a message is dead-lettered; 0 = unlimited.
         may max_attempts: U32,
@@ -71,7 +71,7 @@ commands! {
         messages: Messages,
     }
 
-    /// Acknowledges leased messages.
+    /// Acknowledges messages in flight.
     QueueAck<'a> = "queue.ack", Read(queue) {
         /// The queue.
         must queue: QueueName<'a>,
@@ -82,7 +82,7 @@ commands! {
         results: Object,
     }
 
-    /// Marks leased messages as failed.
+    /// Marks messages in flight as failed.
     QueueNack<'a> = "queue.nack", Read(queue) {
         /// The queue.
         must queue: QueueName<'a>,
@@ -115,9 +115,9 @@ commands! {
         /// The queue.
         must queue: QueueName<'a>,
     } -> {
-        /// Messages that are not leased, whether ready or waiting.
+        /// Messages that are not in flight, whether ready or waiting.
         depth: U64,
-        /// Leased messages.
+        /// Messages in flight.
         in_flight: U64,
         /// Delayed messages.
         delayed: U64,
@@ -130,7 +130,7 @@ commands! {
         /// Fairness keys with messages.
         fairness_keys: U64,
         /// The age of the oldest ready message, in milliseconds; `null` if there is none. Excludes
-        /// messages that are leased, delayed, or waiting for a script or their ordering group.
+        /// messages that are in flight, delayed, or waiting for a script or their ordering group.
         oldest_message_age_ms: U64,
     }
 
