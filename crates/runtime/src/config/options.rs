@@ -365,8 +365,8 @@ options! {
     /// Maximum messages in flight per AMQP channel; it also bounds consumers without a
     /// prefetch limit.
     limits_unacked_max: u32 = "limits.unacked_max", "1000000", "1" ..= "16000000";
-    /// How long an AMQP delivery may stay in flight before it is requeued and its channel
-    /// closed. 0s disables the timeout.
+    /// How long an AMQP delivery may stay in flight before it is requeued and its consumer
+    /// cancelled. 0s disables the timeout.
     limits_ack_timeout: Duration = "limits.ack_timeout", "30m", "0s" ..= "365d";
 
     /// Maximum queues with their own series in `/metrics`: half the longest, half the busiest.
