@@ -133,7 +133,7 @@ def test_backups_and_salvage_keep_the_time(start_broker):
 
 
 def test_timestamps_follow_the_corrected_clock(start_broker, cleanup, monkeypatch):
-    monkeypatch.setattr("broker.LISTENERS", [it for it in LISTENERS if it != "--no-fila"])
+    monkeypatch.setattr("broker.Broker.listeners", [it for it in LISTENERS if it != "--no-fila"])
     broker = start_broker(NATIVE, "--fila=127.0.0.1:0")
     publish_timed(broker)
     correct_clock(broker)
