@@ -244,7 +244,18 @@ impl QueueDefinition {
     fn remember(&mut self, setting: Setting, old: SettingValue) {
         if !setting.is_script() && !self.has_had(setting, &old) {
             if self.replaced.0.len() >= REPLACED_MAX {
-                self.replaced.0.remove(REPLACED_MAX / 2);
+                // Each setting keeps a value, because a default depends on a former TTL.
+                let all = &self.replaced.0;
+                let is_repeated = |at: &usize| {
+                    all.iter()
+                        .filter(|it| all.get(*at).is_some_and(|own| own.0 == it.0))
+                        .count()
+                        > 1
+                };
+                let at = (REPLACED_MAX / 2..all.len())
+                    .chain(0..REPLACED_MAX / 2)
+                    .find(is_repeated);
+                self.replaced.0.remove(at.unwrap_or(REPLACED_MAX / 2));
             }
             self.replaced.0.push((setting, old));
         }

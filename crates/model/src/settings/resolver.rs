@@ -85,6 +85,17 @@ impl<'a> Resolver<'a> {
     /// Where the effective value comes from.
     pub fn source(&self, setting: Setting) -> Source {
         let queue = self.queue;
+        // A policy's delay can turn the queue's backoff on, and move its other delay.
+        if RETRY.contains(&setting)
+            && !self.policy_wins(setting)
+            && queue
+                .values
+                .get(setting)
+                .is_some_and(|own| self.get(setting).as_ref() != Some(own))
+            && let Some(cause) = RETRY.into_iter().find(|it| self.policy_wins(*it))
+        {
+            return self.source(cause);
+        }
         if let Some(policy) = self.policy.filter(|_| self.policy_wins(setting)) {
             let is_operator = policy.of_operator.contains(&setting);
             return if is_operator {
@@ -265,7 +276,14 @@ impl<'a> Resolver<'a> {
                     DeadLetterExchange,
                     DeadLetterQueue,
                 ];
-                choose(is_limited || others.into_iter().any(has), "all", "failure")
+                // Some messages keep the expiry time that a removed TTL gave them.
+                let had_ttl =
+                    self.queue.replaced.has(MessageTtl) || self.queue.replaced.has(TtlHeader);
+                choose(
+                    is_limited || had_ttl || others.into_iter().any(has),
+                    "all",
+                    "failure",
+                )
             }
             _ => return None,
         })

@@ -143,3 +143,61 @@ fn cluster_version_1_takes_only_what_every_node_can_store() {
         assert!(error.contains("cluster finalize"), "{error}");
     }
 }
+
+#[test]
+fn a_message_that_expires_by_a_removed_ttl_is_still_dead_lettered() {
+    for (name, value) in [("message-ttl", "100"), ("ttl-header", "t")] {
+        for other_updates in [0, 40] {
+            let mut b = scripted();
+            let update = |b: &mut Broker, from| {
+                for ms in from..from + other_updates {
+                    b.change("jobs", &format!("dedup-window={ms}")).unwrap();
+                }
+            };
+            b.h.create_plain("jobs");
+            update(&mut b, 1);
+            b.change("jobs", &format!("{name}={value}")).unwrap();
+            b.offer(job("a").header("t", "100").delay(50));
+            b.change("jobs", &format!("{name}=null")).unwrap();
+            update(&mut b, 100);
+            b.restart(0);
+            b.advance(1_000);
+            assert_eq!(b.take_all("jobs.dlq"), "a", "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_retry_setting_that_a_policys_other_key_changes_has_the_policy_as_its_source() {
+    for (own, policy, setting, expected) in [
+        (
+            "retry-backoff=none",
+            "retry-initial-ms=5",
+            Setting::RetryBackoff,
+            Source::Policy,
+        ),
+        (
+            "retry-backoff=fixed",
+            "retry-initial-ms=5",
+            Setting::RetryBackoff,
+            Source::Queue,
+        ),
+        (
+            "retry-initial-ms=9",
+            "retry-max-ms=5",
+            Setting::RetryInitial,
+            Source::Policy,
+        ),
+        (
+            "retry-max-ms=2000",
+            "retry-initial-ms=3000",
+            Setting::RetryMax,
+            Source::Policy,
+        ),
+    ] {
+        let mut b = scripted();
+        b.define_queue("jobs", own).unwrap();
+        b.apply_policy(FILA, "", policy).unwrap();
+        assert_eq!(number(&mut b, "jobs", setting).1, expected, "{own}");
+    }
+}
