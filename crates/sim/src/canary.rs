@@ -103,9 +103,21 @@ canaries! {
     RepeatedRelay,
     /// A data group confirms relayed dead letters without storing them.
     LostRelay,
+    /// An update is confirmed without the last of its changes.
+    ForgottenSettings,
+    /// A failed delivery of the settings workload is acknowledged instead.
+    DiscardedFailures,
 }
 
 impl Canary {
+    /// Whether a run with this canary may draw settings.
+    pub(crate) const fn draws_settings(self) -> bool {
+        matches!(
+            self,
+            Self::None | Self::ForgottenSettings | Self::DiscardedFailures
+        )
+    }
+
     /// The name on the command line, such as `sync-lies`.
     #[must_use]
     pub fn name(self) -> String {

@@ -42,6 +42,7 @@ skippable! {
     DAMAGE_IS_TOLD "damage_is_told" (60, 45) (0, 0);
     DEDUP "dedup" (700, 30) (1800, 45);
     DEDUP_WINDOW "dedup: end of the window" (0, 0) (1, 30);
+    DISCARDS "discards" (1000, 35) (1000, 35);
     FAIR_IN_WINDOWS "fair_in_windows" (9, 15) (10, 15);
     GROUP_ORDER "one_per_group: order" (3000, 10) (5000, 10);
     HANDOVER "handover" (0, 0) (2000, 15);
@@ -49,6 +50,8 @@ skippable! {
     NOTHING_LOST "nothing_lost" (1300, 35) (2300, 35);
     ONE_MOMENT "one_moment" (35, 35) (30, 25);
     REPLAY_SAME "replay_same" (50, 15) (0, 0);
+    SETTINGS_ACCEPTED "settings_last: accepted changes" (100, 60) (100, 60);
+    SETTINGS_LAST "settings_last" (1000, 60) (1000, 50);
     STATISTICS "statistics" (50, 45) (45, 45);
     AMQP_ALL_OR_NOTHING "amqp/all_or_nothing" (1, 100) (1, 10);
     AMQP_COUNTS "amqp/counts" (9, 15) (4, 4);

@@ -27,6 +27,7 @@ mod history;
 mod host;
 mod invariants;
 mod random;
+mod settings;
 mod trace;
 mod world;
 
@@ -52,6 +53,9 @@ pub struct Options {
     pub is_cluster: bool,
     /// The data groups per node of a cluster; `None` lets the seed choose.
     pub shards: Option<u8>,
+    /// Draws the creators of queues, and adds the settings workload. Regression seeds and most
+    /// canaries run without both, so that a new setting does not change their events.
+    pub draws_settings: bool,
 }
 
 impl Default for Options {
@@ -62,6 +66,7 @@ impl Default for Options {
             keeps_log: false,
             is_cluster: false,
             shards: None,
+            draws_settings: true,
         }
     }
 }

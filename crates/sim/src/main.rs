@@ -17,6 +17,7 @@ usage: tanda-sim [OPTIONS]
   --seed N       runs one seed
   --seconds N    starts no further seed after this time
   --steps N      steps of the phase with faults (default 6000, or 4000 for clusters)
+  --plain        leaves out the settings workload, and has each protocol create its own queues
   --log          prints every event of a seed that fails
   --canary NAME  builds one of these bugs in, to see it found:";
 
@@ -104,7 +105,8 @@ impl Summary {
         } else {
             Options::default()
         };
-        let is_usual = options.steps >= usual.steps && options.shards != Some(0);
+        let is_usual =
+            options.steps >= usual.steps && options.shards != Some(0) && options.draws_settings;
         let is_judged = is_usual && self.passed >= COVERAGE_SEEDS_MIN;
         let shortfalls = if is_judged {
             self.coverage.shortfalls()
@@ -150,6 +152,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             "--steps" => steps = Some(arguments.next()?.parse().ok()?),
             "--cluster" => parsed.options.is_cluster = true,
             "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
+            "--plain" => parsed.options.draws_settings = false,
             "--log" => parsed.options.keeps_log = true,
             "--canary" => {
                 let name = arguments.next()?;

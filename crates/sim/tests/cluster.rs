@@ -18,6 +18,8 @@ const FOUND_WITH_GROUPS: &[u64] = &[2109, 3553, 5675, 6055, 7736, 702_145];
 fn passes(seed: u64, shards: Option<u8>) -> Report {
     let options = Options {
         shards,
+        // A new queue setting must not change the events of the regression seeds.
+        draws_settings: seed < SEEDS,
         ..Options::for_cluster()
     };
     run(seed, &options).unwrap_or_else(|failure| panic!("{failure}"))
@@ -65,6 +67,7 @@ const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::AbruptDrain, 31, &["a drain fails no request"]),
     (Canary::AlteredRecords, 10, &["replicas are equal at equal index"]),
     (Canary::BackupGaps, 23, &["a backup is one moment"]),
+    (Canary::DiscardedFailures, 0, &["only a setting discards a message"]),
     (Canary::DoubleItems, 34, &["Amaquet"]),
     (Canary::DoubleRequeues, 26, &["one AMQP message, one place"]),
     (Canary::DrainedEarly, 10, &["a slow reader costs bounded memory"]),
@@ -79,6 +82,7 @@ const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::ForgottenMessages, 10, LOST),
     (Canary::ForgottenPurges, 3, &["a purge is exact"]),
     (Canary::ForgottenRevocations, 15, &["keys decide who does what"]),
+    (Canary::ForgottenSettings, 0, &["confirmed settings last"]),
     (Canary::ForgottenThrottles, 14, &["throttles hold in every window"]),
     (Canary::FreedSegment, 19, &["the broker recovers"]),
     (Canary::FreshFire, 0, &["redelivered is never missing"]),

@@ -7,9 +7,22 @@ const SEEDS: u64 = 90;
 /// Few seeds overflow the buffer of an Amaquet subscription.
 const DROPS_EVENTS: u64 = 119;
 
-#[expect(clippy::panic, reason = "a failure's own text begins with the seed")]
 fn passes(seed: u64) -> Report {
-    match run(seed, &Options::default()) {
+    passes_with(seed, &Options::default())
+}
+
+/// Runs a seed that was chosen for its events, which a new queue setting must not change.
+fn passes_plain(seed: u64) -> Report {
+    let options = Options {
+        draws_settings: false,
+        ..Options::default()
+    };
+    passes_with(seed, &options)
+}
+
+#[expect(clippy::panic, reason = "a failure's own text begins with the seed")]
+fn passes_with(seed: u64, options: &Options) -> Report {
+    match run(seed, options) {
         Ok(report) => report,
         Err(failure) => panic!("{failure}"),
     }
@@ -84,8 +97,7 @@ fn the_fixed_seeds_hold_every_invariant() {
     let mut amaquet = AmaquetCounts::default();
     let (mut starts, mut backups, mut pages) = (0, 0, [0; 4]);
     let (mut blocks, mut coverage) = (0, Coverage::default());
-    for seed in (0..SEEDS).chain([DROPS_EVENTS]) {
-        let report = passes(seed);
+    for report in (0..SEEDS).map(passes).chain([passes_plain(DROPS_EVENTS)]) {
         let counts = report.counts;
         starts += report.starts;
         backups += report.backups;
@@ -174,7 +186,7 @@ const FOUND: &[u64] = &[
 #[test]
 fn regression_seeds_pass() {
     for seed in FOUND {
-        passes(*seed);
+        passes_plain(*seed);
     }
 }
 
@@ -208,6 +220,7 @@ const AMAQUET: &str = "Amaquet's keys, queues and topics are as answered";
 #[rustfmt::skip]
 const CANARIES: &[(Canary, u64, Expected)] = &[
     (Canary::BackupGaps, 20, Expected::Any("a backup is one moment")),
+    (Canary::DiscardedFailures, 40, Expected::First("only a setting discards a message")),
     (Canary::DoubleItems, 60, Expected::First(AMAQUET)),
     (Canary::DoubleRequeues, 40, Expected::FirstAmqp(&["one AMQP message, one place"])),
     (Canary::DrainedEarly, 20, Expected::Any("a slow reader costs bounded memory")),
@@ -220,6 +233,7 @@ const CANARIES: &[(Canary, u64, Expected)] = &[
     (Canary::ForgottenMessages, 20, Expected::AtLeast(1)),
     (Canary::ForgottenPurges, 20, Expected::Any("a purge is exact")),
     (Canary::ForgottenRevocations, 20, Expected::Any("keys decide who does what")),
+    (Canary::ForgottenSettings, 40, Expected::Any("confirmed settings last")),
     (Canary::ForgottenThrottles, 20, Expected::Any("throttles hold in every window")),
     (Canary::FreedSegment, 20, Expected::Any("the broker recovers")),
     (Canary::FreshFire, 40, Expected::First("redelivered is never missing")),
@@ -272,5 +286,5 @@ fn every_canary_is_found() {
 /// In this seed, the reply to an owner's bind arrives after another client saw the queue expire.
 #[test]
 fn a_late_reply_to_an_exclusive_queues_owner_is_accepted() {
-    assert!(passes(4604).amqp.vanished > 0);
+    assert!(passes_plain(4604).amqp.vanished > 0);
 }

@@ -10,6 +10,7 @@ mod consumer;
 mod key_admin;
 mod peer;
 mod producer;
+mod settings;
 mod settle;
 
 use tanda_engine::Millis;
@@ -28,6 +29,7 @@ pub(crate) use amqp::{AmqpClient, ConsumerBehavior, Job};
 pub(crate) use consumer::{Behavior, Consumer};
 pub(crate) use peer::{Hello, Incoming, Peer};
 pub(crate) use producer::Producer;
+pub(crate) use settings::SettingsClient;
 
 /// The context in which a client acts.
 pub(crate) struct Cx<'a> {

@@ -12,6 +12,7 @@ mod order;
 mod placements;
 mod purge;
 mod queue;
+pub(crate) mod settings;
 mod settled;
 
 use std::collections::BTreeMap;

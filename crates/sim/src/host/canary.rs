@@ -3,7 +3,7 @@
 use tanda_engine::{
     AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, CallProbe, ConnId, DeliveryItem, Event, Form,
     GroupRequest, KvInput, KvOp, KvWrite, MessageId, Millis, PublishResult, QueueEvent,
-    QueueRequest, ReplyTo, Request, Settlement, SubRequest,
+    QueueRequest, ReplyTo, Request, SettleQueue, Settlement, SubRequest, manage,
 };
 use tanda_node::Node;
 use tanda_wal::Disk;
@@ -242,6 +242,7 @@ pub(super) fn taken_back(canary: Canary, conn: u64, event: &Event) -> Option<Req
 
 /// Applies the canaries that modify requests.
 pub(super) fn strip(canary: Canary, request: &mut Request) {
+    strip_settings(canary, request);
     if canary == Canary::LostDeadLetters
         && let Request::Queue(_, QueueRequest::Settle(batch)) = request
     {
@@ -294,5 +295,28 @@ pub(super) fn strip(canary: Canary, request: &mut Request) {
         && let Request::Sub(_, SubRequest::Subscribe(spec)) = request
     {
         spec.throttles.clear();
+    }
+}
+
+fn strip_settings(canary: Canary, request: &mut Request) {
+    if canary == Canary::ForgottenSettings
+        && let Request::Admin {
+            request: AdminRequest::Manage(request),
+            ..
+        } = request
+        && let manage::Request::ChangeSettings(update) = &mut **request
+    {
+        update.changes.0.pop();
+    }
+    if canary == Canary::DiscardedFailures
+        && let Request::Queue(_, QueueRequest::Settle(batch)) = request
+    {
+        for item in &mut batch.items {
+            if let (SettleQueue::Held { .. }, Settlement::Fail { .. }) =
+                (item.queue, item.settlement)
+            {
+                item.settlement = Settlement::Ack;
+            }
+        }
     }
 }

@@ -15,6 +15,7 @@ mod groups;
 mod hosts;
 mod http;
 mod keys;
+mod local;
 mod member;
 mod process;
 pub(crate) mod quotas;
@@ -122,6 +123,8 @@ pub(crate) struct Host {
     http: HttpApi,
     /// The replies to the cluster's operator.
     pub(crate) operator_mail: Vec<Event>,
+    /// The unread events of each open connection without a session.
+    pub(crate) local_mail: BTreeMap<u64, Vec<Event>>,
     pub(crate) quotas: quotas::Quotas,
     scripts: Scripts,
     backup: Backup,
@@ -175,6 +178,7 @@ impl Host {
             served_term: 0,
             wakes_at: Millis(0),
             operator_mail: Vec::new(),
+            local_mail: BTreeMap::new(),
             read_cache: ReadCache::default(),
             blocks: 0,
             passes: Some(0),
@@ -260,6 +264,7 @@ impl Host {
         self.work = DiskWork::default();
         self.released.clear();
         self.lose_http();
+        self.local_mail.clear();
         self.scripts.lose();
         self.lose_backup();
         self.channel.clear();

@@ -189,6 +189,8 @@ impl Host {
             {
                 self.hold_reply = Some(event);
             }
+        } else if let Some(mail) = self.local_mail.get_mut(&conn.0) {
+            mail.push(event);
         } else if let Some(conn) = self.conns.get_mut(&conn.0) {
             conn.mail.push_back(event);
         }

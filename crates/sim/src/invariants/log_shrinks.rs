@@ -30,6 +30,8 @@ pub(crate) struct Fixed<'a> {
     pub(crate) log: &'a tanda_wal::Config,
     pub(crate) queues: u64,
     pub(crate) keys: u64,
+    /// The arguments and replaced values that queues keep for redeclarations.
+    pub(crate) declared_bytes: u64,
 }
 
 pub(crate) fn when_empty(fixed: Fixed<'_>, stats: &NodeStats, files: &[(String, u64)]) -> Check {
@@ -41,8 +43,10 @@ pub(crate) fn when_empty(fixed: Fixed<'_>, stats: &NodeStats, files: &[(String, 
         format!("{} pages hold nothing", stats.pages)
     })?;
     let bytes = stats.snapshot.map_or(0, |snapshot| snapshot.bytes);
-    let bytes_max =
-        SNAPSHOT_BYTES_MAX + QUEUE_BYTES_MAX * fixed.queues + KEY_BYTES_MAX * fixed.keys;
+    let bytes_max = SNAPSHOT_BYTES_MAX
+        + QUEUE_BYTES_MAX * fixed.queues
+        + KEY_BYTES_MAX * fixed.keys
+        + fixed.declared_bytes;
     ensure(bytes <= bytes_max, NAME, || {
         format!("a snapshot of settings has {bytes} bytes, {bytes_max} at most")
     })?;

@@ -225,6 +225,23 @@ impl World {
 
     /// Sends an administrative request to the idle broker and waits for the reply.
     pub(super) fn admin_request(&mut self, request: AdminRequest) -> Result<AdminReply, Violation> {
+        self.admin_request_within(0, request)
+    }
+
+    /// The same for a request that may wait for a script or for the statuses of other nodes.
+    pub(super) fn slow_admin_request(
+        &mut self,
+        request: AdminRequest,
+    ) -> Result<AdminReply, Violation> {
+        self.admin_request_within(ANSWER_MS_MAX, request)
+    }
+
+    fn admin_request_within(
+        &mut self,
+        ms: u64,
+        request: AdminRequest,
+    ) -> Result<AdminReply, Violation> {
+        let until = self.now.after_ms(ms);
         drop(self.hosts.operated_mut().take_http_response());
         ensure(
             self.hosts.operated_mut().send_http(request),
@@ -232,6 +249,10 @@ impl World {
             || "an administrative request is already pending".to_owned(),
         )?;
         self.run_until_idle()?;
+        while self.now < until && self.hosts.operated().awaits_http_response() {
+            self.wait()?;
+            self.run_until_idle()?;
+        }
         match self.hosts.operated_mut().take_http_response() {
             Some(Answer::Said(reply)) => Ok(*reply),
             Some(Answer::Unknown) | None => Err(unexpected::of(

@@ -185,6 +185,7 @@ impl World {
         let disk = disk.crash();
         // Use a copy, because queues may expire while others are drained.
         self.empty_restored(&copy_of(&disk))?;
+        self.inspect_settings_on(&disk, self.backup_span.asked)?;
         let mut drain = Drain {
             history: &self.history,
             node: self.open_restored(&disk)?,

@@ -129,7 +129,8 @@ impl World {
             .history
             .queues
             .keys()
-            .chain(self.history.amqp.queues.keys());
+            .chain(self.history.amqp.queues.keys())
+            .chain(self.settings.queues());
         let names: Vec<_> = names.collect();
         self.cluster
             .operator

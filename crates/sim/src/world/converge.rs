@@ -84,7 +84,7 @@ impl World {
     }
 
     /// Waits until every host serves requests, and no node is drained.
-    fn converge(&mut self) -> Check {
+    pub(super) fn converge(&mut self) -> Check {
         // A leader sends no snapshot during a backup.
         self.drop_backup();
         for _ in 0..CONVERGE_MS_MAX / 200 {

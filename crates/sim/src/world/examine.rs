@@ -78,6 +78,7 @@ impl World {
         let again = self.locations_on(&first.kill(), &ids)?;
         replay_same::as_many(&locations, &again)?;
         self.compare_topology(&copy_of(&self.hosts.operated().disk))?;
+        self.inspect_settings_on(&self.hosts.operated().disk, self.history.ticks)?;
         self.empty_copies()
     }
 
@@ -149,7 +150,7 @@ impl World {
         self.ask(&mut node, ids)
     }
 
-    fn opened(&self, disk: &MemDisk) -> Result<Node<SimDisk>, Violation> {
+    pub(super) fn opened(&self, disk: &MemDisk) -> Result<Node<SimDisk>, Violation> {
         let opened = self.hosts.operated().open_copy(disk, self.now);
         opened.map_err(|error| Violation {
             invariant: recovers::NAME,
@@ -189,7 +190,7 @@ impl World {
 }
 
 /// Runs the node until it has answered `count` requests and is idle.
-fn answers(
+pub(super) fn answers(
     node: &mut Node<SimDisk>,
     now: Millis,
     count: usize,

@@ -1,5 +1,8 @@
 //! The healing phase of a run: faults stop, and all queues are counted and drained.
 
+use tanda_engine::manage::settings::ShowSettings;
+use tanda_engine::{AdminCall, VhostId};
+
 use crate::clients::{Behavior, Client, Consumer, Role};
 use crate::coverage::Skippable;
 use crate::failure::{Check, Violation, ensure};
@@ -26,6 +29,7 @@ impl World {
     pub(super) fn heal(&mut self) -> Check {
         self.trace.event(self.now, "heal", 0, &[]);
         self.end_faults()?;
+        self.disconnect_settings();
         for client in &mut self.clients {
             client.is_resting = true;
         }
@@ -56,6 +60,8 @@ impl World {
         self.drain()?;
         self.drain_amqp()?;
         self.drain_amaquet()?;
+        self.drain_settings()?;
+        self.clear_policies()?;
         for (queue, counted) in &counted {
             statistics::after_drain(&self.history, queue, *counted)?;
         }
@@ -229,6 +235,7 @@ impl World {
 
     /// Checks that the log frees its segments once the deduplication windows have passed.
     fn shrink(&mut self) -> Check {
+        let declared_bytes = self.declared_bytes()?;
         let windows = self
             .history
             .queues
@@ -250,12 +257,25 @@ impl World {
             (name, content.map_or(0, |content| content.len() as u64))
         });
         let fixed = Fixed {
+            declared_bytes,
             log: &host.config.log,
             queues: self.history.queues.len() as u64,
             keys: node.keys().len() as u64,
         };
         recovers::has_room(&node.stats())?;
         log_shrinks::when_empty(fixed, &node.stats(), &files.collect::<Vec<_>>())
+    }
+
+    /// See [`Fixed::declared_bytes`].
+    fn declared_bytes(&mut self) -> Result<u64, Violation> {
+        let (vhost, mut bytes) = (VhostId::DEFAULT, 0);
+        for name in self.history.queues.keys().cloned().collect::<Vec<_>>() {
+            let reply = self.admin_request(ShowSettings { vhost, name }.into_request())?;
+            if let Some(Ok(it)) = ShowSettings::from_reply(reply) {
+                bytes += it.definition.args.len() + it.definition.replaced.to_table("").len();
+            }
+        }
+        Ok(bytes as u64)
     }
 
     /// Takes a final snapshot, which holds only settings.

@@ -3,8 +3,8 @@
 use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
 use super::World;
+use super::topology::is_amqp_queue;
 use crate::failure::{Check, Violation};
-use crate::history::main_of;
 use crate::invariants::amqp::{lives, unexpected};
 
 impl World {
@@ -45,7 +45,7 @@ impl World {
         Ok(())
     }
 
-    /// Lists the queues that are not Fila queues.
+    /// Lists the queues of the AMQP workload.
     fn queues_of_amqp(&mut self) -> Result<Vec<String>, Violation> {
         let answer = self.admin_request(AdminRequest::ListQueues(VhostId::DEFAULT))?;
         let AdminReply::Queues(all) = answer else {
@@ -54,7 +54,6 @@ impl World {
             )));
         };
         let names = all.into_iter().map(|queue| queue.name);
-        let of_fila = |name: &String| self.history.queues.contains_key(main_of(name).0);
-        Ok(names.filter(|name| !of_fila(name)).collect())
+        Ok(names.filter(|name| is_amqp_queue(name)).collect())
     }
 }

@@ -24,6 +24,7 @@ mod replicas;
 mod restored;
 mod rounds;
 mod scripts;
+mod settings;
 mod step;
 mod tenants;
 mod topology;
@@ -51,6 +52,7 @@ pub(crate) use emptied::Emptied;
 pub(crate) use examine::Locations;
 use members::Effort;
 use participants::{clients, queues};
+use settings::SettingsWorkload;
 use step::{DRAWS_MAX, Step, Weights};
 
 /// The result of a successful run.
@@ -181,6 +183,7 @@ struct World {
     policies: policies::PolicyOperator,
     quotas: quotas::QuotaOperator,
     tenants: tenants::TenantOperator,
+    settings: SettingsWorkload,
     /// Whether this run takes backups.
     backups: bool,
     backups_done: u64,
@@ -245,6 +248,7 @@ impl World {
             policies: policies::PolicyOperator::new(seed, is_small),
             quotas: quotas::QuotaOperator::new(seed),
             tenants: tenants::TenantOperator::new(seed, is_small),
+            settings: SettingsWorkload::draw(seed, options, is_small),
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),
@@ -306,6 +310,7 @@ impl World {
     }
 
     fn run_faults(&mut self, steps: u64) -> Check {
+        self.provision()?;
         // A request takes more steps with data groups, so some of those runs have more per fault.
         let is_long = self.history.leaders.has_groups && self.placement.one_in(2);
         for _ in 0..steps {
@@ -337,6 +342,7 @@ impl World {
                 }
             }
             self.after_step()?;
+            self.step_settings()?;
         }
         Ok(())
     }

@@ -1,6 +1,9 @@
 //! Checks the exchanges, queues and bindings on a copy of the disk.
 
-use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, Millis, ReplyTo, Request, VhostId};
+use tanda_engine::manage::settings::ShowSettings;
+use tanda_engine::{
+    AdminCall, AdminReply, AdminRequest, ConnId, Event, Millis, ReplyTo, Request, VhostId,
+};
 use tanda_node::Node;
 use tanda_wal::mem_disk::MemDisk;
 
@@ -60,25 +63,30 @@ fn list(
     let AdminReply::Queues(all) = ask(AdminRequest::ListQueues(VhostId::DEFAULT))? else {
         return Ok(found);
     };
-    for queue in all {
-        let name = queue.name;
-        let inspected = ask(AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
-            name,
-        })?;
-        // Fila queues are checked elsewhere.
-        if let AdminReply::Inspected(Ok(it)) = inspected
-            && let Some(policy) = it.config.amqp
-        {
+    for name in all
+        .into_iter()
+        .map(|it| it.name)
+        .filter(|it| is_amqp_queue(it))
+    {
+        let request = ShowSettings {
+            vhost,
+            name: name.clone(),
+        };
+        if let Some(Ok(it)) = ShowSettings::from_reply(ask(request.into_request())?) {
             found
                 .queues
-                .push((it.name, policy.durable, policy.args.to_vec()));
+                .push((name, it.definition.durable, it.definition.args.to_vec()));
         }
     }
     Ok(found)
 }
 
-fn ask(
+/// Any workload's queues can have any type, so only the name shows the workload.
+pub(super) fn is_amqp_queue(name: &str) -> bool {
+    name.starts_with("amq") && !name.ends_with(".dlq")
+}
+
+pub(super) fn ask(
     node: &mut Node<SimDisk>,
     now: Millis,
     request: AdminRequest,

@@ -21,8 +21,20 @@ pub(crate) fn args_of_exchange(name: &str) -> Vec<u8> {
 }
 
 impl QueueDraw {
+    /// The arguments that the broker lists.
+    pub(crate) fn stored_args(&self) -> Vec<u8> {
+        if self.stores_no_args {
+            Vec::new()
+        } else {
+            self.args()
+        }
+    }
+
     /// The arguments of the queue's declaration.
     pub(crate) fn args(&self) -> Vec<u8> {
+        if let Some(values) = &self.declared {
+            return values.to_table("x-");
+        }
         let mut out = Vec::new();
         let mut writer = TableWriter::new(&mut out);
         let mut put = |key, value| {

@@ -1,5 +1,7 @@
 //! The AMQP topology of a run, generated from its seed.
 
+use tanda_engine::settings::Values;
+
 use crate::random::Random;
 
 /// The exchanges of every run with AMQP clients: name and kind.
@@ -99,6 +101,10 @@ pub(crate) struct QueueDraw {
     pub(crate) expires_ms: Option<u64>,
     /// The dead-letter queue is ephemeral, so dead letters may be lost.
     pub(crate) dead_may_go: bool,
+    /// The arguments, if the queue has another type or gets settings from a policy.
+    pub(crate) declared: Option<Values>,
+    /// The queue's creator is not a declaration, and does not count as one.
+    pub(crate) stores_no_args: bool,
 }
 
 impl QueueDraw {

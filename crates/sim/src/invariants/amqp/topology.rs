@@ -41,7 +41,7 @@ pub(crate) fn when_restored(before: &Amqp, after: &Amqp, found: &Found) -> Check
         } else if !queue.draw.is_temporary() {
             check(name, [queue.known.presence, now], same.is_some())?;
         }
-        let args = plain(&queue.draw.args());
+        let args = plain(&queue.draw.stored_args());
         let is_same = same.is_none_or(|(_, _, found)| plain(found) == args);
         ensure(is_same, NAME, || {
             format!("{:?} became {same:?}", queue.draw)
@@ -109,7 +109,7 @@ pub(crate) fn when_started(history: &Amqp, found: &Found) -> Check {
     for (name, queue) in &history.queues {
         let same = found.queues.iter().find(|(found, ..)| found == name);
         check(name, queue.known.presence, same.is_some())?;
-        let args = plain(&queue.draw.args());
+        let args = plain(&queue.draw.stored_args());
         let is_same = same.is_none_or(|(_, durable, found)| {
             (*durable, plain(found)) == (queue.draw.durable, args)
         });

@@ -248,6 +248,8 @@ fn map_of(args: &[u8]) -> Vec<u8> {
             map.entry(&key, &Value::Str(&text));
         } else if let amqp::Value::Void = entry.value {
             map.entry(&key, &Value::Nil);
+        } else if let Some(number @ ..0) = entry.value.as_i64() {
+            map.entry(&key, &Value::Int(number));
         } else {
             let number = entry.value.as_i64().and_then(|it| u64::try_from(it).ok());
             map.entry(&key, &Value::Uint(number.unwrap_or(0)));

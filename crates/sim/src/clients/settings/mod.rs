@@ -1,0 +1,455 @@
+//! A client that creates a family of queues, and changes their settings while it publishes,
+//! consumes and redrives. It sends the engine's requests, because no one protocol has all of them.
+
+mod requests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use tanda_engine::manage::browse::OpenRedrive;
+use tanda_engine::manage::policy::SetPolicy;
+use tanda_engine::manage::settings::ShowSettings;
+use tanda_engine::settings::{Changes, Setting};
+use tanda_engine::{
+    AdminCall, AdminReply, AdminRequest, ConnId, ConnRequest, Content, CreateQueueError,
+    DeliveryBatch, Event, Outcome, PublishResult, QueueEvent, QueueRequest, Reclassify, ReplyTo,
+    Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubId, SubRequest, TopologyCode,
+    TopologyError, UpdateQueueError, VhostId,
+};
+
+use super::Cx;
+use crate::coverage::Skippable;
+use crate::failure::{Check, Violation, ensure};
+use crate::history::settings::{FamilyHistory, Unsettled, Write, WriteState, tag_of};
+use crate::host::Hosts;
+use crate::invariants::{protocol, settings_last};
+use crate::random::Random;
+use crate::settings::{Family, Operation};
+
+const IN_FLIGHT_MAX: usize = 4;
+const MESSAGES_MAX: u64 = 200;
+
+pub(crate) struct SettingsClient {
+    pub(crate) history: FamilyHistory,
+    random: Random,
+    /// The client avoids settings that discard messages, so that every loss is a violation.
+    is_lossless: bool,
+    is_draining: bool,
+    /// Operations that the client repeats until they are confirmed, before it sends anything else.
+    required: VecDeque<(String, Operation)>,
+    /// The host of `conn`, while that is open.
+    host: Option<usize>,
+    conn: ConnId,
+    token: u32,
+    outgoing: Vec<Request>,
+    pending: BTreeMap<u32, Pending>,
+    subscriptions: BTreeMap<String, u32>,
+    /// The tags of deliveries, and the settlements that the client will send.
+    held: Vec<(Option<u64>, SettleItem)>,
+    next_tag: u64,
+}
+
+#[derive(PartialEq, Eq)]
+enum Pending {
+    /// The last of the history's writes.
+    Write,
+    Publish(Range<u64>),
+    /// With the queue, and the tick of the request.
+    Show(String, u64),
+    Other,
+}
+
+impl SettingsClient {
+    pub(crate) fn new(seed: u64, source: &str) -> Self {
+        let mut random = Random::stream(seed, source);
+        let is_lossless = random.percent(70);
+        let (family, required) = loop {
+            let (family, operations) = Family::draw(&mut random, source);
+            let (mut trial, state) = (FamilyHistory::new(family), WriteState::Confirmed(0));
+            let writes = operations.iter().cloned().map(|(queue, operation)| Write {
+                queue,
+                operation,
+                state,
+            });
+            trial.writes.extend(writes);
+            if !is_lossless || !trial.may_discard(0) {
+                break (trial.family, operations.into());
+            }
+        };
+        Self {
+            history: FamilyHistory::new(family),
+            random,
+            is_lossless,
+            is_draining: false,
+            required,
+            host: None,
+            conn: ConnId(0),
+            token: 0,
+            outgoing: Vec::new(),
+            pending: BTreeMap::new(),
+            subscriptions: BTreeMap::new(),
+            held: Vec::new(),
+            next_tag: 0,
+        }
+    }
+
+    /// Handles the connection's events, and sometimes sends a request. Returns `true` on progress.
+    pub(crate) fn step(
+        &mut self,
+        hosts: &mut Hosts,
+        host_count: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<bool, Violation> {
+        let Some(index) = self.host else {
+            let index = self.random.index(host_count);
+            if let Some(conn) = hosts[index].connect_local() {
+                (self.host, self.conn) = (Some(index), conn);
+            }
+            return Ok(true);
+        };
+        let host = &mut hosts[index];
+        let mail = host.local_mail.get_mut(&self.conn.0).map(core::mem::take);
+        let Some(mail) = mail.filter(|_| self.is_draining || !self.random.one_in(2_000)) else {
+            self.disconnect(hosts, cx);
+            return Ok(true);
+        };
+        let has_mail = !mail.is_empty();
+        for event in mail {
+            self.on_event(event, cx)?;
+        }
+        if host.accepts_local_requests() && self.pending.len() < IN_FLIGHT_MAX {
+            self.act(cx);
+        }
+        let has_sent = !self.outgoing.is_empty();
+        host.channel.extend(self.outgoing.drain(..));
+        Ok(has_mail || has_sent)
+    }
+
+    pub(crate) fn disconnect(&mut self, hosts: &mut Hosts, cx: &Cx<'_>) {
+        if let Some(index) = self.host.take() {
+            hosts[index].disconnect_local(self.conn);
+        }
+        if self.is_writing() {
+            self.on_write_lost(cx);
+        }
+        self.pending.clear();
+        self.subscriptions.clear();
+        self.held.clear();
+    }
+
+    /// Removes the settings that can hold messages back for good, and then acknowledges everything.
+    pub(crate) fn begin_drain(&mut self) {
+        self.is_draining = true;
+        let family = &self.history.family;
+        for name in family.queues() {
+            let settings: &[_] = match *name == family.source {
+                true => &[Setting::OnEnqueue],
+                false => &[Setting::MaxLength, Setting::MaxLengthBytes],
+            };
+            let reset = Operation::Update(Changes(settings.iter().map(|it| (*it, None)).collect()));
+            self.required
+                .extend([Operation::clear_policy(), reset].map(|it| (name.clone(), it)));
+        }
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.required.is_empty() && self.pending.is_empty()
+    }
+
+    fn is_writing(&self) -> bool {
+        self.pending.values().any(|it| *it == Pending::Write)
+    }
+
+    fn act(&mut self, cx: &mut Cx<'_>) {
+        if let Some(next) = self.required.front() {
+            if !self.is_writing() {
+                self.write(next.clone(), cx);
+            }
+        } else if self.is_draining {
+            let missing = self
+                .history
+                .family
+                .queues()
+                .find(|it| !self.subscriptions.contains_key(*it));
+            match missing.cloned() {
+                Some(queue) => self.consume(queue),
+                None => self.settle(cx),
+            }
+        } else if self.random.one_in(20) {
+            self.act_randomly(cx);
+        }
+    }
+
+    fn act_randomly(&mut self, cx: &mut Cx<'_>) {
+        let (random, family, vhost) = (&mut self.random, &self.history.family, VhostId::DEFAULT);
+        let target = family.pick_target(random).clone();
+        let name = if random.one_in(4) {
+            target.clone()
+        } else {
+            family.source.clone()
+        };
+        match random.below(14) {
+            0..=2 if self.next_tag < MESSAGES_MAX => self.publish(cx),
+            3..=5 => self.consume(name),
+            6 | 7 if !self.is_writing() => {
+                let operation = self.history.family.draw_change(&mut self.random, &name);
+                self.write((name, operation), cx);
+            }
+            8 => {
+                let pending = Pending::Show(name.clone(), cx.history.tick());
+                self.administer(pending, ShowSettings { vhost, name }.into_request());
+            }
+            9 => {
+                let (name, count, reclassify) = (target, self.random.below(6), Reclassify::All);
+                let request = match self.random.one_in(2) {
+                    true => AdminRequest::Redrive {
+                        vhost,
+                        name,
+                        count,
+                        reclassify,
+                    },
+                    false => OpenRedrive { vhost, name }.into_request(),
+                };
+                self.administer(Pending::Other, request);
+            }
+            _ => self.settle(cx),
+        }
+    }
+
+    fn write(&mut self, (queue, operation): (String, Operation), cx: &mut Cx<'_>) {
+        let (request, state) = (operation.request(&queue), WriteState::Unconfirmed);
+        let history = &mut self.history;
+        history.writes.push(Write {
+            queue,
+            operation,
+            state,
+        });
+        if self.is_lossless
+            && self.required.is_empty()
+            && history.created_at.is_some_and(|at| history.may_discard(at))
+        {
+            history.writes.pop();
+            return;
+        }
+        cx.trace.note(cx.now, || {
+            format!("  c{} sends {:?}", self.conn.0, history.writes.last())
+        });
+        self.administer(Pending::Write, request);
+    }
+
+    fn publish(&mut self, cx: &mut Cx<'_>) {
+        let tags = self.next_tag..self.next_tag + self.random.length(12) as u64;
+        self.next_tag = tags.end;
+        let message = Unsettled {
+            sent_at: cx.history.tick(),
+            confirmed_at: None,
+        };
+        self.history
+            .unsettled
+            .extend(tags.clone().map(|it| (it, message)));
+        let batch = requests::publish(&mut self.random, &self.history.family, tags.clone());
+        let reply = self.expect(Pending::Publish(tags));
+        self.outgoing
+            .push(Request::Queue(reply, QueueRequest::Publish(batch)));
+    }
+
+    /// Subscribes, or grants more credit.
+    fn consume(&mut self, queue: String) {
+        let credit = u32::try_from(self.random.length(10)).unwrap_or(1);
+        let (token, request) = if let Some(token) = self.subscriptions.get(&queue) {
+            (*token, SubRequest::Grant(credit))
+        } else {
+            self.token += 1;
+            self.subscriptions.insert(queue.clone(), self.token);
+            let credit = Some(credit).filter(|_| !self.is_draining);
+            (
+                self.token,
+                SubRequest::Subscribe(requests::subscription(&mut self.random, queue, credit)),
+            )
+        };
+        let conn = self.conn;
+        self.outgoing
+            .push(Request::Sub(SubId { conn, token }, request));
+    }
+
+    fn settle(&mut self, cx: &mut Cx<'_>) {
+        if self.held.is_empty() {
+            return;
+        }
+        let mut batch = SettleBatch::default();
+        for (tag, item) in self.held.drain(..) {
+            cx.trace.note(cx.now, || {
+                format!("  {}: {tag:?} {item:?}", self.history.family.source)
+            });
+            if let (Some(tag), Settlement::Ack) = (tag, item.settlement) {
+                self.history.unsettled.remove(&tag);
+            }
+            batch.items.push(item);
+        }
+        let reply = self.expect(Pending::Other);
+        self.outgoing
+            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
+    }
+
+    fn administer(&mut self, pending: Pending, request: AdminRequest) {
+        let reply = self.expect(pending);
+        self.outgoing.push(Request::Admin { reply, request });
+    }
+
+    fn expect(&mut self, pending: Pending) -> ReplyTo {
+        self.token += 1;
+        let (conn, token) = (self.conn, self.token);
+        self.pending.insert(token, pending);
+        ReplyTo { conn, token }
+    }
+
+    fn on_event(&mut self, event: Event, cx: &mut Cx<'_>) -> Check {
+        match event {
+            Event::Admin { token, reply } => return self.on_reply(token, *reply, cx),
+            Event::Queue(_, QueueEvent::Delivery(batch)) => self.on_delivery(&batch),
+            Event::Queue(token, QueueEvent::Published(results)) => {
+                self.on_published(token, &results, cx)
+            }
+            Event::Queue(
+                token,
+                QueueEvent::Settled(_)
+                | QueueEvent::SubscribeFailed(_)
+                | QueueEvent::SubscriptionEnded(_),
+            )
+            | Event::StorageFailed { token }
+            | Event::Unavailable { token, .. } => {
+                self.subscriptions.retain(|_, it| *it != token);
+                match (self.pending.remove(&token), event) {
+                    (
+                        Some(Pending::Write),
+                        Event::Unavailable {
+                            outcome: Outcome::NotExecuted,
+                            ..
+                        },
+                    ) => _ = self.history.writes.pop(),
+                    (Some(Pending::Write), _) => self.on_write_lost(cx),
+                    _ => {}
+                }
+            }
+            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => {}
+        }
+        Ok(())
+    }
+
+    fn on_published(&mut self, token: u32, results: &[PublishResult], cx: &mut Cx<'_>) {
+        let Some(Pending::Publish(tags)) = self.pending.remove(&token) else {
+            return;
+        };
+        for (tag, result) in tags.zip(results) {
+            cx.trace.note(cx.now, || {
+                format!("  {}: {tag} {result:?}", self.history.family.source)
+            });
+            if let (Some(message), PublishResult::Stored(_)) =
+                (self.history.unsettled.get_mut(&tag), result)
+            {
+                message.confirmed_at = Some(cx.history.tick());
+            }
+        }
+    }
+
+    fn on_delivery(&mut self, batch: &DeliveryBatch) {
+        self.outgoing.push(Request::Conn(
+            self.conn,
+            ConnRequest::Drained(batch.budget_bytes()),
+        ));
+        let queue = SettleQueue::Held {
+            queue: batch.queue_id,
+            holder: batch.holder(),
+        };
+        for item in &batch.items {
+            let settlement = match self.is_draining {
+                true => Settlement::Ack,
+                false => requests::settlement(
+                    &mut self.random,
+                    *batch.queue == self.history.family.source,
+                ),
+            };
+            let payload = Content::new(item.form, batch.content(item)).payload();
+            self.held.push((
+                payload.ok().and_then(tag_of),
+                SettleItem {
+                    queue,
+                    id: item.id,
+                    settlement,
+                },
+            ));
+        }
+    }
+
+    fn on_reply(&mut self, token: u32, reply: AdminReply, cx: &mut Cx<'_>) -> Check {
+        match self.pending.remove(&token) {
+            Some(Pending::Write) => self.on_written(&reply, cx),
+            Some(Pending::Show(queue, since)) => {
+                let report = settings_last::report_in(&queue, reply)?;
+                settings_last::on_report(&self.history, &cx.history.checks, &queue, since, &report)
+            }
+            Some(Pending::Other | Pending::Publish(_)) | None => {
+                if let Some(Ok(from)) = OpenRedrive::from_reply(reply) {
+                    let step = requests::redrive_step(&mut self.random, &self.history.family, from);
+                    self.administer(Pending::Other, step);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn on_written(&mut self, reply: &AdminReply, cx: &mut Cx<'_>) -> Check {
+        let (tick, history) = (cx.history.tick(), &mut self.history);
+        let write = history.writes.pop();
+        if cx.history.checks.skips(
+            Skippable::SETTINGS_ACCEPTED,
+            !Operation::is_confirmed_by(reply),
+        ) {
+            // A policy may override the value.
+            let is_invalid = matches!(
+                reply,
+                AdminReply::Updated(Err(UpdateQueueError::InvalidSetting { .. }))
+            );
+            let has_policy = history
+                .writes
+                .iter()
+                .any(|it| matches!(it.operation, Operation::Policy(..)));
+            return ensure(
+                is_full(reply) || is_invalid && has_policy && self.required.is_empty(),
+                protocol::NAME,
+                || format!("{write:?} was answered with {reply:?}"),
+            );
+        }
+        let state = WriteState::Confirmed(tick);
+        history.writes.extend(write.map(|it| Write { state, ..it }));
+        self.required.pop_front();
+        if self.required.is_empty() {
+            history.created_at.get_or_insert(tick);
+        }
+        Ok(())
+    }
+
+    fn on_write_lost(&mut self, cx: &Cx<'_>) {
+        // A late creation finds the queue, and changes nothing.
+        if let Some(write) = self.history.writes.last_mut()
+            && cx.history.leaders.exist
+            && matches!(
+                write.operation,
+                Operation::Update(_) | Operation::Policy(..)
+            )
+        {
+            write.state = WriteState::Delayed;
+        }
+    }
+}
+
+/// Whether a full disk has caused a refusal.
+fn is_full(reply: &AdminReply) -> bool {
+    let is_storage = |it: &TopologyError| it.code == TopologyCode::Storage;
+    matches!(
+        reply,
+        AdminReply::Created(Err(CreateQueueError::Storage))
+            | AdminReply::Updated(Err(UpdateQueueError::Storage))
+    ) || matches!(reply, AdminReply::QueueDeclared(Err(it)) | AdminReply::Bound(Err(it)) if is_storage(it))
+        || matches!(SetPolicy::from_reply(reply.clone()), Some(Err(it)) if is_storage(&it))
+}

@@ -1,0 +1,145 @@
+//! The changes and messages that a client of the settings workload has sent.
+
+use std::collections::BTreeMap;
+
+use tanda_engine::settings::{QueueType, Setting, SettingValue};
+
+use crate::settings::{Family, Operation};
+
+/// The history of one family of queues. Times are ticks of the run's logical clock.
+#[derive(Clone, Debug)]
+pub(crate) struct FamilyHistory {
+    pub(crate) family: Family,
+    /// The operations that were not refused. Only one is in flight at a time.
+    pub(crate) writes: Vec<Write>,
+    /// When the last operation that creates the queues was confirmed.
+    pub(crate) created_at: Option<u64>,
+    /// The messages for which no acknowledgement was sent, by tag.
+    pub(crate) unsettled: BTreeMap<u64, Unsettled>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Write {
+    pub(crate) queue: String,
+    pub(crate) operation: Operation,
+    pub(crate) state: WriteState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WriteState {
+    /// The write takes effect before the next one, or never.
+    Unconfirmed,
+    /// A cluster may execute the write at any later time.
+    Delayed,
+    Confirmed(u64),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Unsettled {
+    pub(crate) sent_at: u64,
+    pub(crate) confirmed_at: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Layer {
+    Queue,
+    Policy,
+}
+
+impl FamilyHistory {
+    pub(crate) const fn new(family: Family) -> Self {
+        Self {
+            family,
+            writes: Vec::new(),
+            created_at: None,
+            unsettled: BTreeMap::new(),
+        }
+    }
+
+    /// The values that a layer may have had from `since` until now.
+    pub(crate) fn possible(
+        &self,
+        queue: &str,
+        layer: Layer,
+        setting: Setting,
+        since: u64,
+    ) -> Vec<Option<&SettingValue>> {
+        let (mut values, mut delayed) = (vec![None], Vec::new());
+        for write in self.writes.iter().filter(|it| it.queue == queue) {
+            let value = match (&write.operation, layer) {
+                (Operation::Declare(all) | Operation::Define(all), Layer::Queue)
+                | (Operation::Policy(_, all), Layer::Policy) => Some(all.get(setting)),
+                (Operation::Update(all), Layer::Queue) => all
+                    .0
+                    .iter()
+                    .find(|it| it.0 == setting)
+                    .map(|it| it.1.as_ref()),
+                _ => None,
+            };
+            match (value, write.state) {
+                (Some(value), WriteState::Confirmed(at)) if at <= since => values = vec![value],
+                (_, WriteState::Delayed) => delayed.extend(value),
+                _ => values.extend(value),
+            }
+        }
+        values.extend(delayed);
+        values
+    }
+
+    /// Whether any settings from `since` until now may have let the broker discard a message.
+    pub(crate) fn may_discard(&self, since: u64) -> bool {
+        use Setting as S;
+        let own = |queue: &str, setting| self.possible(queue, Layer::Queue, setting, since);
+        // A policy reaches its queues some time after its confirm.
+        let given = |queue: &str, setting| {
+            let of_policy = self.possible(queue, Layer::Policy, setting, 0);
+            own(queue, setting).into_iter().chain(of_policy).flatten()
+        };
+        let is = |queue: &str, setting, value: SettingValue| {
+            given(queue, setting).any(|it| *it == value)
+        };
+        let is_default = |queue: &str, setting| own(queue, setting).contains(&None);
+        let has = |queue: &str, settings: &[S]| {
+            settings
+                .iter()
+                .flat_map(|it| given(queue, *it))
+                .any(|it| *it != SettingValue::Integer(-1))
+        };
+        let is_capped = |queue: &str| has(queue, &[S::MaxLength, S::MaxLengthBytes]);
+        let evicts = |queue: &str| {
+            let drops_head =
+                is_default(queue, S::Overflow) || is(queue, S::Overflow, "drop-head".into());
+            has(queue, &[S::MessageTtl, S::TtlHeader]) || is_capped(queue) && drops_head
+        };
+        let source = &self.family.source;
+        let is_at_most_once = is(source, S::DeadLetterStrategy, "at-most-once".into())
+            || has(source, &[S::DeadLetterExchange]) && is_default(source, S::DeadLetterStrategy);
+        let target_discards = |queue: &String| {
+            let limits = [S::MaxAttempts, S::DeliveryLimit];
+            let has_default_limit = self.family.paired.as_ref() != Some(queue)
+                && limits.iter().any(|it| is_default(queue, *it));
+            evicts(queue)
+                || has(queue, &limits)
+                || has_default_limit
+                || is_capped(queue) && is_at_most_once
+        };
+        // Without the policy, `dead-letter-on` is `failure` again, but expiry times may remain.
+        let is_of_policy = |it| {
+            self.possible(source, Layer::Policy, it, 0)
+                .iter()
+                .any(Option::is_some)
+        };
+        let may_revert = self.family.source_type == QueueType::Fila
+            && is_default(source, S::DeadLetterOn)
+            && [S::MessageTtl, S::TtlHeader].into_iter().any(is_of_policy);
+        may_revert
+            || is(source, S::DeadLetterQueue, SettingValue::Flag(false))
+            || is(source, S::DeadLetterOn, "failure".into()) && evicts(source)
+            || self.family.targets().any(target_discards)
+    }
+}
+
+/// The tag of a message, from its payload.
+pub(crate) fn tag_of(payload: &[u8]) -> Option<u64> {
+    str::from_utf8(payload).ok()?.trim_end().parse().ok()
+}
