@@ -300,7 +300,7 @@ impl AdminRequest {
         reason = "the meta group answers all other requests"
     )]
     fn queue(&self) -> Option<QueueKey> {
-        use manage::Request::{Browse, ChangeSettings, Consumers, Monitor, Settings};
+        use manage::Request::{Browse, ChangeSettings, Consumers, Controls, Monitor, Settings};
         let (vhost, name) = match self {
             Self::UpdateQueue { vhost, name, .. }
             | Self::DeleteQueue { vhost, name }
@@ -318,6 +318,8 @@ impl AdminRequest {
                 Browse(browse::Request::RedriveStep(it)) => return Some(QueueKey::Id(it.queue)),
                 Consumers(consumers::Request::ConsumersOfQueue(it)) => (it.vhost, &it.queue),
                 Settings(manage::settings::Request::ShowSettings(it)) => (it.vhost, &it.name),
+                Controls(manage::controls::Request::SetControl(it)) => (it.vhost, &it.name),
+                Controls(manage::controls::Request::ShowControls(it)) => (it.vhost, &it.name),
                 ChangeSettings(it) => (it.vhost, &it.name),
                 Monitor(monitor::Request::SampleQueue(it)) => (it.vhost, &it.name),
                 _ => return None,

@@ -1,5 +1,6 @@
 //! An incrementally resized hash map.
 
+use core::borrow::Borrow;
 use core::hash::Hash;
 
 use ahash::RandomState;
@@ -47,14 +48,27 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
     /// The value of `key`.
     #[must_use]
     #[inline]
-    pub fn get(&self, key: &K) -> Option<&V> {
+    pub fn get<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
         if self.is_empty() {
             // The common case; avoids hashing.
             return None;
         }
         let hash = self.hasher.hash_one(key);
-        let found = self.table.find(hash, |it| it.0 == *key);
+        let found = self.table.find(hash, |it| it.0.borrow() == key);
         found.map(|it| &it.1)
+    }
+
+    /// The value of `key`, to be changed.
+    pub fn get_mut<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        let hash = self.hasher.hash_one(key);
+        let found = self.table.find_mut(hash, |it| it.0.borrow() == key);
+        found.map(|it| &mut it.1)
     }
 
     /// Whether `key` has a value.
@@ -78,12 +92,15 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
 
     /// Removes `key` and returns its value.
     #[inline]
-    pub fn remove(&mut self, key: &K) -> Option<V> {
+    pub fn remove<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
         if self.is_empty() {
             return None;
         }
         let hash = self.hasher.hash_one(key);
-        let gone = self.table.remove(hash, |it| it.0 == *key)?;
+        let gone = self.table.remove(hash, |it| it.0.borrow() == key)?;
         self.table.shrink_if_empty(PARTS_KEPT);
         Some(gone.1)
     }

@@ -13,6 +13,7 @@ use crate::leader::policy::agenda::PolicyWalk;
 use crate::leader::policy::overlay::Overlay;
 use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
+use crate::leader::queue::tenants::TenantGate;
 
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
@@ -72,7 +73,8 @@ impl Reconfigurer<'_> {
         let overlay =
             matched.map(|it| Overlay::new(queue.definition(), it, &self.store.config.defaults));
         let was_fast = before.is_none() && queue.is_fast();
-        if before.is_some() || queue.policy.overlay.as_deref() != overlay.as_ref() {
+        let has_changed = before.is_some() || queue.policy.overlay.as_deref() != overlay.as_ref();
+        if has_changed {
             let before = before.unwrap_or_else(|| queue.settings().clone());
             queue.policy.overlay = overlay.map(Box::new);
             if was_fast && !queue.is_fast() {
@@ -82,6 +84,10 @@ impl Reconfigurer<'_> {
         }
         if self.store.placement(index).is_here() {
             self.set_throttles(cx.now, index);
+            let queue = self.store.state.queues.at_mut(index);
+            if has_changed || queue.tenants.is_none() {
+                TenantGate(queue).follow_changes(None, self.store.config.hasher());
+            }
         }
     }
 

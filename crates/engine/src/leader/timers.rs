@@ -39,7 +39,7 @@ impl Timers<'_> {
             && at <= cx.now
         {
             self.store.agenda.timers.pop_first();
-            self.store.queue_mut(index).armed = None;
+            self.store.queue_mut(index).armed = crate::Millis::NEVER;
             due.push(index);
         }
         due
@@ -65,6 +65,7 @@ impl Timers<'_> {
             }
             queue.used_at = cx.now.after_ms(if is_needed { RECHECK_MS } else { 0 });
         }
+        self.end_pauses(cx, index);
         let instant = self.store.pager().release_due(cx, index, TIMER_STEPS);
         let queue = self.store.queue_mut(index);
         queue.end_stalls(cx.now);
@@ -93,6 +94,19 @@ impl Timers<'_> {
                 queue.awaits_trim = false;
                 self.store.touch(index);
             }
+        }
+    }
+
+    fn end_pauses(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        for _ in 0..TIMER_STEPS {
+            let queue = self.store.queue(index);
+            let first = queue.controls.as_ref().and_then(|it| it.ends.first());
+            let Some((_, key)) = first.filter(|it| it.0 <= cx.now).cloned() else {
+                break;
+            };
+            let mut control = queue.control(key.as_deref());
+            control.pause = None;
+            self.store.set_control(cx, index, key.as_deref(), control);
         }
     }
 

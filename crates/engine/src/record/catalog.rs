@@ -1,6 +1,7 @@
 //! Records that change the catalog: everything but queued messages, key-value data and throttles.
 
 use super::api_keys::ApiKeyRecord;
+use super::control::ControlRecord;
 use super::orphan::OrphanRecord;
 use super::parameter::ParameterRecord;
 use super::queue::QueueRecord;
@@ -35,6 +36,7 @@ pub(crate) enum CatalogRecord {
     Topology(TopologyRecord),
     Parameter(ParameterRecord),
     Orphan(OrphanRecord),
+    Control(ControlRecord),
 }
 
 impl CatalogRecord {
@@ -46,6 +48,7 @@ impl CatalogRecord {
             Self::User(record) => record.encode(out, now),
             Self::Topology(record) => topology::encode(record, out, now),
             Self::Parameter(record) => record.encode(out, now),
+            Self::Control(record) => record.encode(out, now),
             Self::Orphan(record) => record.encode(out, now),
             Self::QueueDeleted {
                 id,
@@ -125,6 +128,7 @@ impl CatalogRecord {
             Kind::Exchange => Self::Topology(topology::decode_exchange(reader)?),
             Kind::Binding => Self::Topology(topology::decode_binding(reader)?),
             Kind::Parameter => Self::Parameter(ParameterRecord::decode(reader)?),
+            Kind::Control => Self::Control(ControlRecord::decode(header.queue, reader)?),
             Kind::Orphan => Self::Orphan(OrphanRecord::decode_added(header.queue, reader)?),
             Kind::OrphansRemoved => {
                 Self::Orphan(OrphanRecord::Removed(header.queue, reader.positions()?))

@@ -8,6 +8,7 @@ pub(crate) mod atomic;
 pub(crate) mod catalog;
 pub(crate) mod classified;
 pub(crate) mod clients;
+pub(crate) mod control;
 pub(crate) mod definition;
 pub(crate) mod image;
 pub(crate) mod orphan;
@@ -102,6 +103,8 @@ pub(crate) enum Kind {
     OrphansRemoved = 35,
     /// Like `Requeued`, with a not-before time for each message.
     Postponed = 36,
+    /// The pause and the overrides of a queue or a fairness key.
+    Control = 37,
     /// An API key that is bound to a virtual host was created.
     BoundApiKey = 39,
     /// A runtime configuration entry of any virtual host was set or removed.
@@ -146,6 +149,7 @@ impl Kind {
             34 => Self::Orphan,
             35 => Self::OrphansRemoved,
             36 => Self::Postponed,
+            37 => Self::Control,
             39 => Self::BoundApiKey,
             40 => Self::VhostConfig,
             _ => return None,

@@ -94,7 +94,10 @@ impl Merge {
         let header = Header::decode(reader)?;
         self.read.insert(group);
         self.newest = self.newest.max(header.time);
-        if matches!(header.kind, Kind::Image | Kind::Remembered | Kind::Weights) {
+        if matches!(
+            header.kind,
+            Kind::Image | Kind::Remembered | Kind::Weights | Kind::Control
+        ) {
             return Ok(self.on_messages(group, header.queue, record));
         }
         if matches!(header.kind, Kind::Queue | Kind::Shard | Kind::Vhost) {

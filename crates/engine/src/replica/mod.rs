@@ -251,15 +251,10 @@ impl Replica {
             | Kind::Vhost
             | Kind::Exchange
             | Kind::Parameter
+            | Kind::Control
             | Kind::Orphan
             | Kind::OrphansRemoved
-            | Kind::Binding => {
-                let record = CatalogRecord::decode(header, reader)?;
-                self.check(&record, reader)?;
-                self.following.on_catalog_change(&record);
-                self.apply_catalog(record);
-                Ok(())
-            }
+            | Kind::Binding => self.replay_catalog(header, reader),
             Kind::Keys => self.state.keyspaces.apply(reader),
             Kind::Throttle => {
                 let order = self.order.unwrap_or(at.record);
@@ -335,6 +330,18 @@ impl Replica {
                 )));
             }
         }
+        Ok(())
+    }
+
+    fn replay_catalog(
+        &mut self,
+        header: Header,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let record = CatalogRecord::decode(header, reader)?;
+        self.check(&record, reader)?;
+        self.following.on_catalog_change(&record);
+        self.apply_catalog(record);
         Ok(())
     }
 

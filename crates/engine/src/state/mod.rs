@@ -133,6 +133,11 @@ impl<Q: QueueRole> State<Q> {
                 }
             }
             CatalogRecord::Parameter(record) => self.parameters.apply(record),
+            CatalogRecord::Control(record) => {
+                if let Some(index) = self.queues.index_of(record.queue) {
+                    self.queues.at_mut(index).state_mut().set_control(record);
+                }
+            }
             CatalogRecord::Orphan(record) => self.orphans.apply(record),
             CatalogRecord::Config(change) => self.runtime_config.apply(change),
             CatalogRecord::Shard {

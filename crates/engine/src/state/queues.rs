@@ -10,6 +10,7 @@ use tanda_routing::{ScopedName, ScopedNameRef};
 use super::queue::QueueState;
 use super::queue::own_settings::OwnSettings;
 use super::queue::snapshot::Generation;
+use crate::record::catalog::CatalogRecord;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, QueueRecord, Role};
 use crate::{EngineConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
@@ -201,6 +202,16 @@ impl<Q: QueueRole> Queues<Q> {
             creator: queue.identity().creator.clone(),
             clients: queue.clients().boxed(),
         }
+    }
+
+    /// That record, and the controls of both queues.
+    pub(crate) fn records(&self, index: QueueIndex) -> impl Iterator<Item = CatalogRecord> {
+        let both = [Some(index), self.dead_letters_of(index)]
+            .into_iter()
+            .flatten();
+        let controls = both.flat_map(|it| self.at(it).state().control_records());
+        core::iter::once(CatalogRecord::Queue(Box::new(self.record(index))))
+            .chain(controls.map(CatalogRecord::Control))
     }
 
     /// The index of a queue whose own record may come later in a log without its beginning.

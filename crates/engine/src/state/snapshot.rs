@@ -189,7 +189,9 @@ impl SnapshotProgress {
         let Some(mut stage) = stage else {
             // The record of its source describes a dead-letter queue.
             if !queue.is_dead_letter() {
-                out.push(CatalogRecord::Queue(Box::new(queues.record(index))).to_bytes(self.now));
+                let own = out.len() + 1;
+                out.extend(queues.records(index).map(|it| it.to_bytes(self.now)));
+                *left = left.saturating_sub(out.len() - own);
             }
             return Stage::Queue(index, Some(QueueStage::Slots(0)));
         };

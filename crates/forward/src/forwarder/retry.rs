@@ -194,6 +194,7 @@ const fn is_read(request: &manage::Request) -> bool {
                 | policy::Request::ListParameters(_)
         ),
         manage::Request::Quotas(request) => matches!(request, quotas::Request::ListQuotas(_)),
+        manage::Request::Controls(it) => !matches!(it, manage::controls::Request::SetControl(_)),
         manage::Request::DefineQueue(_) | manage::Request::ChangeSettings(_) => false,
         manage::Request::Consumers(_)
         | manage::Request::Settings(_)

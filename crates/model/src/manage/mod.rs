@@ -55,6 +55,7 @@ macro_rules! family {
 
 pub mod browse;
 pub mod consumers;
+pub mod controls;
 pub mod monitor;
 pub mod policy;
 pub mod quotas;
@@ -85,6 +86,8 @@ pub enum Request {
     DefineQueue(settings::DefineQueue),
     /// The reply is [`crate::AdminReply::Updated`].
     ChangeSettings(settings::ChangeSettings),
+    /// Pauses and limits deliveries.
+    Controls(controls::Request),
 }
 
 /// The reply to a [`Request`] of the same family.
@@ -106,6 +109,8 @@ pub enum Reply {
     Throttles(throttles::Reply),
     /// See [`Request::Settings`].
     Settings(settings::Reply),
+    /// See [`Request::Controls`].
+    Controls(controls::Reply),
 }
 
 impl Reply {
@@ -120,6 +125,7 @@ impl Reply {
             Self::Quotas(reply) => reply.weight_bytes(),
             Self::Routing(reply) => reply.weight_bytes(),
             Self::Throttles(reply) => reply.weight_bytes(),
+            Self::Controls(reply) => reply.weight_bytes(),
             Self::Settings(reply) => reply.weight_bytes(),
         }
     }

@@ -45,6 +45,11 @@ pub struct QueueSettings {
     pub lease_ms: u64,
     pub consumer_timeout_ms: Option<u64>,
     pub delivery_count_header: bool,
+    pub max_in_flight: Option<u32>,
+    pub max_key_in_flight: Option<u32>,
+    /// The operator policy's value, which also caps the limits of single keys.
+    pub key_in_flight_cap: Option<u32>,
+    pub shares_time: bool,
     pub throttles: Option<Arc<Vec<ThrottleSpec>>>,
     pub durability: DeliveryDurability,
     pub reclaim_grace_ms: u64,
@@ -99,6 +104,10 @@ impl QueueSettings {
             lease_ms: number(S::VisibilityTimeout).unwrap_or(0),
             consumer_timeout_ms: number(S::ConsumerTimeout),
             delivery_count_header: flag(S::DeliveryCountHeader),
+            max_in_flight: count(S::MaxInFlight),
+            max_key_in_flight: count(S::MaxInFlightPerKey),
+            key_in_flight_cap: from.policy.and_then(|it| it.key_in_flight_cap),
+            shares_time: from.is(S::Fairness, "time"),
             throttles: throttles(from),
             durability: match from.is(S::Durability, "fast") {
                 true => DeliveryDurability::Fast,

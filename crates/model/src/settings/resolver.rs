@@ -37,6 +37,8 @@ pub struct PolicyValues {
     pub throttles: Vec<ThrottleSpec>,
     /// A policy with `apply-to: fila_queues` has a length limit.
     pub limits_fila_queues: bool,
+    /// The operator policy's `max-in-flight-per-key`.
+    pub key_in_flight_cap: Option<u32>,
 }
 
 /// The layers of one queue's settings.

@@ -127,6 +127,11 @@ const RABBITMQ: Spec = Spec {
     reach: Reach::ClassicAndQuorum,
     ..PLAIN
 };
+const IN_FLIGHT: Spec = Spec {
+    precedence: Precedence::Lower,
+    is_operator_key: true,
+    ..PLAIN
+};
 const LIMIT: Spec = Spec {
     precedence: Precedence::Lower,
     is_operator_key: true,
@@ -241,6 +246,10 @@ settings! {
         /// AMQP and FireMQ consumers receive the header `x-delivery-count`.
         DeliveryCountHeader = "delivery-count-header", Flag, PLAIN,
             defaults: [Is(false), Is(true), Is(false)];
+        /// The most messages that consumers may hold at once.
+        MaxInFlight = "max-in-flight", integer(1, COUNT_MAX), IN_FLIGHT;
+        /// The most messages of one fairness key that consumers may hold at once.
+        MaxInFlightPerKey = "max-in-flight-per-key", integer(1, COUNT_MAX), IN_FLIGHT;
         /// Rate limits for all consumers of the queue.
         Throttles = "throttles", Throttles, PLAIN, precedence: Precedence::Both;
     }
@@ -299,6 +308,9 @@ settings! {
                 Derived("all with a TTL, length limit or other target, otherwise failure")];
     }
     "Fairness, ordering and deduplication" {
+        /// Fairness keys share the deliveries, or the consumers' time, by their weights.
+        Fairness = "fairness", Choice(&["deliveries", "time"]), PLAIN,
+            defaults: [Word("deliveries"); 3];
         /// The header with the fairness key of a message that has none.
         FairnessKey = "fairness-key", Text { bytes_min: 1 }, PLAIN, is_legacy_argument: true;
         /// One message at a time is in flight for the whole `queue`, or for each `key`.

@@ -158,7 +158,7 @@ impl Declarer<'_> {
     ) -> Result<(), TopologyError> {
         let queue = self.store.queue(index);
         let owner = declare.exclusive.then_some(conn);
-        if queue.owner != owner {
+        if queue.owner() != owner {
             return Err(self.store.lookup().locked(index));
         }
 
@@ -192,7 +192,7 @@ impl Declarer<'_> {
         .add(cx, new, owner);
         if declare.exclusive {
             let queue = self.store.queue_mut(index);
-            queue.owner = Some(conn);
+            queue.owner = Some(Box::new(conn));
             if let Some(conn) = self.consumers.conn_mut(conn) {
                 conn.owned.push(queue.identity().id);
             }

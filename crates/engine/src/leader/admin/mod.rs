@@ -1,5 +1,6 @@
 //! Requests that create, change or delete queues and policies.
 
+pub(crate) mod controls;
 pub(crate) mod create;
 pub(crate) mod declare;
 pub(crate) mod policies;

@@ -131,7 +131,7 @@ impl Remover<'_> {
         let queue = self.store.queue_mut(index);
         let id = queue.identity().id;
         if let Some(owner) = queue.owner.take()
-            && let Some(conn) = self.consumers.conn_mut(owner)
+            && let Some(conn) = self.consumers.conn_mut(*owner)
         {
             conn.owned.retain(|other| *other != id);
         }

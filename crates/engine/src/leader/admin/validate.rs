@@ -10,7 +10,7 @@ use crate::{
 
 const NAME_BYTES_MAX: usize = 255;
 /// Maximum duration in a policy: about 317 years, far from overflowing a timestamp.
-const DURATION_MS_MAX: u64 = 10_000_000_000_000;
+pub(super) const DURATION_MS_MAX: u64 = 10_000_000_000_000;
 
 /// Validates a new queue, independently of existing queues.
 pub(crate) fn check_spec(spec: &QueueSpec, engine: &EngineConfig) -> Result<(), CreateQueueError> {

@@ -61,10 +61,11 @@ impl Agenda {
         let Some(next) = queue.next_deadline() else {
             return;
         };
-        if queue.armed.is_some_and(|armed| armed <= next) {
+        if queue.armed <= next {
             return;
         }
-        if let Some(armed) = queue.armed.replace(next) {
+        let armed = core::mem::replace(&mut queue.armed, next);
+        if armed != Millis::NEVER {
             self.timers.remove(&(armed, index));
         }
         self.timers.insert((next, index));
@@ -94,9 +95,7 @@ impl Agenda {
 
     /// Removes the timer and the turn of a queue.
     pub(crate) fn unschedule(&mut self, index: QueueIndex, queue: &Queue) {
-        if let Some(armed) = queue.armed {
-            self.timers.remove(&(armed, index));
-        }
+        self.timers.remove(&(queue.armed, index));
         if queue.runnable {
             self.runnable.retain(|other| *other != index);
         }

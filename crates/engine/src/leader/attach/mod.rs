@@ -59,7 +59,7 @@ impl Connections<'_> {
             if let Some(index) = self.store.index_of(id)
                 && let Some(owner) = self.consumers.conn_mut(conn)
             {
-                self.store.queue_mut(index).owner = Some(conn);
+                self.store.queue_mut(index).owner = Some(Box::new(conn));
                 owner.owned.push(id);
             }
         }

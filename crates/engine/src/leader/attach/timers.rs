@@ -26,7 +26,7 @@ pub(crate) struct Grace {
 
 impl Grace {
     pub(super) fn await_owner(&mut self, now: Millis, owner: Origin, queue: &mut Queue) {
-        queue.owner = Some(DETACHED);
+        queue.owner = Some(Box::new(DETACHED));
         let until = self.arm(now, Timer::Owner(owner));
         let owned = self.owned.entry(owner).or_default();
         owned.0 = until;

@@ -26,6 +26,7 @@ use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
+use crate::leader::queue::tenants::{TenantGate, Verdict};
 use crate::leader::queue::turns::Turn;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
@@ -241,7 +242,20 @@ impl Scheduler<'_> {
         recipient: Recipient,
         pass: &mut PassScratch,
     ) -> Picked {
-        let throttled = self.store.queue(index).throttled.is_any();
+        let queue = self.store.queue_mut(index);
+        let (throttled, has_tenants) = (queue.throttled.is_any(), queue.tenants.is_some());
+        // Before the throttles, so that a message that must wait uses none of their capacity.
+        if has_tenants {
+            match TenantGate(queue).admit(cx.now, recipient.frame_limit) {
+                Verdict::Deliver => {}
+                Verdict::Held(lane) => {
+                    self.gate()
+                        .unwake_lane(cx.now, index, lane, &mut pass.throttle);
+                    return Picked::Again;
+                }
+                Verdict::Nothing => return Picked::Nothing,
+            }
+        }
         if throttled {
             match self
                 .gate()
@@ -260,6 +274,9 @@ impl Scheduler<'_> {
             Taken::InPage(lane) => return Picked::InPage(lane),
             Taken::Nothing => return Picked::Nothing,
         };
+        if has_tenants {
+            TenantGate(queue).on_delivery(slot);
+        }
         self.store
             .change_lease(index, slot, LeaseChange::Leased(expires_at));
         let permit = if throttled {

@@ -2,6 +2,7 @@
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
 
+use crate::leader::admin::controls::ControlAdmin;
 use crate::leader::admin::remove::OnlyIf;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::groups::balance::Balancer;
@@ -278,6 +279,10 @@ impl Engine {
             Request::Quotas(it) => {
                 let reply = self.catalog().on_quota_request(cx, it);
                 self.answer(cx, to, reply.into());
+            }
+            Request::Controls(it) => {
+                let reply = ControlAdmin(&mut self.store).on_request(cx, it);
+                cx.answer(to, reply.into());
             }
             Request::DefineQueue(it) => self.creator().on_define_queue(cx, to, it),
             Request::ChangeSettings(it) => self.updater().on_change_settings(cx, to, it),

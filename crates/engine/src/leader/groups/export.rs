@@ -79,13 +79,10 @@ impl Exporter<'_> {
                 self.store.pager().load_all(cx, index)?;
                 self.store.touch(index);
             }
-            let mut record = Vec::new();
-            self.store
-                .state
-                .queues
-                .record(index)
-                .encode(&mut record, cx.now);
-            chunk.records.push(record.into());
+            let records = self.store.state.queues.records(index);
+            chunk
+                .records
+                .extend(records.map(|it| Bytes::from(it.to_bytes(cx.now))));
         }
         while let Some(at) = chunk.next.filter(|_| chunk.bytes() < CHUNK_BYTES) {
             let queues = &self.store.state.queues;

@@ -7,6 +7,8 @@ use tanda_model::ids::QueueIndex;
 use crate::ReplayError;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
+use crate::record::catalog::CatalogRecord;
+use crate::record::control::ControlRecord;
 use crate::record::image::{Image, KeyImage, begin_counted, finish_counted};
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
@@ -78,6 +80,15 @@ impl Importer<'_> {
         let index = self.store.index_of(header.queue);
         let index = index.filter(|it| self.store.placement(*it) == QueuePlacement::Frozen);
         let index = index.ok_or_else(|| reader.problem("the queue is not frozen"))?;
+        if header.kind == Kind::Control {
+            let mut record = ControlRecord::decode(header.queue, reader)?;
+            if let Some(pause) = &mut record.control.pause {
+                pause.until = pause.until.after_ms(ahead_ms);
+            }
+            self.store.commit(cx, CatalogRecord::Control(record));
+            self.store.touch(index);
+            return Ok(());
+        }
         let (count, mut own) = (reader.u32()?, Vec::new());
         begin_counted(&mut own, header.kind, header.queue, cx.now);
         finish_counted(&mut own, count);

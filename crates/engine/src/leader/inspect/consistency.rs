@@ -102,9 +102,8 @@ impl Consistency<'_> {
             "{name} has script work but is not listed"
         );
         let armed = queue.next_deadline().is_none_or(|next| {
-            queue
-                .armed
-                .is_some_and(|at| at <= next && self.store.agenda.timers.contains(&(at, index)))
+            next == crate::Millis::NEVER
+                || queue.armed <= next && self.store.agenda.timers.contains(&(queue.armed, index))
         });
         assert!(armed, "{name} has a deadline without a timer");
     }

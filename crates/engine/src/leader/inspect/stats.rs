@@ -61,7 +61,7 @@ impl Inspector<'_> {
                 key: key.name.to_string(),
                 pending: u64::from(lane.pending),
                 deficit: lane.deficit,
-                weight: key.weight,
+                weight: queue.control(Some(&key.name)).weight.unwrap_or(key.weight),
             }));
         if let Some(next) = next {
             walk.next = next;

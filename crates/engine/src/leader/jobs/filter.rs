@@ -56,7 +56,10 @@ impl Matcher<'_> {
 /// The state of a message in `lane`.
 pub(super) fn state_of(queue: &Queue, lane: u32, location: Location) -> MessageState {
     match location {
-        Location::Ready if queue.throttled.closed > 0 || queue.lanes.at(lane).blocked => {
+        Location::Ready
+            if queue.throttled.closed > 0
+                || queue.lanes.at(lane).blocked && !queue.lanes.at(lane).held =>
+        {
             MessageState::Throttled
         }
         Location::Ready | Location::New | Location::Free => MessageState::Ready,

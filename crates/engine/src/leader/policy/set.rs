@@ -84,6 +84,8 @@ impl Matched {
         for throttle in merged.throttles.iter_mut().filter(|_| vhost != "/") {
             throttle.name = format!("{}@{vhost}", throttle.name);
         }
+        let cap = operator.values.get(Setting::MaxInFlightPerKey);
+        merged.key_in_flight_cap = cap.and_then(|it| it.as_integer()?.try_into().ok());
         let (table, keys) = policy.capped_by(operator);
         Self {
             names,

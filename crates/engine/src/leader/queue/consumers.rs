@@ -24,6 +24,10 @@ impl Queue {
         })
     }
 
+    pub(crate) fn owner(&self) -> Option<crate::ConnId> {
+        self.owner.as_deref().copied()
+    }
+
     pub(crate) fn has_single_active(&self) -> bool {
         self.settings().single_active_consumer
     }

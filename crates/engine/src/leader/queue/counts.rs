@@ -18,14 +18,18 @@ impl Queue {
         let pending_dead_letters = self.pending_dead_letters.waiting.next_deadline();
         let unused = self.unused_until();
         let waits = [due, lease, dedup, page, parked, held];
-        let ends = [expiry, pending_dead_letters, unused];
+        let pause = self
+            .controls
+            .as_ref()
+            .and_then(|it| Some(it.ends.first()?.0));
+        let ends = [expiry, pending_dead_letters, unused, pause];
         waits.into_iter().chain(ends).flatten().min()
     }
 
     /// Whether there is a deliverable message and a consumer able to take it.
     pub(crate) fn can_deliver(&self) -> bool {
         let open = self.throttled.closed == 0 && self.returning == 0;
-        open && self.next_turn().is_some()
+        open && self.next_turn().is_some() && (self.tenants.is_none() || self.is_open())
     }
 
     /// The next consumer that can take one of the ready messages.
@@ -81,7 +85,7 @@ impl Queue {
         let in_lanes = if self.throttled.closed > 0 {
             self.lanes.ready()
         } else {
-            self.lanes.blocked_ready()
+            self.lanes.throttled_ready()
         };
         in_lanes + self.throttled.in_wait_lists
     }
@@ -104,6 +108,7 @@ impl Queue {
         self.assert_parking();
         self.assert_throttled();
         self.assert_expiry();
+        self.assert_tenants();
         let parked = self.parking.unclassified() + self.parking.stopped();
         let pending = self.lanes.ready()
             + self.delayed_len()

@@ -39,6 +39,8 @@ pub(crate) struct Lane {
     pub(super) size_class: u8,
     /// A blocked lane gets no turns.
     pub(crate) blocked: bool,
+    /// The lane is blocked by its key's pause or limit, not by a throttle.
+    pub(crate) held: bool,
     /// A page was unreadable, so the lane is off its ring until the retry.
     pub(super) stalled: bool,
 }
@@ -56,6 +58,7 @@ impl Lane {
         priority: 0,
         size_class: 0,
         blocked: false,
+        held: false,
         stalled: false,
     };
 
@@ -91,6 +94,10 @@ pub(crate) struct Lanes {
     pub(super) on_rings: u32,
     /// Ready messages of blocked lanes.
     pub(super) blocked_ready: u64,
+    /// Those of them in held lanes.
+    pub(super) held_ready: u64,
+    /// With time fairness: lanes that have joined or left a ring since they were ranked.
+    pub(super) unranked: Option<Vec<u32>>,
     pub(super) page_messages: u32,
     /// Lane length from which paging starts; `u32::MAX` disables paging.
     pub(super) lane_hot: u32,
@@ -152,6 +159,8 @@ impl Lanes {
             active: 0,
             on_rings: 0,
             blocked_ready: 0,
+            held_ready: 0,
+            unranked: None,
             page_messages: rules.page_messages,
             lane_hot: u32::MAX,
             returned: ReturnedIndex::default(),
@@ -204,9 +213,13 @@ impl Lanes {
         self.ready
     }
 
-    /// Ready messages in blocked lanes.
-    pub(crate) const fn blocked_ready(&self) -> u64 {
-        self.blocked_ready
+    /// Ready messages in lanes that a throttle blocks.
+    pub(crate) const fn throttled_ready(&self) -> u64 {
+        self.blocked_ready - self.held_ready
+    }
+
+    pub(crate) const fn held_ready(&self) -> u64 {
+        self.held_ready
     }
 
     /// Messages per weight unit in one turn.

@@ -80,6 +80,7 @@ impl Queue {
             + self.expiry.bytes_with(Expiry::memory_bytes)
             + self.body_lens.bytes_with(BodyLens::memory_bytes)
             + self.policy.memory_bytes()
+            + self.tenants.as_ref().map_or(0, |it| it.memory_bytes())
             + (self.pending_dead_letters).bytes_with(PendingDeadLetters::memory_bytes)
     }
 

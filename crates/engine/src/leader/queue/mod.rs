@@ -38,6 +38,7 @@ mod size_classes;
 mod stalls;
 pub(crate) mod sweep;
 mod take;
+pub(crate) mod tenants;
 pub(crate) mod throttled;
 pub(crate) mod turns;
 pub(crate) mod wait_lists;
@@ -88,6 +89,7 @@ pub(crate) struct Queue {
     pub(crate) lanes: Lazy<Lanes>,
     pub(crate) groups: Lazy<OrderingGroups>,
     pub(crate) leases: Lazy<Leases>,
+    pub(crate) tenants: Option<Box<tenants::Tenants>>,
     pub(crate) expiry: Lazy<Expiry>,
     /// The dead-letter exchange settings, if any.
     pub(crate) dead_letters: Option<Arc<DeadLetterRules>>,
@@ -124,8 +126,8 @@ pub(crate) struct Queue {
     pub(crate) active: Option<u32>,
     /// The previous active consumer left timed leases, which must end before the next is activated.
     pub(crate) awaits_handover: bool,
-    /// The owning connection of an exclusive queue.
-    pub(crate) owner: Option<ConnId>,
+    /// The owning connection of an exclusive queue. Boxed because few queues have one.
+    pub(crate) owner: Option<Box<ConnId>>,
     /// The consumers of detached connections.
     pub(crate) awaited: Option<Box<Awaited>>,
     /// The last declaration, get or consumer cancellation, for `x-expires`.
@@ -150,8 +152,8 @@ pub(crate) struct Queue {
     /// The number of leases included in the budget of unacknowledged messages.
     pub(crate) leases_counted: u32,
     lane_hot: u32,
-    /// The deadline registered with the engine's timers.
-    pub(crate) armed: Option<Millis>,
+    /// The deadline registered with the engine's timers, or [`Millis::NEVER`].
+    pub(crate) armed: Millis,
     pub(super) body_lens: Lazy<BodyLens>,
     /// Ended consumers whose messages are still being requeued. Delivery pauses meanwhile to
     /// preserve order.
@@ -183,6 +185,7 @@ impl QueueRole for Queue {
             deciding: Lazy::new(seed),
             held_for_redrive: 0,
             windows: Lazy::default(),
+            tenants: None,
             hooks: None,
             behind_due: Lazy::new(seed),
             consumers: Lazy::default(),
@@ -206,7 +209,7 @@ impl QueueRole for Queue {
             is_counted_occupied: false,
             charge: Charge::NONE,
             lane_hot: engine.lane_hot.max(1),
-            armed: None,
+            armed: Millis::NEVER,
             body_lens: Lazy::default(),
             returning: 0,
             activity: None,
@@ -324,6 +327,9 @@ impl Queue {
         }
         self.state.entries.set_location(slot, Location::Leased);
         self.leases.insert(self.state.entries.at(slot).id, lease);
+        if let Some(it) = &mut self.tenants {
+            it.on_lease(self.state.key_of(slot));
+        }
     }
 
     /// After a restart: all messages in position order.
@@ -359,7 +365,7 @@ impl Queue {
         if entry.location == Location::Deciding {
             self.deciding.remove(&slot);
         } else {
-            self.leases.remove(entry.id);
+            self.end_lease(entry.id);
         }
         self.add_pending(slot);
         self.make_ready_or_delayed(slot, due);
@@ -422,7 +428,7 @@ impl Queue {
         } = *self.entries.at(slot);
         match location {
             Location::Free | Location::New | Location::DeadLettering => {}
-            Location::Leased => _ = self.leases.remove(id),
+            Location::Leased => _ = self.end_lease(id),
             Location::Deciding => _ = self.deciding.remove(&slot),
             Location::Ready | Location::Delayed | Location::Throttled => self.remove_pending(slot),
             Location::Parked | Location::Stopped | Location::HeldForRedrive | Location::Behind => {

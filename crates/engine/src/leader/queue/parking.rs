@@ -372,7 +372,7 @@ impl Queue {
     /// the decision.
     pub(crate) fn begin_deciding(&mut self, slot: Slot) {
         self.state.entries.set_location(slot, Location::Deciding);
-        let lease = self.leases.remove(self.state.entries.at(slot).id);
+        let lease = self.end_lease(self.state.entries.at(slot).id);
         let recorded = lease.filter(|lease| !lease.is_reclaim());
         let end = recorded.map(|lease| lease.expires_at);
         self.deciding.insert(slot, end);

@@ -59,7 +59,7 @@ impl Lanes {
                     continue;
                 }
                 if reader.deficit <= 0 {
-                    let weight = queue.keys.at(lane).weight.min(self.weight_max).max(1);
+                    let weight = queue.weight_of(lane).min(self.weight_max).max(1);
                     reader.deficit += i64::from(weight).saturating_mul(self.quantum);
                 }
                 let next = reader.next(entries);

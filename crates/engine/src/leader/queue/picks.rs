@@ -61,8 +61,11 @@ impl Lanes {
         self.ready += 1;
         let it = self.at_mut(lane);
         it.ready += 1;
-        let blocked = it.blocked;
-        self.blocked_ready += u64::from(blocked);
+        let (blocked, held) = (it.blocked, it.held);
+        if blocked {
+            self.blocked_ready += 1;
+            self.held_ready += u64::from(held);
+        }
         if !blocked && !self.at(lane).is_on_ring() && self.may_join(entries, lane) {
             self.join_ring(lane);
             self.note_first(entries, lane);
@@ -165,7 +168,7 @@ impl Lanes {
         let (quantum, weight_max) = (self.quantum, self.weight_max);
         let it = self.at_mut(lane);
         if it.deficit <= 0 {
-            let weight = queue.keys.at(lane).weight.min(weight_max).max(1);
+            let weight = queue.weight_of(lane).min(weight_max).max(1);
             it.deficit += i64::from(weight).saturating_mul(quantum);
         }
         it.deficit -= 1;
@@ -231,7 +234,7 @@ impl Lanes {
     fn leave_if_empty(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         if it.ready == 0 {
-            (it.blocked, it.stalled) = (false, false);
+            (it.blocked, it.held, it.stalled) = (false, false, false);
             if !it.is_on_ring() {
                 it.front = Fifo::EMPTY;
             } else if let Some(ring) = self.ring_of(lane) {
@@ -254,8 +257,10 @@ impl Lanes {
     fn count_taken(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         it.ready -= 1;
-        let blocked = it.blocked;
-        self.blocked_ready -= u64::from(blocked);
+        if it.blocked {
+            self.held_ready -= u64::from(it.held);
+            self.blocked_ready -= 1;
+        }
         self.ready -= 1;
     }
 

@@ -24,6 +24,9 @@ pub(super) struct Ring {
 impl Lanes {
     /// Adds a lane at the end of the round, so it waits at most one turn of every other lane.
     pub(super) fn join_ring(&mut self, lane: u32) {
+        if let Some(unranked) = &mut self.unranked {
+            unranked.push(lane);
+        }
         let it = self.at(lane);
         let (priority, size_class) = (it.priority, it.size_class);
         let index = match self.find_ring(priority, size_class) {
@@ -68,6 +71,9 @@ impl Lanes {
 
     /// Unlinks a lane and resets its deficit.
     pub(super) fn unlink(&mut self, ring: usize, lane: u32) {
+        if let Some(unranked) = &mut self.unranked {
+            unranked.push(lane);
+        }
         let it = self.at_mut(lane);
         it.deficit = 0;
         let (prev, next) = (it.prev, it.next);
@@ -221,15 +227,34 @@ impl Lanes {
         self.blocked_ready += u64::from(ready);
     }
 
-    /// Reschedules a lane if it is blocked.
+    /// Reschedules a lane if a throttle blocks it.
     pub(crate) fn unblock(&mut self, lane: u32) {
-        let Some(it) = self.lanes.get_mut(lane as usize).filter(|it| it.blocked) else {
+        let Some(it) = self
+            .lanes
+            .get_mut(lane as usize)
+            .filter(|it| it.blocked && !it.held)
+        else {
             return;
         };
         it.blocked = false;
         self.blocked_ready -= u64::from(it.ready);
         if it.ready > 0 && !it.stalled {
             self.join_ring(lane);
+        }
+    }
+
+    /// Blocks a lane that is on its ring until [`Self::end_hold`].
+    pub(super) fn hold(&mut self, lane: u32) {
+        self.block(lane);
+        self.at_mut(lane).held = true;
+        self.held_ready += u64::from(self.at(lane).ready);
+    }
+
+    pub(super) fn end_hold(&mut self, lane: u32) {
+        if let Some(it) = self.lanes.get_mut(lane as usize).filter(|it| it.held) {
+            it.held = false;
+            self.held_ready -= u64::from(it.ready);
+            self.unblock(lane);
         }
     }
 
@@ -241,7 +266,7 @@ impl Lanes {
 
     /// A lane's ready count if it is blocked, otherwise 0.
     pub(crate) fn blocked_in(&self, lane: u32) -> u64 {
-        let lane = self.lane(lane).filter(|it| it.blocked);
+        let lane = self.lane(lane).filter(|it| it.blocked && !it.held);
         lane.map_or(0, |it| u64::from(it.ready))
     }
 

@@ -26,6 +26,16 @@ impl Queue {
         }
     }
 
+    /// Removes a message's lease, if it has one.
+    #[inline]
+    pub(crate) fn end_lease(&mut self, id: MessageId) -> Option<Lease> {
+        let lease = self.leases.remove(id)?;
+        if let Some(it) = &mut self.tenants {
+            it.on_lease_end(self.state.key_of(lease.slot), lease);
+        }
+        Some(lease)
+    }
+
     /// Changes a lease's expiry time.
     pub(crate) fn extend_lease(&mut self, id: MessageId, lease: Lease, expires_at: Millis) {
         let renewed = Lease {

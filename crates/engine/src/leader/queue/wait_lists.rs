@@ -111,7 +111,7 @@ impl Queue {
         }
         let quantum = self.lanes.quantum();
         let it = self.throttled.wait_list_mut(wait_list);
-        let weight = self.state.keys.at(it.lane).weight.max(1);
+        let weight = self.state.weight_of(it.lane).max(1);
         if it.deficit <= 0 {
             it.deficit = i64::from(weight).saturating_mul(quantum);
         }
@@ -332,7 +332,8 @@ impl Queue {
             );
         }
         for (lane, _) in self.lanes.blocked() {
-            let waits = waits().any(|it| it.lanes.contains(&lane))
+            let waits = self.lanes.at(lane).held
+                || waits().any(|it| it.lanes.contains(&lane))
                 || it.held.iter().any(|(_, held)| *held == lane);
             assert!(waits, "{name}: lane {lane} is blocked without a waker");
         }

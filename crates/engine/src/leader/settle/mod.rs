@@ -221,7 +221,7 @@ impl Settlements<'_> {
                 continue;
             }
             if queue.is_over_delivery_limit(slot) {
-                queue.leases.remove(id);
+                queue.end_lease(id);
                 scratch.spent.push(slot);
                 continue;
             }

@@ -92,7 +92,7 @@ impl LeaseOutcomes<'_> {
             }
             Settlement::Ack => {
                 // Remove the lease now, so that a repeated id in the batch is not found.
-                queue.leases.remove(item.id);
+                queue.end_lease(item.id);
                 scratch.acked.push(slot);
                 self.store.metrics.count(queue, Counter::Ack, 1);
             }
@@ -102,7 +102,7 @@ impl LeaseOutcomes<'_> {
             | Settlement::Fail { .. }
                 if queue.is_over_delivery_limit(slot) =>
             {
-                queue.leases.remove(item.id);
+                queue.end_lease(item.id);
                 scratch.push_spent(queue, slot, item.settlement, data);
             }
             Settlement::Fail {
@@ -173,7 +173,7 @@ impl LeaseOutcomes<'_> {
         scratch: &mut SettleScratch,
     ) {
         let queue = self.store.state.queues.at_mut(index);
-        queue.leases.remove(queue.state.entries.at(slot).id);
+        queue.end_lease(queue.state.entries.at(slot).id);
         if !queue.settings().has_dead_letter_target() {
             return scratch.acked.push(slot);
         }

@@ -36,7 +36,7 @@ impl Lookup<'_> {
 
     /// Fails if the queue is exclusive to another connection.
     pub(crate) fn check_owner(&self, index: QueueIndex, conn: ConnId) -> Result<(), TopologyError> {
-        let owner = self.store.queue(index).owner;
+        let owner = self.store.queue(index).owner();
         if owner.is_none_or(|owner| owner == conn) {
             return Ok(());
         }

@@ -28,9 +28,11 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::incoming::Intake;
 use crate::leader::queue::oldest::Subset;
+use crate::leader::queue::tenants::TenantGate;
 use crate::leader::quota::Quotas;
 use crate::manage::monitor::Counter;
 use crate::record::catalog::CatalogRecord;
+use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::QueueRecord;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
@@ -215,6 +217,7 @@ impl QueueStore {
             CatalogRecord::Config(_)
             | CatalogRecord::Shard { .. }
             | CatalogRecord::ApiKey(_)
+            | CatalogRecord::Control(_)
             | CatalogRecord::Orphan(_)
             | CatalogRecord::User(_) => {}
         }
@@ -257,6 +260,9 @@ impl QueueStore {
         if !queue.placement().is_here() {
             return self.count_queue(index);
         }
+        if queue.tenants.is_some() {
+            TenantGate(queue).catch_up(self.metrics.now);
+        }
         queue.sweep();
         let may_reorder = queue.awaits_empty && queue.messages() == 0;
         self.agenda.paging.note(index, queue);
@@ -273,6 +279,27 @@ impl QueueStore {
         }
         self.count_queue(index);
         self.agenda.schedule(index, self.state.queues.at_mut(index));
+    }
+
+    /// Logs and applies a pause or an override.
+    pub(crate) fn set_control(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        key: Option<&str>,
+        control: Control,
+    ) {
+        let record = ControlRecord {
+            queue: self.queue(index).identity().id,
+            key: key.map(Box::from),
+            control,
+        };
+        let end = self.commit(cx, CatalogRecord::Control(record));
+        let queue = self.state.queues.at_mut(index);
+        // No delivery may show a resume that a crash can undo.
+        (queue.last_lsn, queue.stored_lsn) = (end, end);
+        TenantGate(queue).follow_changes(key, self.config.hasher());
+        self.touch(index);
     }
 
     /// Resets the queue's `x-expires` timer.

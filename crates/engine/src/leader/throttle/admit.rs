@@ -250,7 +250,13 @@ impl<'a> ThrottleGate<'a> {
     }
 
     /// Woken messages in a blocked lane would prevent others from being woken.
-    fn unwake_lane(&mut self, now: Millis, index: QueueIndex, lane: u32, scratch: &mut Scratch) {
+    pub(crate) fn unwake_lane(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        lane: u32,
+        scratch: &mut Scratch,
+    ) {
         let queue = self.queues.at_mut(index);
         let priority = queue.keys.priority(lane);
         let mut woken = core::mem::take(&mut scratch.holds);

@@ -2,6 +2,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod column;
+pub(crate) mod controls;
 pub(crate) mod dedup;
 pub(crate) mod entries;
 pub(crate) mod keys;
@@ -20,6 +21,7 @@ use tanda_base::collections::IncrementalMap;
 use tanda_model::settings::{QueueDefinition, QueueSettings};
 
 use self::column::Column;
+use self::controls::Controls;
 use self::dedup::Dedup;
 use self::entries::{Entries, Flags, Slot};
 use self::keys::FairnessKeys;
@@ -31,6 +33,7 @@ use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
 use crate::record::clients::QueueClients;
+use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::{Identity, Role};
 use crate::{DeliveryDurability, EngineConfig, Millis, PageSlot, ReplayError};
 use tanda_model::group::QueuePlacement;
@@ -63,6 +66,7 @@ pub(crate) struct QueueState {
     clients: Option<Box<QueueClients>>,
     /// [`crate::EngineConfig::is_replicated`]
     is_replicated: bool,
+    pub(crate) controls: Option<Box<Controls>>,
     pub(crate) entries: Entries,
     pub(crate) keys: Lazy<FairnessKeys>,
     pub(crate) mixed: Lazy<MixedPages>,
@@ -108,6 +112,7 @@ impl QueueState {
             next_position,
             clients: None,
             is_replicated: engine.is_replicated,
+            controls: None,
             entries: Entries::default(),
             keys: Lazy::new(seed),
             mixed: Lazy::default(),
@@ -172,6 +177,39 @@ impl QueueState {
             self.entries.set_group(slot, NIL);
             self.entries.set_next(slot, NIL);
         }
+    }
+
+    /// The control of a fairness key, or without one that of the queue.
+    #[inline]
+    pub(crate) fn control(&self, key: Option<&str>) -> Control {
+        self.controls
+            .as_ref()
+            .map(|it| it.get(key))
+            .unwrap_or_default()
+    }
+
+    pub(super) fn set_control(&mut self, record: ControlRecord) {
+        self.controls.get_or_insert_default().apply(record);
+        self.controls
+            .take_if(|it| it.pause.is_none() && it.keys.is_empty());
+    }
+
+    /// The fairness key of a message.
+    pub(crate) fn key_of(&self, slot: Slot) -> &str {
+        &self.keys.at(self.entries.at(slot).lane).name
+    }
+
+    /// The weight by which a lane is served.
+    #[inline]
+    pub(crate) fn weight_of(&self, lane: u32) -> u32 {
+        let key = self.keys.at(lane);
+        self.control(Some(&key.name)).weight.unwrap_or(key.weight)
+    }
+
+    pub(super) fn control_records(&self) -> impl Iterator<Item = ControlRecord> {
+        self.controls
+            .iter()
+            .flat_map(|it| it.records(self.identity.id))
     }
 
     pub(super) fn set_clients(&mut self, clients: Option<Box<QueueClients>>) {
@@ -298,6 +336,7 @@ impl QueueState {
     pub(crate) fn memory_bytes(&self) -> usize {
         self.own.memory_bytes(self.shares_settings)
             + CATALOG_BYTES
+            + self.controls.as_deref().map_or(0, Controls::memory_bytes)
             + self.identity.name.len()
             + self.entries.bytes()
             + self.keys.bytes_with(FairnessKeys::memory_bytes)

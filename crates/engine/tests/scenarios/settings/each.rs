@@ -85,6 +85,13 @@ pub(super) const CASES: &[Case] = &[
         [("true", "true"), ("false", "false")],
         count_header,
     ),
+    (S::MaxInFlight, "", [("1", "a"), ("2", "a b")], two_workers),
+    (
+        S::MaxInFlightPerKey,
+        "fairness-key=t",
+        [("1", "a c"), ("2", "a b")],
+        two_workers,
+    ),
     (S::Throttles, "", [("1", "a"), ("2", "a b")], two_workers),
     (
         S::Durability,
@@ -187,6 +194,12 @@ pub(super) const CASES: &[Case] = &[
         "max-length=2 dead-letter-queue=dead",
         [("all", "a"), ("failure", "")],
         dead,
+    ),
+    (
+        S::Fairness,
+        "fairness-key=t",
+        [("deliveries", "c b d"), ("time", "c d b")],
+        beside_a_lease,
     ),
     (
         S::FairnessKey,
@@ -357,6 +370,13 @@ fn lifetime(b: &mut Broker) -> String {
 fn later(b: &mut Broker) -> String {
     three(b);
     b.advance(200);
+    b.take_all("jobs")
+}
+
+fn beside_a_lease(b: &mut Broker) -> String {
+    three(b);
+    b.offer(job("d").header("t", "y"));
+    b.get(CLIENT, "jobs");
     b.take_all("jobs")
 }
 

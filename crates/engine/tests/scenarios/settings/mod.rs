@@ -1,6 +1,7 @@
 //! Queue settings on every type of queue, however the queue gets them.
 
 mod changes;
+mod controls;
 mod dead_letter_queues;
 mod each;
 mod random;

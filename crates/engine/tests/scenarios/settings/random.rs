@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use rand_xoshiro::rand_core::SeedableRng;
+use tanda_engine::manage::controls::ControlChange::{Limit, Pause, Resume, Weight};
 use tanda_engine::settings::Setting as S;
 use tanda_engine::{EngineConfig, LeaseMode, Reclassify, Request};
 
@@ -38,10 +39,11 @@ fn no_sequence_of_updates_loses_a_message() {
             Random(SeedableRng::seed_from_u64(seed)),
         );
         println!("seed {seed}");
+        let sharing = random.pick(&["", "fairness=time fairness-key=t max-in-flight-per-key=2"]);
         let queue_type = random.pick(&["classic", "quorum", "fila"]);
         b.define_queue(
             "jobs",
-            &format!("queue-type={queue_type} dead-letter-queue=true"),
+            &format!("queue-type={queue_type} dead-letter-queue=true {sharing}"),
         )
         .unwrap();
         b.change("jobs.dlq", "dead-letter-queue=dead").unwrap();
@@ -71,7 +73,21 @@ fn no_sequence_of_updates_loses_a_message() {
 
 fn step(b: &mut Broker, random: &mut Random, held: &mut BTreeSet<String>, n: u32) {
     let queue = random.pick(&["jobs", "jobs", "jobs.dlq"]);
-    match random.below(100) {
+    match random.below(110) {
+        100.. => {
+            let change = random.pick(&[
+                Pause(Some(200)),
+                Resume,
+                Limit(Some(1)),
+                Limit(None),
+                Weight(Some(3)),
+            ]);
+            drop(b.control(
+                queue,
+                random.pick(&[None, Some(""), Some("x"), Some("p")]),
+                change,
+            ));
+        }
         0..40 => {
             let name = n.to_string();
             let mut message = job(&name)

@@ -1,0 +1,167 @@
+//! Pauses and resumes queues and fairness keys, and overrides the limits and weights of keys.
+
+use std::collections::BTreeMap;
+
+use tanda_model::policy::arguments::refused;
+use tanda_model::settings::NEEDS_FINALIZE;
+
+use super::validate::DURATION_MS_MAX;
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
+use crate::manage::controls::{
+    CONTROLLED_KEY_BYTES_MAX, CONTROLLED_KEYS_MAX, ControlChange, ControlReport, KeyReport,
+    PauseReport, Reply, Request, SetControl,
+};
+use crate::record::control::{Control, Pause};
+use crate::{Millis, QueueNotFound, TopologyCode, TopologyError};
+
+/// Leases whose keys a report lists.
+const REPORTED_LEASES_MAX: usize = 1024;
+
+/// Answers the requests about controls.
+pub(crate) struct ControlAdmin<'a>(pub(crate) &'a mut QueueStore);
+
+impl ControlAdmin<'_> {
+    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
+        match request {
+            Request::SetControl(it) => Reply::SetControl(self.set(cx, &it)),
+            Request::ShowControls(it) => {
+                let index = self.0.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
+                Reply::ShowControls(index.map(|it| report(self.0.queue(it), cx.now)))
+            }
+        }
+    }
+
+    /// A full broker accepts controls too, since a resume may end the shortage.
+    fn set(&mut self, cx: &mut Cx<'_>, it: &SetControl) -> Result<(), TopologyError> {
+        let missing =
+            || TopologyError::new(TopologyCode::NotFound, format!("no queue '{}'", it.name));
+        let index = self.0.find_in(it.vhost, &it.name).ok_or_else(missing)?;
+        if !self.0.config.has_all_settings() {
+            return Err(refused(format!(
+                "a pause or a key's limit {NEEDS_FINALIZE}"
+            )));
+        }
+        let (queue, key) = (self.0.queue(index), it.key.as_deref());
+        let (old, mut new) = (queue.control(key), queue.control(key));
+        for change in &it.changes {
+            match *change {
+                ControlChange::Pause(ms) => {
+                    check_range("a pause in milliseconds", ms, DURATION_MS_MAX)?;
+                    new.pause = Some(Pause {
+                        since: old.pause.map_or(cx.now, |it| it.since),
+                        until: ms.map_or(Millis::NEVER, |ms| cx.now.after_ms(ms)),
+                    });
+                }
+                ControlChange::Resume => new.pause = None,
+                ControlChange::Limit(_) | ControlChange::Weight(_) if key.is_none() => {
+                    return Err(refused(
+                        "name a fairness key, or set the queue's max-in-flight".to_owned(),
+                    ));
+                }
+                ControlChange::Limit(limit) => {
+                    let cap = queue.settings().key_in_flight_cap;
+                    let subject = cap.map_or("a limit", |_| "under the operator policy, a limit");
+                    check_range(
+                        subject,
+                        limit.map(u64::from),
+                        cap.unwrap_or(u32::MAX).into(),
+                    )?;
+                    new.limit = limit;
+                }
+                ControlChange::Weight(weight) => {
+                    check_range(
+                        "a weight",
+                        weight.map(u64::from),
+                        self.0.config.limits.weight_max.into(),
+                    )?;
+                    new.weight = weight;
+                }
+            }
+        }
+        if new == old {
+            return Ok(());
+        }
+        if let Some(key) = key.filter(|_| old == Control::default()) {
+            self.check_new_key(queue, key).map_err(refused)?;
+        }
+        self.0.set_control(cx, index, key, new);
+        Ok(())
+    }
+
+    fn check_new_key(&self, queue: &Queue, key: &str) -> Result<(), String> {
+        /// These need no memory check, so that an operator can pause a key during a shortage.
+        const KEYS_ALWAYS: usize = 16;
+        let (len, count) = (
+            key.len(),
+            queue.controls.as_ref().map_or(0, |it| it.keys.len()),
+        );
+        if len > CONTROLLED_KEY_BYTES_MAX {
+            return Err(format!(
+                "only a fairness key of at most {CONTROLLED_KEY_BYTES_MAX} bytes can be paused or \
+                 limited by itself, and this one has {len}"
+            ));
+        }
+        match count {
+            ..KEYS_ALWAYS => Ok(()),
+            CONTROLLED_KEYS_MAX.. => Err(format!(
+                "{count} keys of the queue have a pause, limit or weight; remove one first"
+            )),
+            _ => self
+                .0
+                .pressure
+                .check_topology(&self.0.state.topology, queue.identity().vhost),
+        }
+    }
+}
+
+fn check_range(subject: &str, value: Option<u64>, max: u64) -> Result<(), TopologyError> {
+    let wrong = value.filter(|it| !(1..=max).contains(it));
+    wrong.map_or(Ok(()), |it| {
+        Err(refused(format!("{subject} must be 1 to {max}, not {it}")))
+    })
+}
+
+fn report(queue: &Queue, now: Millis) -> ControlReport {
+    let pause = |it: Control| {
+        it.pause.map(|it| PauseReport {
+            elapsed_ms: it.since.until(now),
+            remaining_ms: (it.until != Millis::NEVER).then(|| now.until(it.until)),
+        })
+    };
+    let controlled = queue.controls.iter().flat_map(|it| it.keys.keys());
+    let mut keys: BTreeMap<&str, u32> = controlled.map(|key| (&**key, 0)).collect();
+    for (_, lease) in queue.leases.iter().take(REPORTED_LEASES_MAX) {
+        *keys.entry(queue.key_of(lease.slot)).or_default() += 1;
+    }
+    let keys = keys
+        .into_iter()
+        .filter(|it| it.0.len() <= CONTROLLED_KEY_BYTES_MAX)
+        .map(|(key, sampled)| {
+            let control = queue.control(Some(key));
+            let in_flight = u64::from(
+                queue
+                    .tenants
+                    .as_ref()
+                    .map_or(sampled, |it| it.leases_of(key)),
+            );
+            KeyReport {
+                key: key.to_owned(),
+                pause: pause(control),
+                limit: control.limit,
+                weight: control.weight,
+                max_in_flight: queue.key_limit(key),
+                in_flight,
+                waiting: queue.keys.held_by(key).0.saturating_sub(in_flight),
+            }
+        });
+    ControlReport {
+        pause: pause(queue.control(None)),
+        in_flight: queue.leases.len() as u64,
+        max_in_flight: queue.settings().max_in_flight,
+        max_key_in_flight: queue.settings().max_key_in_flight,
+        held: queue.lanes.held_ready(),
+        keys: keys.collect(),
+    }
+}

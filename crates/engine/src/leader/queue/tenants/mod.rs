@@ -1,0 +1,260 @@
+//! Counts the leases of each fairness key, for limits, pauses and time fairness.
+//!
+//! A key is checked when its lane's turn comes, so a new limit visits no backlog. A lane that may
+//! not deliver is *held*: it leaves its ring, and stays paged.
+
+mod ranking;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ahash::RandomState;
+use tanda_base::collections::IncrementalMap;
+
+use self::ranking::Ranking;
+use super::Queue;
+use super::leases::Lease;
+use crate::state::queue::entries::Slot;
+use crate::{FrameLimit, Millis};
+
+/// Approximate memory of an entry in a table by key, without its text.
+const KEY_BYTES: usize = 96;
+
+/// Exists only in a queue with a limit on leases, a control or time fairness.
+#[derive(Debug)]
+pub(crate) struct Tenants {
+    leases: IncrementalMap<Arc<str>, u32>,
+    /// The held lanes of each key. A lane that has become empty may still be listed.
+    held: BTreeMap<Arc<str>, Vec<u32>>,
+    /// The text of the keys in both.
+    key_bytes: usize,
+    /// Leases that have ended since the last step, with their start if a consumer held them.
+    ended: Vec<(Arc<str>, Option<Millis>)>,
+    ranking: Option<Ranking>,
+}
+
+impl Tenants {
+    pub(crate) fn leases_of(&self, key: &str) -> u32 {
+        self.leases.get(key).copied().unwrap_or(0)
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let keys = (self.leases.len() + self.held.len()) * KEY_BYTES + self.key_bytes;
+        size_of::<Self>() + keys + self.ranking.as_ref().map_or(0, Ranking::memory_bytes)
+    }
+
+    pub(super) fn on_lease(&mut self, key: &str) {
+        if let Some(count) = self.leases.get_mut(key) {
+            *count += 1;
+        } else {
+            self.leases.insert(key.into(), 1);
+            self.key_bytes += key.len();
+        }
+    }
+
+    pub(super) fn on_lease_end(&mut self, key: &str, lease: Lease) {
+        self.ended
+            .push((key.into(), (!lease.is_reclaim()).then_some(lease.since)));
+    }
+
+    fn take_held(&mut self, key: &str) -> Vec<u32> {
+        self.held
+            .remove(key)
+            .inspect(|_| self.key_bytes -= key.len())
+            .unwrap_or_default()
+    }
+}
+
+/// The result of checking the next lane.
+pub(crate) enum Verdict {
+    Deliver,
+    /// The lane is now held.
+    Held(u32),
+    Nothing,
+}
+
+/// Applies a queue's pauses, limits and time fairness to its lanes.
+pub(crate) struct TenantGate<'a>(pub(crate) &'a mut Queue);
+
+impl TenantGate<'_> {
+    /// Call after a change of the settings, or of the control of `key`.
+    pub(crate) fn follow_changes(&mut self, key: Option<&str>, hasher: RandomState) {
+        let queue = &mut *self.0;
+        if let Some(it) = &mut queue.tenants {
+            let keys: Vec<Arc<str>> =
+                key.map_or_else(|| it.held.keys().cloned().collect(), |key| vec![key.into()]);
+            for lane in keys.iter().flat_map(|key| it.take_held(key)) {
+                queue.lanes.end_hold(lane);
+            }
+        }
+        let settings = queue.settings();
+        let (shares_time, limit) = (
+            settings.shares_time,
+            settings.max_in_flight.or(settings.max_key_in_flight),
+        );
+        if !shares_time && let Some(lanes) = queue.lanes.allocated_mut() {
+            lanes.unranked = None;
+        }
+        if !shares_time && limit.is_none() && queue.controls.is_none() {
+            queue.tenants = None;
+            return;
+        }
+        let (state, leases) = (&queue.state, &queue.leases);
+        let it = queue.tenants.get_or_insert_with(|| {
+            let mut new = Tenants {
+                leases: IncrementalMap::new(hasher.clone()),
+                held: BTreeMap::new(),
+                key_bytes: 0,
+                ended: Vec::new(),
+                ranking: None,
+            };
+            for (_, lease) in leases.iter() {
+                new.on_lease(state.key_of(lease.slot));
+            }
+            Box::new(new)
+        });
+        it.ranking = shares_time.then(|| it.ranking.take().unwrap_or_else(|| Ranking::new(hasher)));
+    }
+
+    /// Takes account of the leases that have ended, and of the lanes that have changed.
+    pub(crate) fn catch_up(&mut self, now: Millis) {
+        let queue = &mut *self.0;
+        let Some(it) = queue.tenants.as_deref_mut() else {
+            return;
+        };
+        while let Some((key, since)) = it.ended.pop() {
+            let left = it.leases.get_mut(&*key).map_or(0, |count| {
+                *count -= 1;
+                *count
+            });
+            if left == 0 && it.leases.remove(&*key).is_some() {
+                it.key_bytes -= key.len();
+            }
+            for lane in it.take_held(&key) {
+                queue.lanes.end_hold(lane);
+            }
+            if let Some(ranking) = &mut it.ranking {
+                // First, so that a key whose lane is back keeps its total.
+                ranking.follow(&mut queue.lanes, &queue.state, &it.leases);
+                ranking.charge(&key, left, since.map_or(0, |it| it.until(now)));
+            }
+        }
+        if let Some((ranking, lanes)) = it.ranking.as_mut().zip(queue.lanes.allocated_mut()) {
+            ranking.follow(lanes, &queue.state, &it.leases);
+        }
+    }
+
+    /// Chooses the lane for the next delivery, and checks its key.
+    pub(crate) fn admit(&mut self, now: Millis, limit: FrameLimit) -> Verdict {
+        self.catch_up(now);
+        let queue = &mut *self.0;
+        let Some((ring, mut lane)) = queue.lanes.turn(queue, limit).filter(|_| queue.is_open())
+        else {
+            return Verdict::Nothing;
+        };
+        if let Some(ranking) = queue.tenants.as_ref().and_then(|it| it.ranking.as_ref())
+            && let Some(ring) = queue.lanes.rings.get_mut(ring)
+        {
+            lane = ranking.first_of(ring).unwrap_or(lane);
+            ring.current = lane;
+        }
+        let key = &*queue.state.keys.at(lane).name;
+        let may_deliver = queue.may_deliver_key(key);
+        let Some(it) = queue.tenants.as_deref_mut().filter(|_| !may_deliver) else {
+            return Verdict::Deliver;
+        };
+        let mut held = it.take_held(key);
+        held.retain(|it| {
+            queue.lanes.lane(*it).is_some_and(|it| it.held)
+                && *queue.state.keys.at(*it).name == *key
+        });
+        held.push(lane);
+        it.held.insert(key.into(), held);
+        it.key_bytes += key.len();
+        queue.lanes.hold(lane);
+        Verdict::Held(lane)
+    }
+
+    /// Call after a message was taken for a consumer.
+    pub(crate) fn on_delivery(&mut self, slot: Slot) {
+        let queue = &mut *self.0;
+        let (entry, key) = (queue.state.entries.at(slot), queue.state.key_of(slot));
+        let Some(it) = queue.tenants.as_deref_mut() else {
+            return;
+        };
+        if entry.location == super::Location::Leased {
+            it.on_lease(key);
+        }
+        let leases = it.leases_of(key);
+        if let Some(ranking) = &mut it.ranking {
+            ranking.on_delivery(
+                key,
+                leases,
+                queue
+                    .state
+                    .weight_of(entry.lane)
+                    .min(queue.lanes.weight_max),
+            );
+        }
+    }
+}
+
+impl Queue {
+    /// Whether neither a pause nor `max-in-flight` stops the whole queue.
+    pub(crate) fn is_open(&self) -> bool {
+        self.control(None).pause.is_none()
+            && self
+                .settings()
+                .max_in_flight
+                .is_none_or(|max| self.leases.len() < max as usize)
+    }
+
+    /// The effective limit on the leases of a key.
+    pub(crate) fn key_limit(&self, key: &str) -> Option<u32> {
+        let settings = self.settings();
+        let own = self.control(Some(key)).limit.or(settings.max_key_in_flight);
+        own.into_iter().chain(settings.key_in_flight_cap).min()
+    }
+
+    fn may_deliver_key(&self, key: &str) -> bool {
+        let leases = || self.tenants.as_ref().map_or(0, |it| it.leases_of(key));
+        self.control(Some(key)).pause.is_none()
+            && self.key_limit(key).is_none_or(|max| leases() < max)
+    }
+
+    pub(super) fn assert_tenants(&self) {
+        let mut held = 0;
+        for (lane, ready) in self.lanes.blocked().filter(|it| self.lanes.at(it.0).held) {
+            let key = &*self.keys.at(lane).name;
+            assert!(
+                !self.may_deliver_key(key),
+                "{key:?} is held with a free slot"
+            );
+            let listed = self.tenants.as_ref().and_then(|it| it.held.get(key));
+            assert!(
+                listed.is_some_and(|it| it.contains(&lane)),
+                "nothing will release {key:?}"
+            );
+            held += u64::from(ready);
+        }
+        assert_eq!(held, self.lanes.held_ready, "held messages");
+        let Some(it) = &self.tenants else {
+            return;
+        };
+        let mut leases = BTreeMap::new();
+        for (_, lease) in self.leases.iter() {
+            *leases.entry(self.key_of(lease.slot)).or_insert(0) += 1;
+        }
+        assert_eq!(
+            leases,
+            it.leases
+                .iter()
+                .map(|(key, count)| (&**key, *count))
+                .collect(),
+            "leases by key"
+        );
+        if let Some(ranking) = &it.ranking {
+            ranking.assert_invariants(&self.lanes, self);
+        }
+    }
+}
