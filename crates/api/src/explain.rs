@@ -91,7 +91,7 @@ string_enum! {
     /// The kind of object that a finding names.
     ObjectKind {
         Queue, Message, Consumer, Connection, Throttle, OrderingGroup, Script, Exchange, Alarm,
-        Policy, Redrive,
+        Policy, Redrive, FairnessKey,
     }
 }
 

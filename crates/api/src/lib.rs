@@ -45,6 +45,7 @@ macro_rules! string_enum {
 pub mod broker;
 pub mod cluster;
 pub mod connection;
+pub mod controls;
 pub mod definitions;
 pub mod explain;
 pub mod health;

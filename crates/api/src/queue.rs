@@ -21,6 +21,9 @@ pub struct Summary {
     /// Present if the queue's group has no leader or does not answer.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unavailable: bool,
+    /// Present if the queue has a pause or held messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub controls: Option<crate::controls::ControlSummary>,
 }
 
 /// `GET /api/tanda/queues/{name}`.

@@ -18,6 +18,8 @@ pub enum ListedQueue {
     Down(Box<DownQueue>),
 }
 
+/// The `state` of a [`Queue`] that is paused as a whole.
+pub const PAUSED: &str = "paused";
 /// The `state` of a [`DownQueue`].
 pub const DOWN: &str = "down";
 
@@ -83,7 +85,7 @@ pub struct Queue {
     /// In a cluster, the members that are up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub online: Option<Vec<String>>,
-    /// Always `running`.
+    /// `running` or `paused`.
     pub state: String,
     /// Estimated bytes of memory.
     pub memory: u64,
@@ -105,6 +107,9 @@ pub struct Queue {
     pub messages_behind: u64,
     /// Parked by a failed `on_enqueue` script, or stopped behind such a message.
     pub messages_parked: u64,
+    /// Ready messages that a pause or an in-flight limit holds back.
+    pub messages_held: u64,
+    pub paused_fairness_keys: u64,
     pub message_bytes: u64,
     pub message_bytes_ready: u64,
     pub message_bytes_unacknowledged: u64,

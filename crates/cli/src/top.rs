@@ -102,6 +102,7 @@ async fn read_queues(api: &HttpClient, vhost: Option<&str>) -> Result<List, Fail
     let mut add = |name, counts: Option<queue::Counts>| {
         let unavailable = counts.is_none();
         queues.push(Summary {
+            controls: None,
             name,
             counts,
             unavailable,

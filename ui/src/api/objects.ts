@@ -10,5 +10,5 @@ export type UserInfo = Reply<"/api/users/{name}">;
 export type VhostInfo = Reply<"/api/vhosts/{name}">;
 
 export function isRunning(queue?: ListedQueue): queue is QueueInfo {
-  return queue?.state === "running";
+  return queue !== undefined && queue.state !== "down";
 }

@@ -5631,7 +5631,7 @@ export interface components {
             kind: components["schemas"]["ObjectKind"];
             name: string;
         };
-        ObjectKind: ("queue" | "message" | "consumer" | "connection" | "throttle" | "ordering_group" | "script" | "exchange" | "alarm" | "policy" | "redrive") | string;
+        ObjectKind: ("queue" | "message" | "consumer" | "connection" | "throttle" | "ordering_group" | "script" | "exchange" | "alarm" | "policy" | "redrive" | "fairness_key") | string;
         ObjectTotals: {
             channels?: number | null;
             connections?: number | null;
@@ -5852,6 +5852,7 @@ export interface components {
             messages_behind: number;
             messages_delayed: number;
             messages_details: components["schemas"]["Rate"];
+            messages_held: number;
             messages_parked: number;
             messages_ready: number;
             messages_ready_details: components["schemas"]["Rate"];
@@ -5864,6 +5865,7 @@ export interface components {
             oldest_message_age_ms: number | null;
             online?: string[] | null;
             operator_policy: string | null;
+            paused_fairness_keys: number;
             pending_policy_keys: string[];
             policy: string | null;
             state: string;

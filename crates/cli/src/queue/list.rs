@@ -6,16 +6,19 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tanda_api::{
+    controls::ControlSummary,
     queue::List,
-    rabbit_queue::{DOWN, Queue},
+    rabbit_queue::{DOWN, PAUSED, Queue},
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{
     exchange::{flags, list_path},
     failure::Failure,
     http_client::decode,
     listing::{Listing, Selection, cells},
+    note::note,
+    table::counted,
     target::{Target, TargetArgs},
 };
 
@@ -42,6 +45,8 @@ struct Row {
     active_consumers: Option<u32>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     unavailable: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    controls: Option<ControlSummary>,
 }
 
 pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -54,11 +59,16 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
     let mut queues = if target.is_user() {
         over_http(&target).await?
     } else {
-        over_fila(&target).await?
+        let rows = over_fila(&target).await?;
+        let with_controls = timeout(FILA_WAIT, with_controls(&mut target)).await;
+        with_controls.ok().flatten().unwrap_or(rows)
     };
     queues.sort_by(|a, b| a.name.cmp(&b.name));
     let mut listing = Listing::new(&["QUEUE"], &["WAITING", "IN FLIGHT", "CONSUMERS"]);
     for it in queues {
+        if let Some(controls) = it.controls.filter(|_| !target.json) {
+            note_pauses(&it.name, controls.paused, controls.paused_fairness_keys);
+        }
         let counts = [it.depth, it.in_flight, it.active_consumers.map(u64::from)];
         if it.unavailable {
             listing.add(json!(it), [it.name, "unavailable".to_owned()]);
@@ -67,6 +77,29 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
         }
     }
     listing.print(&args.selection, target.json)
+}
+
+/// On standard error, so that the table keeps its columns.
+fn note_pauses(name: &str, is_paused: bool, keys: u64) {
+    if is_paused {
+        note(format_args!("queue {name:?} is paused"));
+    } else if keys > 0 {
+        note(format_args!(
+            "queue {name:?} has {}",
+            counted(keys, "paused fairness key")
+        ));
+    }
+}
+
+/// The HTTP API's list, if it shows controls, for which Fila's list has no field.
+async fn with_controls(target: &mut Target) -> Option<Vec<Row>> {
+    // HTTP might send the key without TLS.
+    if target.is_encrypted() && !target.has_url() {
+        return None;
+    }
+    target.http_if_available().await.ok()??;
+    let rows = over_http(target).await.ok()?;
+    rows.iter().any(|it| it.controls.is_some()).then_some(rows)
 }
 
 async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
@@ -95,6 +128,7 @@ async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
         in_flight: Some(queue.in_flight),
         active_consumers: Some(queue.active_consumers),
         unavailable: false,
+        controls: None,
     });
     Ok(summaries.collect())
 }
@@ -109,6 +143,7 @@ async fn over_http(target: &Target) -> Result<Vec<Row>, Failure> {
         in_flight: queue.counts.as_ref().map(|it| it.in_flight),
         active_consumers: queue.counts.as_ref().map(|it| it.active_consumers),
         unavailable: queue.unavailable,
+        controls: queue.controls,
     });
     Ok(summaries.collect())
 }
@@ -122,6 +157,9 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<Listing, Failure> {
     let mut listing = Listing::new(&["QUEUE", "FLAGS"], numbers);
     for object in decode::<Vec<Value>>(&queues)? {
         let it: Queue = decode(&object)?;
+        if !target.json {
+            note_pauses(&it.name, it.state == PAUSED, it.paused_fairness_keys);
+        }
         let flags = flags(
             it.durable,
             it.auto_delete,

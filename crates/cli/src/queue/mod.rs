@@ -1,5 +1,6 @@
 //! `tanda queue`.
 
+mod controls;
 mod create;
 mod declaration;
 mod declare;
@@ -38,6 +39,12 @@ pub(crate) enum QueueCommand {
     Delete(delete::DeleteArgs),
     /// Remove all waiting messages from a queue; those in flight are kept.
     Purge(purge::PurgeArgs),
+    /// Stop the deliveries of a queue or one fairness key; publishing continues.
+    Pause(controls::PauseArgs),
+    /// End the pause of a queue or one fairness key.
+    Resume(controls::Subject),
+    /// Set one fairness key's limit on messages in flight, or its weight.
+    Limit(controls::LimitArgs),
     /// Explain why a queue, or one message, is not being delivered.
     Explain(explain::ExplainArgs),
 }
@@ -52,6 +59,9 @@ pub(crate) async fn run(command: QueueCommand, before: TargetArgs) -> Result<(),
         QueueCommand::Peek(args) => peek::run(args, before).await,
         QueueCommand::Delete(args) => delete::run(args, before).await,
         QueueCommand::Purge(args) => purge::run(args, before).await,
+        QueueCommand::Pause(args) => controls::pause(args, before).await,
+        QueueCommand::Resume(args) => controls::resume(args, before).await,
+        QueueCommand::Limit(args) => controls::limit(args, before).await,
         QueueCommand::Explain(args) => explain::run(args, before).await,
     }
 }

@@ -2,10 +2,11 @@
 
 use clap::Args;
 use serde_json::{Value, json};
+use tanda_api::controls::{Controls, Pause};
 use tanda_api::queue::{Config, Details, FairnessKey, Script, Stats};
 use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
-use super::{Effective, declaration::Declaration};
+use super::{Effective, controls, declaration::Declaration};
 use crate::{
     failure::Failure,
     health,
@@ -42,6 +43,7 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
     let details: Details = decode(&response)?;
     let declaration = Declaration::read(&api, &details.vhost, &name).await?;
     let settings = Effective::read(&api, &path).await?;
+    let controls = controls::read(&api, &path).await?;
     let mut declared = declaration.rows();
     // RabbitMQ's format reports the type fila as classic.
     declared.retain(|it| settings.is_none() || !["type", "durable"].contains(&it.0));
@@ -60,6 +62,7 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
         if let Some(fields) = response.as_object_mut() {
             fields.extend(declaration.0);
             fields.insert("settings".to_owned(), json!(settings.0.settings));
+            fields.insert("controls".to_owned(), controls.into());
             let keys = keys.iter().map(key_json).collect();
             fields.insert("fairness_keys".to_owned(), keys);
             let throttles = throttles.iter().map(summary_json).collect();
@@ -73,17 +76,15 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
     }
     out.line("")?;
     out.table(&settings.table())?;
+    if let Some(controls) = controls {
+        print_controls(&mut out, &decode(&controls)?)?;
+    }
     if !throttles.is_empty() {
         out.line("")?;
         out.table(&throttles_table(&throttles))?;
     }
     if !keys.is_empty() {
-        out.line("")?;
-        out.table(&keys_table(&keys))?;
-    }
-    if let Some(more) = keys.len().checked_sub(KEYS_SHOWN).filter(|more| *more > 0) {
-        let more = counted(more as u64, "more fairness key");
-        out.line(format_args!("and {more}; --json lists all"))?;
+        print_keys(&mut out, &keys_table(&keys), keys.len())?;
     }
     if args.show_scripts {
         for (hook, script) in hooks(&details.config) {
@@ -93,6 +94,66 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
         }
     }
     out.flush()
+}
+
+fn print_controls(out: &mut Output, controls: &Controls) -> Result<(), Failure> {
+    let until = |it: Pause| {
+        format!(
+            "until {}",
+            it.ends_at_ms
+                .map_or_else(|| "resumed".to_owned(), timestamps::utc)
+        )
+    };
+    if controls.pause.is_some() || controls.messages_held > 0 {
+        let paused = controls.pause.map_or_else(|| "no".to_owned(), until);
+        out.line("")?;
+        out.line(format_args!("{:<22}{paused}", "queue paused"))?;
+        out.line(format_args!(
+            "{:<22}{}",
+            "ready but held",
+            grouped(controls.messages_held)
+        ))?;
+    }
+    let mut keys: Vec<_> = controls.fairness_keys.iter().collect();
+    keys.retain(|it| it.pause.is_some() || it.max_in_flight.or(it.weight).is_some());
+    keys.sort_by_key(|it| (it.pause.is_none(), it.limit.or(it.weight).is_none()));
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let mut table = Table::new(
+        &["FAIRNESS KEY", "PAUSED"],
+        &["IN FLIGHT", "LIMIT", "OWN WEIGHT"],
+    );
+    let number = |it: Option<u32>| it.map_or_else(|| "-".to_owned(), |it| grouped(it.into()));
+    for it in keys.iter().take(KEYS_SHOWN) {
+        let paused = it.pause.map_or_else(|| "no".to_owned(), until);
+        table.row([
+            key_name(&it.key),
+            paused,
+            grouped(it.in_flight),
+            number(it.max_in_flight),
+            number(it.weight),
+        ]);
+    }
+    print_keys(out, &table, keys.len())
+}
+
+/// Prints a table with the first of `count` fairness keys.
+fn print_keys(out: &mut Output, table: &Table, count: usize) -> Result<(), Failure> {
+    out.line("")?;
+    out.table(table)?;
+    if count > KEYS_SHOWN {
+        let more = counted((count - KEYS_SHOWN) as u64, "more fairness key");
+        out.line(format_args!("and {more}; --json lists all"))?;
+    }
+    Ok(())
+}
+
+fn key_name(key: &str) -> String {
+    match key {
+        "" => "(none)".to_owned(),
+        key => printable(key.as_bytes()),
+    }
 }
 
 /// Fetches the fairness keys and throttles over Fila.
@@ -159,10 +220,7 @@ fn key_json(key: &FairnessKeyStats) -> Value {
 fn keys_table(keys: &[FairnessKeyStats]) -> Table {
     let mut table = Table::new(&["FAIRNESS KEY"], &["WAITING", "WEIGHT"]);
     for key in keys.iter().take(KEYS_SHOWN) {
-        let name = match key.key.as_str() {
-            "" => "(none)".to_owned(),
-            key => printable(key.as_bytes()),
-        };
+        let name = key_name(&key.key);
         table.row([name, grouped(key.pending), grouped(u64::from(key.weight))]);
     }
     table

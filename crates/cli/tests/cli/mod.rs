@@ -8,6 +8,7 @@ mod completions;
 mod connections;
 mod consume;
 mod container;
+mod controls;
 mod demo;
 mod deploy;
 mod dist;

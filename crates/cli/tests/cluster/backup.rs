@@ -36,8 +36,7 @@ fn is_balanced(groups: &[&Value]) -> bool {
     all.all(|it| Some(it) == first)
 }
 
-/// Fills one queue in each group, and returns the names with the groups.
-fn fill(node: &Broker, groups: usize) -> Vec<(String, u64)> {
+pub(super) fn wait_until_settled(node: &Broker, groups: usize) {
     wait_for("the groups to settle", || {
         let all = array(node, "/api/tanda/cluster", "groups")?;
         let count = |it: &Value| it.as_array().unwrap().len();
@@ -49,6 +48,11 @@ fn fill(node: &Broker, groups: usize) -> Vec<(String, u64)> {
         let settled: Vec<_> = all.iter().filter(is_settled).collect();
         (settled.len() == groups && is_balanced(&settled)).then_some(())
     });
+}
+
+/// Fills one queue in each group, and returns the names with the groups.
+fn fill(node: &Broker, groups: usize) -> Vec<(String, u64)> {
+    wait_until_settled(node, groups);
     // A group gets no queues until its replicas vote.
     let (mut filled, mut number) = (BTreeMap::new(), 0);
     wait_for("a queue in each group", || {
@@ -101,7 +105,7 @@ fn succeed(line: &str, data_dir: &Path) -> String {
     ran.out
 }
 
-fn back_up_and_restore(node: &Broker) -> Broker {
+pub(super) fn back_up_and_restore(node: &Broker) -> Broker {
     let (file, data_dir) = (temp_path(), temp_path());
     node.ok(&format!("backup {}", file.display()));
     succeed(&format!("restore {}", file.display()), &data_dir);

@@ -7,7 +7,7 @@ use tanda_engine::{
 };
 use tanda_text::{counted, durations::rough, grouped};
 
-use super::{Draft, Facts, message, text::quoted};
+use super::{Draft, Facts, controls, message, text::quoted};
 
 /// A busy consumer is always at its limit, so only an older delivery is a warning.
 const SLOW_MS: u64 = 30_000;
@@ -15,6 +15,9 @@ const SLOW_MS: u64 = 30_000;
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let counts = &facts.queue.counts;
     let mut findings = Vec::new();
+    if controls::stops_delivery(facts) {
+        return in_flight(facts).into_iter().collect();
+    }
     if counts.depth + counts.in_flight + counts.dead_lettering == 0 {
         let consumers = counted(counts.active_consumers.into(), "consumer");
         let cause = format!("The queue is empty, and has {consumers}.");
@@ -217,7 +220,7 @@ fn blocked(facts: &Facts<'_>, code: &str, consumer: &ConsumerInfo, state: &str) 
         .ends_at(ack_deadline(consumer))
 }
 
-const fn severity_of_age(age_ms: u64) -> Severity {
+pub(super) const fn severity_of_age(age_ms: u64) -> Severity {
     match age_ms {
         0..SLOW_MS => Severity::Info,
         SLOW_MS.. => Severity::Warning,

@@ -4,15 +4,18 @@ use tanda_api::explain::{Finding, ObjectKind, Severity};
 use tanda_engine::{MessageId, MessageStatus, Millis, manage::consumers::ConsumerStatus};
 use tanda_text::{counted, grouped};
 
-use super::{Draft, Facts, arrivals, consumers, dead_letters, text::quoted, waiting};
+use super::{Draft, Facts, arrivals, consumers, controls, dead_letters, text::quoted, waiting};
 
-/// The message's state, followed by what that state depends on.
+/// Any pause or limit, then the message's state, followed by what that state depends on.
 pub(super) fn findings(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) -> Vec<Finding> {
-    let mut findings = vec![state(facts, id, status)];
+    let mut findings = holds(facts, status);
+    let is_held = !findings.is_empty();
+    findings.push(state(facts, id, status));
     if let MessageStatus::Ready {
         is_oversized: false,
         ..
     } = status
+        && !is_held
     {
         findings.extend(consumers::delivery(facts));
         findings.extend(consumers::standby(facts));
@@ -21,6 +24,19 @@ pub(super) fn findings(facts: &Facts<'_>, id: MessageId, status: &MessageStatus)
         findings.extend(dead_letters::own(facts));
     }
     findings
+}
+
+/// The pauses and limits that a message waits for. Only a ready message's key is known.
+fn holds(facts: &Facts<'_>, status: &MessageStatus) -> Vec<Finding> {
+    if let MessageStatus::Ready { fairness_key, .. } = status {
+        controls::of_message(facts, fairness_key)
+    } else if let MessageStatus::Behind { head_place, .. } = status {
+        holds(facts, head_place)
+    } else if let MessageStatus::Delayed { .. } | MessageStatus::Throttled { .. } = status {
+        controls::of_queue(facts).into_iter().collect()
+    } else {
+        Vec::new()
+    }
 }
 
 /// Where a message is.

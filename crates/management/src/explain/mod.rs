@@ -5,6 +5,7 @@
 
 mod arrivals;
 mod consumers;
+mod controls;
 mod dead_letters;
 pub(crate) mod memory;
 mod message;
@@ -17,7 +18,7 @@ use tanda_api::explain::{Finding, Object, ObjectKind, Severity};
 use tanda_api::redrive::Job;
 use tanda_engine::{
     ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation,
-    manage::settings::SettingsReport,
+    manage::{controls::ControlReport, settings::SettingsReport},
     settings::{Setting, SettingValue, Source},
 };
 use tanda_runtime::alarms::Alarms;
@@ -38,6 +39,7 @@ pub(crate) trait Visibility {
 pub(crate) struct Facts<'a> {
     pub(crate) queue: &'a QueueExplanation,
     pub(crate) settings: &'a SettingsReport,
+    pub(crate) controls: &'a ControlReport,
     pub(crate) vhost: &'a str,
     /// Whether the CLI's queue commands select the virtual host without `--vhost`.
     pub(crate) is_default_vhost: bool,
@@ -55,8 +57,11 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
     if let Some((id, status)) = id.zip(facts.queue.message.as_ref()) {
         return message::findings(facts, id, status);
     }
+    let controls = controls::findings(facts);
+    let is_held = !controls.is_empty();
     let parts = [
         memory::findings(facts),
+        controls,
         consumers::findings(facts),
         waiting::findings(facts),
         arrivals::findings(facts),
@@ -65,6 +70,7 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         pending::findings(facts),
     ];
     let mut findings = parts.concat();
+    findings.retain(|it| !is_held || it.severity != Severity::Ok);
     findings.sort_by_key(|it| match it.severity {
         Severity::Critical => 0,
         Severity::Warning => 1,

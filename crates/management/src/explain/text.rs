@@ -40,14 +40,15 @@ impl Commands<'_> {
     }
 
     fn in_vhost(self, verb: &str, arguments: &[&str], flags: &str) -> String {
-        let separator = if self.vhost.starts_with('-') {
-            '='
-        } else {
-            ' '
-        };
-        let flags = format!("{flags} --vhost{separator}{}", shell_word(self.vhost));
+        let flags = format!("{flags}{}", flag("vhost", self.vhost));
         command(verb, arguments, &flags)
     }
+}
+
+/// A flag with its value, after a space.
+pub(super) fn flag(name: &str, value: &str) -> String {
+    let separator = if value.starts_with('-') { '=' } else { ' ' };
+    format!(" --{name}{separator}{}", shell_word(value))
 }
 
 /// A command that takes no virtual host.

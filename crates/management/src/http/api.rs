@@ -31,6 +31,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     broker::routes,
     cluster::routes,
     connections::routes,
+    super::controls::routes,
     definitions::routes,
     health_checks::routes,
     keys::routes,

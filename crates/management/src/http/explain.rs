@@ -42,10 +42,12 @@ impl Viewer<'_> {
         let (client, defaults) = (&mut self.state.client.clone(), self.state.queue_defaults());
         let settings = settings::report(client, self.vhost_id, &queue.name, &defaults).await?;
         let settings = settings.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
+        let controls = super::controls::report(self.state, self.vhost_id, &queue.name).await?;
         let now = self.state.clock.wall_now();
         let facts = Facts {
             queue,
             settings: &settings,
+            controls: &controls,
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
             alarms: self.state.node.alarms(),

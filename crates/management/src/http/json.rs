@@ -125,6 +125,7 @@ pub(super) fn queues(queues: &[QueueSummary]) -> queue::List {
         name: queue.name.clone(),
         counts: Some(counts(&queue.counts)),
         unavailable: false,
+        controls: None,
     };
     queue::List {
         queues: queues.iter().map(queue).collect(),

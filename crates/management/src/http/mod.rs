@@ -12,6 +12,7 @@ mod body;
 mod broker;
 mod cluster;
 mod connections;
+mod controls;
 mod cookie;
 mod credential;
 mod definitions;

@@ -5,7 +5,7 @@ use tanda_engine::{VhostId, admin_call::InspectQueue};
 use tanda_runtime::client::ClientError;
 use tokio::task::JoinSet;
 
-use super::{ApiState, json, principal::Principal, problem::Problem, scan};
+use super::{ApiState, controls, json, principal::Principal, problem::Problem, scan};
 use crate::listing;
 
 /// A small part of the requests that the API may have in flight.
@@ -21,20 +21,27 @@ pub(super) async fn of(
     vhosts.retain(|it| it.id == vhost);
     let all: Vec<_> = scan::with_queues(state, principal, vhosts, |rows| {
         rows.iter()
-            .map(|it| (it.sample.name.to_string(), it.is_unavailable))
+            .map(|it| {
+                (
+                    it.sample.name.to_string(),
+                    it.is_unavailable,
+                    controls::summary_json(it.controls),
+                )
+            })
             .collect()
     })
     .await?;
     let mut queues = Vec::new();
     for chunk in all.chunks(REQUESTS_MAX) {
         let mut requests = JoinSet::new();
-        for (name, unavailable) in chunk.iter().cloned() {
+        for (name, unavailable, controls) in chunk.iter().cloned() {
             let client = state.client.clone();
             requests.spawn(async move {
                 if unavailable {
                     return Ok(Some(Summary {
                         name,
                         counts: None,
+                        controls,
                         unavailable,
                     }));
                 }
@@ -42,6 +49,7 @@ pub(super) async fn of(
                 Ok::<_, ClientError>(found.ok().map(|it| Summary {
                     counts: Some(json::counts(&it.counts)),
                     name: it.name,
+                    controls,
                     unavailable,
                 }))
             });

@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::{
-    rabbit_queue::{DOWN, DownQueue, ListedQueue, Queue, QueueSettings},
+    rabbit_queue::{DOWN, DownQueue, ListedQueue, PAUSED, Queue, QueueSettings},
     rates::{MessageStats, Rate},
     topology::Listing,
 };
@@ -98,7 +98,7 @@ impl QueueRow<'_> {
             node,
             members: self.replicas(false),
             online: self.replicas(true),
-            state: "running".to_owned(),
+            state: self.state().to_owned(),
             memory: it.memory_bytes,
             idle_since: self.idle_since().map(timestamp),
             messages: depths.messages,
@@ -111,6 +111,8 @@ impl QueueRow<'_> {
             messages_throttled: depths.throttled,
             messages_behind: depths.behind,
             messages_parked: depths.parked,
+            messages_held: self.controls.held,
+            paused_fairness_keys: self.controls.paused_keys,
             message_bytes: depths.bytes,
             message_bytes_ready: self.ready_bytes(),
             message_bytes_unacknowledged: it.unacked_bytes,
@@ -200,6 +202,14 @@ impl QueueRow<'_> {
         Some(listed.map(|it| cluster::name(Some(it.0))).collect())
     }
 
+    const fn state(&self) -> &'static str {
+        match (self.is_unavailable, self.controls.is_paused) {
+            (true, _) => DOWN,
+            (false, true) => PAUSED,
+            (false, false) => "running",
+        }
+    }
+
     const fn kind(&self) -> &'static str {
         match self.sample.kind {
             QueueKind::Classic => "classic",
@@ -245,7 +255,9 @@ impl Row for QueueRow<'_> {
             "vhost" => self.vhost.into(),
             "type" => self.kind().into(),
             "node" => SortKey::Missing,
-            "state" => u64::from(!self.is_unavailable).into(),
+            "state" => self.state().into(),
+            "messages_held" => self.controls.held.into(),
+            "paused_fairness_keys" => self.controls.paused_keys.into(),
             "policy" => it.policy.policy.as_deref().unwrap_or_default().into(),
             "durable" => u64::from(it.durable).into(),
             "messages_details.rate" => SortKey::Number(depths.rates[0]),

@@ -14,6 +14,7 @@ use tanda_api::{
 use tanda_engine::{
     MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
     manage::consumers::CONSUMERS_MAX,
+    manage::controls::ControlSummary,
     manage::monitor::{QueueSample, SampleQueue, ServedKeys},
 };
 use tanda_runtime::client::ClientError;
@@ -24,6 +25,7 @@ use super::{
     auth::AuthContext,
     body::{Json, bad, refused},
     connections::consumers,
+    controls,
     explain::Viewer,
     fairness, json,
     pagination::{Columns, Query, Row},
@@ -172,11 +174,18 @@ impl<'a> QueueRef<'a> {
             Some(it) => (true, Box::new(it)),
             None => (false, self.sample().await?),
         };
+        let controls = match is_unavailable {
+            true => ControlSummary::default(),
+            false => controls::report(state, self.vhost, self.name)
+                .await?
+                .summary(),
+        };
         let view = super::cluster::view(state);
         let row = QueueRow {
             vhost,
             cluster: view.as_deref(),
             sample: &sample,
+            controls,
             viewer,
             is_unavailable,
         };
@@ -203,8 +212,9 @@ async fn list(state: Api, auth: AuthContext) -> Answer<List> {
         Some(bound) => bound.id,
         None => state.gate.fila_vhost().await,
     };
-    let is_complete = QueueScan::begin(&state.client).await.is_complete();
-    let listed = match is_complete {
+    let mut scan = QueueScan::begin(&state.client).await;
+    let summaries = scan.controls(Some(vhost)).await?;
+    let listed = match scan.is_complete() {
         true => Some(state.client.ask(admin_call::ListQueues { vhost }).await),
         false => None,
     };
@@ -218,7 +228,12 @@ async fn list(state: Api, auth: AuthContext) -> Answer<List> {
         auth.principal
             .has_any_permission(auth.default_vhost(), &queue.name)
     });
-    Ok(Json(json::queues(&queues)))
+    let mut list = json::queues(&queues);
+    for queue in &mut list.queues {
+        let summary = summaries.get(&(vhost, queue.name.as_str().into()));
+        queue.controls = summary.copied().and_then(controls::summary_json);
+    }
+    Ok(Json(list))
 }
 
 async fn inspect_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Details> {

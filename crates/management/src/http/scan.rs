@@ -7,7 +7,10 @@ mod groups;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tanda_engine::{ClusterView, VhostInfo, manage::monitor::QueueSample};
+use tanda_engine::{
+    ClusterView, VhostInfo,
+    manage::{controls::ControlSummary, monitor::QueueSample},
+};
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
 pub(super) use self::groups::{QueueScan, has_directory};
@@ -40,6 +43,7 @@ pub(super) struct QueueRow<'a> {
     /// `None` on a single node.
     pub(super) cluster: Option<&'a ClusterView>,
     pub(super) sample: &'a QueueSample,
+    pub(super) controls: ControlSummary,
     pub(super) viewer: &'a Principal,
     /// The queue's group has not answered, so the sample has no counts.
     pub(super) is_unavailable: bool,
@@ -61,10 +65,11 @@ pub(super) async fn with_queues<T: Send + 'static>(
     let permit = permit.ok().and_then(Result::ok).ok_or_else(Problem::busy)?;
     let mut scan = QueueScan::begin(&state.client).await;
     let only = vhosts.first().filter(|_| vhosts.len() == 1).map(|it| it.id);
-    let (slices, unavailable) = if vhosts.is_empty() {
-        (Vec::new(), Vec::new())
+    let (controls, slices, unavailable) = if vhosts.is_empty() {
+        (BTreeMap::new(), Vec::new(), Vec::new())
     } else {
         (
+            scan.controls(only).await?,
             scan.sample(only).await?,
             scan.unavailable_queues(only).await?,
         )
@@ -83,6 +88,10 @@ pub(super) async fn with_queues<T: Send + 'static>(
                 vhost,
                 cluster: view.as_deref(),
                 sample,
+                controls: controls
+                    .get(&(sample.vhost, Arc::clone(&sample.name)))
+                    .copied()
+                    .unwrap_or_default(),
                 viewer: &principal,
                 is_unavailable,
             })

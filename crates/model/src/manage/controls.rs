@@ -64,10 +64,34 @@ pub struct ControlReport {
     pub max_in_flight: Option<u32>,
     /// The effective `max-in-flight-per-key`.
     pub max_key_in_flight: Option<u32>,
-    /// Ready messages that the scheduler has passed over because of their key's pause or limit.
+    /// See [`ControlSummary::held`].
     pub held: u64,
     /// By name: the keys with a control, and those of up to 1,024 leases.
     pub keys: Vec<KeyReport>,
+}
+
+impl ControlReport {
+    /// What a list shows of this report.
+    #[must_use]
+    pub fn summary(&self) -> ControlSummary {
+        ControlSummary {
+            is_paused: self.pause.is_some(),
+            paused_keys: self.keys.iter().filter(|it| it.pause.is_some()).count() as u64,
+            held: self.held,
+        }
+    }
+}
+
+/// What lists and metrics show of a queue's controls.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ControlSummary {
+    /// The whole queue is paused.
+    pub is_paused: bool,
+    /// Fairness keys with a pause of their own.
+    pub paused_keys: u64,
+    /// Ready messages that a pause or limit holds back. Those of a single key count once the
+    /// scheduler has passed over the key.
+    pub held: u64,
 }
 
 /// The controls of a fairness key.

@@ -45,7 +45,18 @@ family! { Monitor:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<QueueSample>>;
+    /// Like [`SampleQueues`], for the queues with a pause or held messages. Needs cluster
+    /// version 2.
+    SampleControls {
+        /// `None` selects every virtual host.
+        vhost: Option<VhostId>,
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<ControlSample>>;
 }
+
+/// A queue's virtual host and name, with its controls.
+pub type ControlSample = ((VhostId, Arc<str>), super::controls::ControlSummary);
 
 /// In a cluster, the bits of a list's cursor from here on are the group.
 pub const GROUP_SHIFT: u32 = 26;
@@ -59,6 +70,7 @@ impl Reply {
             Self::SampleQueues(slice) | Self::SampleDirectory(slice) => {
                 size_of_val(slice.part.as_slice())
             }
+            Self::SampleControls(slice) => size_of_val(slice.part.as_slice()),
             Self::ServedKeys(queues) => queues.iter().map(|it| it.keys.len() * 64).sum(),
             Self::ReadBroker(_) | Self::SumQueues(_) | Self::SampleQueue(_) => {
                 size_of::<QueueSample>()

@@ -52,6 +52,12 @@ export const QUEUE_COLUMNS: Column<ListedQueue>[] = [
     cell: (it) => (
       <>
         <Link to={["queues", it.vhost, it.name]} />
+        {it.state === "paused" && (
+          <>
+            {" "}
+            <Badge tone="warning">paused</Badge>
+          </>
+        )}
         {!isRunning(it) && (
           <>
             {" "}

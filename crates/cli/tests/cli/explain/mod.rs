@@ -1,6 +1,7 @@
 //! The findings of `tanda queue explain`, each produced by real clients on a real broker.
 
 mod consumers;
+mod controls;
 mod dead_letters;
 mod waiting;
 

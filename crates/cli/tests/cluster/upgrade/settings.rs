@@ -16,7 +16,8 @@ const OLD: [(&str, &str); 2] = [
     ),
 ];
 
-const NEW: [(&str, &str); 6] = [
+const NEW: [(&str, &str); 7] = [
+    ("PUT /api/queues/%2F/old-created/pause", "{}"),
     (
         "POST /api/tanda/queues/new/settings",
         r#"{"message-ttl":60000}"#,

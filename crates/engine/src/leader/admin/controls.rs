@@ -161,7 +161,7 @@ fn report(queue: &Queue, now: Millis) -> ControlReport {
         in_flight: queue.leases.len() as u64,
         max_in_flight: queue.settings().max_in_flight,
         max_key_in_flight: queue.settings().max_key_in_flight,
-        held: queue.lanes.held_ready(),
+        held: queue.held_messages(),
         keys: keys.collect(),
     }
 }

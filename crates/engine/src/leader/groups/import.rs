@@ -83,6 +83,7 @@ impl Importer<'_> {
         if header.kind == Kind::Control {
             let mut record = ControlRecord::decode(header.queue, reader)?;
             if let Some(pause) = &mut record.control.pause {
+                pause.since = pause.since.after_ms(ahead_ms);
                 pause.until = pause.until.after_ms(ahead_ms);
             }
             self.store.commit(cx, CatalogRecord::Control(record));

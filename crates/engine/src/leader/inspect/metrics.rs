@@ -47,6 +47,10 @@ impl MetricQueries<'_> {
                 let slice = sampler.slice(Scope::Directory, it.vhost, it.from);
                 (Reply::SampleDirectory(slice), true)
             }
+            Request::SampleControls(it) => (
+                Reply::SampleControls(sampler.controls(it.vhost, it.from)),
+                false,
+            ),
             Request::SampleQueue(it) => {
                 let queues = sampler.queues;
                 let index = queues.find_in(it.vhost, &it.name);

@@ -5,7 +5,8 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::activity::trend::Level;
 use crate::leader::queue::found::PageReader;
 use crate::leader::queue::oldest::Subset;
-use crate::manage::monitor::{Depths, QueueSample, Slice};
+use crate::manage::controls::ControlSummary;
+use crate::manage::monitor::{ControlSample, Depths, QueueSample, Slice};
 use crate::state::queues::Queues;
 use crate::storage::Storage;
 use crate::{Journal, Millis, VhostId};
@@ -61,6 +62,31 @@ impl<'a> Sampler<'a> {
             }
         });
         part.shrink_to_fit();
+        Slice { part, next }
+    }
+
+    pub(crate) fn controls(
+        &mut self,
+        vhost: Option<VhostId>,
+        from: u32,
+    ) -> Slice<Vec<ControlSample>> {
+        let mut part = Vec::new();
+        let next = self.walk(Scope::Held, from, |this, queue| {
+            let identity = queue.identity();
+            if vhost.is_some_and(|it| it != identity.vhost) {
+                return;
+            }
+            let keys = queue.controls.iter().flat_map(|it| it.keys.values());
+            let keys = keys.inspect(|_| this.spent += 1);
+            let summary = ControlSummary {
+                is_paused: queue.control(None).pause.is_some(),
+                paused_keys: keys.filter(|it| it.pause.is_some()).count() as u64,
+                held: queue.held_messages(),
+            };
+            if summary != ControlSummary::default() {
+                part.push(((identity.vhost, identity.name.clone()), summary));
+            }
+        });
         Slice { part, next }
     }
 

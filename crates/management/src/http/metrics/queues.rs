@@ -3,6 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use tanda_engine::ClusterView;
+use tanda_engine::manage::controls::ControlSummary;
 use tanda_engine::manage::monitor::{
     Counter, Depths, QueueSample, Readings, SERVED_QUEUES_MAX, Served, ServedKeys,
 };
@@ -19,6 +20,8 @@ pub(super) struct TopQueues {
     listed: Vec<Listed>,
     /// The sum of all others.
     omitted: Depths,
+    /// Their sums of [`CONTROLS`].
+    omitted_controls: [u64; CONTROLS.len()],
     /// Their depths are unknown, so they have only counters.
     unavailable: Vec<Listed>,
     /// Includes those without series.
@@ -28,6 +31,7 @@ pub(super) struct TopQueues {
 struct Listed {
     vhost: String,
     sample: QueueSample,
+    controls: ControlSummary,
     served: Served,
     /// `None` if the counters are unknown, or cannot be attributed to one leader.
     source: Option<CounterOrigin>,
@@ -75,6 +79,24 @@ const DEPTHS: [Metric<Depths>; 9] = [
         "tanda_queue_messages_bytes",
         "Size of the messages with their properties",
         |it| it.bytes,
+    ),
+];
+
+const CONTROLS: [Metric<ControlSummary>; 3] = [
+    (
+        "tanda_queue_paused",
+        "1 if the whole queue is paused",
+        |it| it.is_paused.into(),
+    ),
+    (
+        "tanda_queue_paused_fairness_keys",
+        "Paused fairness keys",
+        |it| it.paused_keys,
+    ),
+    (
+        "tanda_queue_messages_held",
+        "Ready messages that a pause or an in-flight limit holds back",
+        |it| it.held,
     ),
 ];
 
@@ -136,6 +158,8 @@ impl TopQueues {
         let omitted = rows.iter().skip(max).map(|it| it.sample.depths);
         Self {
             omitted: omitted.fold(Depths::default(), |sum, it| sum + it),
+            omitted_controls: CONTROLS
+                .map(|(.., value)| rows.iter().skip(max).map(|it| value(&it.controls)).sum()),
             listed: rows.iter().take(max).map(Listed::new).collect(),
             unavailable: unavailable.iter().take(max).map(Listed::new).collect(),
             unavailable_count: unavailable.len() as u64,
@@ -188,14 +212,21 @@ impl TopQueues {
         out.one("rabbitmq_consumers", "Consumers", all.consumers);
         let help = "Queues without series of their own";
         out.one("tanda_metrics_omitted_queues", help, self.omitted.queues);
+        // One series for all omitted queues keeps sums exact.
+        let unnamed = || vec![("vhost", String::new()), ("queue", String::new())];
         for (name, help, value) in DEPTHS {
             let family = out.family(name, help);
             for it in &self.listed {
                 family.add(it.labels(None), value(&it.sample.depths) as f64);
             }
-            // One series for all omitted queues keeps sums exact.
-            let unnamed = vec![("vhost", String::new()), ("queue", String::new())];
-            family.add(unnamed, value(&self.omitted) as f64);
+            family.add(unnamed(), value(&self.omitted) as f64);
+        }
+        for ((name, help, value), omitted) in CONTROLS.into_iter().zip(self.omitted_controls) {
+            let family = out.family(name, help);
+            for it in &self.listed {
+                family.add(it.labels(None), value(&it.controls) as f64);
+            }
+            family.add(unnamed(), omitted as f64);
         }
         let help = "Share of recent time in which a consumer could take a message";
         self.each(out, "rabbitmq_queue_consumer_utilisation", help, |it| {
@@ -277,6 +308,7 @@ impl Listed {
         Self {
             vhost: row.vhost.to_owned(),
             sample: row.sample.clone(),
+            controls: row.controls,
             served: Served::default(),
             source: (!row.is_unavailable).then_some(CounterOrigin {
                 queue,

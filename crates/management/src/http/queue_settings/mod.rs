@@ -19,13 +19,13 @@ use crate::settings::json;
 use edit::Edit;
 
 #[derive(Deserialize)]
-struct QueuePath {
+pub(super) struct QueuePath {
     vhost: Option<String>,
     name: String,
 }
 
 impl QueuePath {
-    fn resolve(self, auth: &AuthContext) -> (String, String) {
+    pub(super) fn resolve(self, auth: &AuthContext) -> (String, String) {
         (
             self.vhost
                 .unwrap_or_else(|| auth.default_vhost().to_owned()),

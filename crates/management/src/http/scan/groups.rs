@@ -1,12 +1,19 @@
 //! One scan over the groups. The meta group describes the queues of a group that does not answer.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use tanda_engine::{
     AdminCall, ClusterView, GroupId, GroupReply, GroupRequest, VhostId,
+    manage::controls::ControlSummary,
     manage::monitor::{
-        Depths, GROUP_SHIFT, QueueSample, SampleDirectory, SampleQueues, Slice, SumQueues,
+        Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleQueues, Slice,
+        SumQueues,
     },
+    settings::SETTINGS_VERSION,
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::time::timeout;
@@ -48,7 +55,31 @@ impl<'a> QueueScan<'a> {
         &mut self,
         vhost: Option<VhostId>,
     ) -> Result<Vec<Vec<QueueSample>>, ClientError> {
-        let request = move |from| SampleQueues { vhost, from };
+        self.visit_despite_moves(move |from| SampleQueues { vhost, from })
+            .await
+    }
+
+    /// The available queues that have a pause or held messages.
+    pub(in crate::http) async fn controls(
+        &mut self,
+        vhost: Option<VhostId>,
+    ) -> Result<BTreeMap<(VhostId, Arc<str>), ControlSummary>, ClientError> {
+        if self.client.cluster_version() < SETTINGS_VERSION {
+            return Ok(BTreeMap::new());
+        }
+        let slices = self
+            .visit_despite_moves(move |from| SampleControls { vhost, from })
+            .await?;
+        Ok(slices.into_iter().flatten().collect())
+    }
+
+    async fn visit_despite_moves<T, C>(
+        &mut self,
+        request: impl Fn(u32) -> C + Copy,
+    ) -> Result<Vec<T>, ClientError>
+    where
+        C: AdminCall<Reply = Slice<T>>,
+    {
         let before = self.queues_by_group().await?;
         let slices = self.visit(request).await?;
         if self.queues_by_group().await? == before {

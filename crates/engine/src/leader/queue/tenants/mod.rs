@@ -209,6 +209,15 @@ impl Queue {
                 .is_none_or(|max| self.leases.len() < max as usize)
     }
 
+    /// Ready messages that a pause or limit holds back.
+    pub(crate) fn held_messages(&self) -> u64 {
+        match self.is_open() {
+            // A closed throttle counts every lane as throttled.
+            true => self.lanes.held_ready().min(self.counts().ready),
+            false => self.counts().ready,
+        }
+    }
+
     /// The effective limit on the leases of a key.
     pub(crate) fn key_limit(&self, key: &str) -> Option<u32> {
         let settings = self.settings();

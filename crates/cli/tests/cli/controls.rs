@@ -1,0 +1,159 @@
+//! Pauses and the limits of fairness keys, over HTTP and in the CLI.
+
+use std::fs::{self, File};
+
+use serde_json::{Value, json};
+use tanda_test_support::{http, temp_path, wait_until};
+
+use super::{
+    broker::{Broker, serve},
+    url::KEY,
+};
+
+#[test]
+fn a_paused_key_waits_while_others_are_served() {
+    let broker = Broker::start();
+    broker.ok("queue create q");
+    broker.ok("send q --fairness-key a first");
+    broker.ok("send q --fairness-key b second");
+    broker.ok("queue pause q --fairness-key a");
+    broker.ok("queue pause q");
+    assert!(broker.run("queue list").err.contains("\"q\" is paused"));
+    assert!(
+        broker
+            .run("queue resume q")
+            .err
+            .contains("still paused: 1 fairness key")
+    );
+    assert_eq!(broker.ok("consume q --ack --raw --count 1"), "second\n");
+    assert!(
+        broker
+            .run("queue list --vhost /")
+            .err
+            .contains("1 paused fairness key")
+    );
+    assert!(broker.ok("queue show q").contains("until resumed"));
+    broker.ok("queue pause q --fairness-key a --for 1ms");
+    assert_eq!(broker.ok("consume q --ack --raw --count 1"), "first\n");
+}
+
+#[test]
+fn a_limit_and_a_weight_change_independently() {
+    let broker = Broker::start();
+    broker.ok("queue create q --max-in-flight-per-key 2");
+    for (arguments, expected) in [
+        ("5", json!([5, null])),
+        ("--weight 3", json!([5, 3])),
+        ("none", json!([2, 3])),
+        ("--weight none", json!([null, null])),
+    ] {
+        let controls = broker.json(&format!("queue limit q --fairness-key a {arguments}"));
+        let key = &controls["fairness_keys"][0];
+        assert_eq!(json!([key["max_in_flight"], key["weight"]]), expected);
+    }
+    for line in ["q 1", "q --fairness-key a", "q --fairness-key a 0"] {
+        assert_eq!(broker.run(&format!("queue limit {line}")).code, 2, "{line}");
+    }
+    assert_eq!(broker.run("queue pause missing").code, 3);
+}
+
+#[test]
+fn a_wrong_request_is_named_and_changes_nothing() {
+    let broker = Broker::start();
+    broker.ok("queue create q");
+    let controls = || broker.json("queue show q")["controls"].take();
+    let before = controls();
+    for (verb, body, text) in [
+        ("pause", json!({"key": "a"}), "unknown field `key`"),
+        ("pause?fairness_key=a", json!({}), "no query"),
+        ("pause", json!({"fairness_key": null}), "a string"),
+        (
+            "pause",
+            json!({"fairness_key": "k".repeat(256)}),
+            "255 bytes",
+        ),
+        ("pause", json!({"duration_ms": "10m"}), "duration_ms"),
+        ("pause", json!({"duration_ms": 0}), "not 0"),
+        ("pause", Value::Null, "JSON object"),
+        ("resume", json!({"duration_ms": 1}), "unknown field"),
+        ("limit", json!({"limit": 1}), "fairness_key"),
+        ("limit", json!({"fairness_key": "a"}), "or both"),
+        (
+            "limit",
+            json!({"fairness_key": "a", "limit": -1}),
+            "positive",
+        ),
+        (
+            "limit",
+            json!({"fairness_key": "a", "limit": 1, "weight": 0}),
+            "a weight",
+        ),
+    ] {
+        let request = format!("PUT /api/queues/%2F/q/{verb}");
+        let response = http::send(broker.address("http"), &request, "", &body.to_string());
+        assert!(
+            response.status == 400 && response.text.contains(text),
+            "{body}: {response:?}"
+        );
+    }
+    assert_eq!(controls(), before);
+}
+
+#[test]
+fn a_change_needs_the_configure_permission_and_is_audited() {
+    let (data_dir, log) = (temp_path(), temp_path());
+    let mut command = serve(&data_dir);
+    command
+        .args(["--auth-bootstrap-apikey", KEY])
+        .env("TANDA_LOG_LEVEL", "info");
+    command.stderr(File::create(&log).unwrap());
+    let broker = Broker::spawn(command, data_dir);
+    let admin = |line: &str| broker.ok(&format!("{line} --api-key {KEY}"));
+    admin("queue create q");
+    admin("vhost create shop");
+    let keys = [
+        (
+            admin("key create worker --grant produce:*,consume:*,admin:other"),
+            403,
+        ),
+        (admin("key create bound --vhost shop --grant admin:*"), 403),
+        (admin("key create owner --grant admin:q"), 204),
+    ];
+    for (verb, body, action, object) in [
+        ("pause", "", "PauseQueue", "\"q\""),
+        ("resume", "", "ResumeQueue", "\"q\""),
+        (
+            "limit",
+            r#"{"fairness_key":"a","limit":1}"#,
+            "LimitFairnessKey",
+            "q, fairness key a",
+        ),
+    ] {
+        for (key, status) in &keys {
+            let send = |request: &str, body| {
+                http::send(
+                    broker.address("http"),
+                    request,
+                    &http::bearer(key.trim()),
+                    body,
+                )
+                .status
+            };
+            assert_eq!(
+                send(&format!("PUT /api/queues/%2F/q/{verb}"), body),
+                *status
+            );
+            assert_eq!(
+                send("GET /api/tanda/vhosts/%2F/queues/q/controls", "") == 200,
+                *status == 204
+            );
+        }
+        let is_entry = |line: &str| {
+            [action, object, "owner", "done"]
+                .iter()
+                .all(|it| line.contains(it))
+        };
+        wait_until(|| fs::read_to_string(&log).unwrap().lines().any(is_entry));
+    }
+    fs::remove_file(log).unwrap();
+}

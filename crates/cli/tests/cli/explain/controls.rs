@@ -1,0 +1,82 @@
+//! Pauses and in-flight limits.
+
+use super::{Broker, consume, finding, follow_advice, peer};
+
+fn codes(broker: &Broker, arguments: &str) -> Vec<String> {
+    let explained = broker.json(&format!("queue explain {arguments}"));
+    let all = explained["findings"].as_array().unwrap().iter();
+    all.map(|it| it["code"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+fn a_pause_is_the_only_finding_and_its_advice_ends_it() {
+    let broker = Broker::start();
+    let key = "--fairness-key=-a'`false`";
+    for (queue, flag) in [("whole", "--for=1h"), ("key", key)] {
+        broker.ok(&format!("queue create {queue}"));
+        broker.ok(&format!("queue pause {queue} {flag}"));
+        assert_eq!(codes(&broker, queue), ["paused"]);
+        let id = broker.ok(&format!("send {queue} {key} x"));
+        assert_eq!(codes(&broker, queue), ["paused"]);
+        let mut peer = peer(&broker);
+        consume(&mut peer, queue, "worker");
+        tanda_test_support::wait_until(|| {
+            broker.json(&format!("queue show {queue}"))["counts"]["active_consumers"] == 1
+        });
+        assert_eq!(codes(&broker, queue), ["paused"]);
+        assert_eq!(
+            codes(&broker, &format!("{queue} {}", id.trim())),
+            ["paused", "message_ready"]
+        );
+        let found = finding(&broker, queue, "paused", &["1 message waiting"]);
+        assert_eq!(found["ends_at_ms"].is_u64(), queue == "whole");
+        follow_advice(&broker, &found);
+        finding(&broker, queue, "in_flight", &["\"worker\""]);
+    }
+}
+
+#[test]
+fn each_limit_is_named_instead_of_the_consumers() {
+    let (broker, long) = (Broker::start(), "k".repeat(256));
+    let mut peer = peer(&broker);
+    for (queue, setting, key, text) in [
+        ("all", "max-in-flight 1", "a", "max-in-flight of 1"),
+        (
+            "each",
+            "max-in-flight-per-key 1",
+            "a",
+            "--max-in-flight-per-key",
+        ),
+        (
+            "long",
+            "max-in-flight-per-key 1",
+            &long,
+            "Some fairness keys",
+        ),
+        (
+            "one",
+            "max-in-flight-per-key 5",
+            "own",
+            "\"own\" has reached its limit of 1",
+        ),
+    ] {
+        broker.ok(&format!("queue create {queue} --{setting}"));
+        broker.ok(&format!("queue limit {queue} --fairness-key own 1"));
+        let ids = broker.ok(&format!("send {queue} --fairness-key {key} x y"));
+        consume(&mut peer, queue, queue);
+        finding(&broker, queue, "in_flight_limit", &[text]);
+        assert_eq!(codes(&broker, queue), ["in_flight_limit", "in_flight"]);
+        let message = format!("{queue} {}", ids.lines().last().unwrap());
+        assert_eq!(
+            codes(&broker, &message),
+            ["in_flight_limit", "message_ready"]
+        );
+        assert_eq!(
+            broker.json(&format!("queue show {queue}"))["controls"]["messages_held"],
+            1
+        );
+    }
+    follow_advice(&broker, &finding(&broker, "one", "in_flight_limit", &[]));
+    finding(&broker, "one", "in_flight", &["hold 2 messages"]);
+}

@@ -1,0 +1,100 @@
+//! Pauses and the limits of fairness keys on three nodes.
+
+use serde_json::{Value, json};
+use tanda_test_support::{wait_for, wait_until};
+
+use super::{backup, harness::Cluster, status::get};
+use crate::cli::broker::Broker;
+
+fn read(node: &Broker, path: &str) -> Value {
+    let is_complete = |it: &String| !it.contains("\"down\"") && !it.contains("unavailable");
+    serde_json::from_str(&wait_for(path, || get(node, path).filter(is_complete))).unwrap()
+}
+
+fn assert_controls(node: &Broker) {
+    let keys = &read(node, "/api/tanda/queues/q/controls")["fairness_keys"];
+    assert_eq!(keys.as_array().unwrap().len(), 2, "{keys}");
+    assert!(
+        keys[0]["limit"] == 1 && keys[1]["pause"]["ends_at_ms"].is_u64(),
+        "{keys}"
+    );
+    for it in [
+        &read(node, "/api/queues?name=q")[0],
+        &read(node, "/api/queues/%2F/q"),
+    ] {
+        let shown = json!([it["state"], it["paused_fairness_keys"], it["messages_held"]]);
+        assert_eq!(shown, json!(["paused", 1, 4]));
+    }
+    assert_eq!(
+        read(node, "/api/tanda/queues")["queues"][0]["controls"]["paused"],
+        true
+    );
+    assert_eq!(
+        read(node, "/api/tanda/queues/q/explain")["findings"][0]["code"],
+        "paused"
+    );
+}
+
+/// After a resume, a consumer gets one message of the limited key and none of the paused one.
+fn assert_enforced(node: &Broker) {
+    node.ok("queue resume q");
+    let pop = || node.ok(&format!("amaquet queue.pop q --url {}", node.http));
+    assert!(pop().contains("\"a\""));
+    pop();
+    assert_eq!(read(node, "/api/queues/%2F/q")["messages_held"], 3);
+}
+
+#[test]
+fn controls_survive_a_move_a_killed_leader_and_a_backup() {
+    let mut cluster = Cluster::start();
+    backup::wait_until_settled(cluster.node(0), 3);
+    for line in [
+        "queue create q",
+        "queue pause q",
+        "queue limit q --fairness-key a 1",
+        "queue pause q --fairness-key b --for 1h",
+        "queue pause q --fairness-key c",
+        "send q --fairness-key a x y",
+        "send q --fairness-key b x y",
+    ] {
+        cluster.retry(0, line);
+    }
+    let group = || read(cluster.node(0), "/api/tanda/cluster/queues")["queues"][0]["group"].take();
+    let first = cluster.leader_of("q");
+    // The move back must not revive the pause of `c`.
+    for target in [(first + 1) % 3, first] {
+        let before = group();
+        cluster.retry(0, &format!("cluster move q {}", cluster.id(target)));
+        assert_ne!(group(), before);
+        if target != first {
+            cluster.retry(0, "queue resume q --fairness-key c");
+        }
+        cluster
+            .running()
+            .for_each(|it| assert_controls(cluster.node(it)));
+    }
+    let restored = backup::back_up_and_restore(cluster.node(first));
+    assert_controls(&restored);
+    assert_enforced(&restored);
+
+    cluster.kill(first);
+    let next = cluster.leader_of("q");
+    cluster
+        .running()
+        .for_each(|it| assert_controls(cluster.node(it)));
+    wait_until(|| {
+        let text = get(cluster.node(cluster.leader()), "/metrics").unwrap_or_default();
+        let series = [
+            ("paused", 1),
+            ("paused_fairness_keys", 1),
+            ("messages_held", 4),
+        ];
+        series.iter().all(|(name, value)| {
+            text.contains(&format!(
+                "tanda_queue_{name}{{vhost=\"/\",queue=\"q\"}} {value}"
+            ))
+        })
+    });
+    assert_enforced(cluster.node(next));
+    cluster.assert_no_bug_logged();
+}

@@ -1,0 +1,247 @@
+//! Pauses queues and fairness keys, and sets the limits and weights of single keys.
+
+use axum::{
+    body::Bytes,
+    extract::{Path, RawQuery},
+    http::StatusCode,
+};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tanda_api::{
+    Field,
+    controls::{self as api, Controls, KeyControls, LimitRequest, PauseRequest, ResumeRequest},
+};
+use tanda_engine::{
+    QueueNotFound, VhostId,
+    manage::controls::{
+        ControlChange, ControlReport, ControlSummary, PauseReport, SetControl, ShowControls,
+    },
+    settings::SETTINGS_VERSION,
+};
+use tanda_session::login::Permission;
+
+use super::{
+    Answer, Api, ApiState,
+    auth::AuthContext,
+    body::{Json, bad, object, refused, text},
+    problem::Problem,
+    queue_settings::QueuePath,
+    routes::Routes,
+    routing::scope::Scope,
+    vhosts,
+};
+use crate::settings;
+
+pub(super) fn routes(routes: &mut Routes) {
+    let path = |verb| format!("/api/queues/{{vhost}}/{{name}}/{verb}");
+    routes
+        .put(&path("pause"), "Pause a queue or a fairness key", pause)
+        .body::<PauseRequest>();
+    routes
+        .put(&path("resume"), "Resume a queue or a fairness key", resume)
+        .body::<ResumeRequest>();
+    routes
+        .put(
+            &path("limit"),
+            "Set a fairness key's limit and weight",
+            limit,
+        )
+        .body::<LimitRequest>();
+    for path in [
+        "/api/tanda/queues/{name}/controls",
+        "/api/tanda/vhosts/{vhost}/queues/{name}/controls",
+    ] {
+        routes.get(path, "Show a queue's pauses and in-flight limits", show);
+    }
+}
+
+/// Empty at cluster version 1, whose leaders may not know the request.
+pub(super) async fn report(
+    state: &ApiState,
+    vhost: VhostId,
+    name: &str,
+) -> Result<ControlReport, Problem> {
+    if state.client.cluster_version() < SETTINGS_VERSION {
+        return Ok(ControlReport::default());
+    }
+    let report = state
+        .client
+        .ask(ShowControls {
+            vhost,
+            name: name.to_owned(),
+        })
+        .await?;
+    report.map_err(|QueueNotFound| Problem::queue_not_found(name))
+}
+
+/// `None` if nothing is paused or held.
+pub(super) fn summary_json(it: ControlSummary) -> Option<api::ControlSummary> {
+    (it != ControlSummary::default()).then_some(api::ControlSummary {
+        paused: it.is_paused,
+        paused_fairness_keys: it.paused_keys,
+        messages_held: it.held,
+    })
+}
+
+async fn show(state: Api, auth: AuthContext, Path(path): Path<QueuePath>) -> Answer<Controls> {
+    let (vhost, name) = path.resolve(&auth);
+    auth.check(auth.principal.can_inspect(&vhost, &name), "inspect", &name)?;
+    let id = vhosts::id_of(&state, &vhost).await?;
+    if state.client.cluster_version() < SETTINGS_VERSION {
+        let found = settings::definition(&mut state.client.clone(), id, &name).await?;
+        found.ok_or_else(|| Problem::queue_not_found(&name))?;
+    }
+    let (report, now) = (report(&state, id, &name).await?, state.clock.wall_now());
+    let pause = |it: PauseReport| api::Pause {
+        started_at_ms: now.0.saturating_sub(it.elapsed_ms),
+        ends_at_ms: it.remaining_ms.map(|ms| now.after_ms(ms).0),
+    };
+    let keys = report.keys.into_iter().map(|it| KeyControls {
+        key: it.key,
+        pause: it.pause.map(pause),
+        limit: it.limit,
+        weight: it.weight,
+        max_in_flight: it.max_in_flight,
+        in_flight: it.in_flight,
+        waiting: it.waiting,
+    });
+    Ok(Json(Controls {
+        vhost,
+        pause: report.pause.map(pause),
+        max_in_flight: report.max_in_flight,
+        max_in_flight_per_key: report.max_key_in_flight,
+        messages_held: report.held,
+        fairness_keys: keys.collect(),
+    }))
+}
+
+async fn pause(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    query: RawQuery,
+    body: Bytes,
+) -> Result<StatusCode, Problem> {
+    let edit = ControlEdit::begin(&state, auth, "PauseQueue", path).await?;
+    let request: PauseRequest = parse(query, &body)?;
+    let ms = optional(request.duration_ms, "duration_ms", "a positive integer")?;
+    edit.apply(
+        request.fairness_key,
+        vec![ControlChange::Pause(ms.flatten())],
+    )
+    .await
+}
+
+async fn resume(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    query: RawQuery,
+    body: Bytes,
+) -> Result<StatusCode, Problem> {
+    let edit = ControlEdit::begin(&state, auth, "ResumeQueue", path).await?;
+    let request: ResumeRequest = parse(query, &body)?;
+    edit.apply(request.fairness_key, vec![ControlChange::Resume])
+        .await
+}
+
+async fn limit(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    query: RawQuery,
+    body: Bytes,
+) -> Result<StatusCode, Problem> {
+    const EXPECTED: &str = "a positive 32-bit integer, or null to remove it";
+    let edit = ControlEdit::begin(&state, auth, "LimitFairnessKey", path).await?;
+    let request: LimitRequest = parse(query, &body)?;
+    text(&request.fairness_key, "fairness_key")?;
+    let limit = optional(request.limit, "limit", EXPECTED)?.map(ControlChange::Limit);
+    let weight = optional(request.weight, "weight", EXPECTED)?.map(ControlChange::Weight);
+    let changes: Vec<_> = limit.into_iter().chain(weight).collect();
+    if changes.is_empty() {
+        return Err(bad("the body needs \"limit\", \"weight\" or both"));
+    }
+    edit.apply(request.fairness_key, changes).await
+}
+
+/// Ignores nothing, since a misplaced fairness key would select the whole queue.
+fn parse<T: DeserializeOwned>(query: RawQuery, body: &Bytes) -> Result<T, Problem> {
+    if query.0.is_some_and(|it| !it.is_empty()) {
+        return Err(bad(
+            "this route takes no query; send its fields as a JSON body",
+        ));
+    }
+    serde_json::from_value(Value::Object(object(body)?)).map_err(|it| bad(it.to_string()))
+}
+
+fn optional<T>(field: Field<T>, name: &str, expected: &str) -> Result<Option<T>, Problem> {
+    match field {
+        Field::Absent => Ok(None),
+        Field::Valid(value) => Ok(Some(value)),
+        Field::Invalid(_) => Err(bad(format!("{name:?} must be {expected}"))),
+    }
+}
+
+/// A request about a queue that the client may configure.
+struct ControlEdit<'a> {
+    state: &'a ApiState,
+    scope: Scope,
+    action: &'static str,
+    vhost: VhostId,
+    name: String,
+}
+
+impl<'a> ControlEdit<'a> {
+    async fn begin(
+        state: &'a ApiState,
+        auth: AuthContext,
+        action: &'static str,
+        path: QueuePath,
+    ) -> Result<Self, Problem> {
+        let (vhost, name) = path.resolve(&auth);
+        let scope = Scope::new(auth, action, &vhost, &name);
+        let vhost = scope
+            .open(state, |it| {
+                it.authorize(Permission::Configure, "queue", &name)
+            })
+            .await?;
+        if state.client.cluster_version() < SETTINGS_VERSION {
+            return Err(Problem::new(
+                StatusCode::CONFLICT,
+                "needs_finalize",
+                "pauses and the limits of fairness keys need cluster version 2; upgrade every \
+                 node and run `tanda cluster finalize`",
+                "",
+            ));
+        }
+        Ok(Self {
+            state,
+            scope,
+            action,
+            vhost,
+            name,
+        })
+    }
+
+    async fn apply(
+        self,
+        key: Field<String>,
+        changes: Vec<ControlChange>,
+    ) -> Result<StatusCode, Problem> {
+        let (key, name) = (optional(key, "fairness_key", "a string")?, &self.name);
+        let object = key
+            .as_ref()
+            .map_or_else(|| name.clone(), |key| format!("{name}, fairness key {key}"));
+        let request = SetControl {
+            vhost: self.vhost,
+            name: name.clone(),
+            key,
+            changes,
+        };
+        let outcome = self.state.client.ask(request).await?;
+        outcome.map_err(|error| refused(error, || Problem::queue_not_found(name)))?;
+        self.scope.audit_other(self.action, &object);
+        Ok(StatusCode::NO_CONTENT)
+    }
+}
