@@ -61,7 +61,8 @@ pub(crate) fn on_report(
             NAME,
             || {
                 format!(
-                    "{setting:?} of {queue:?} is {found:?}, in effect {effective:?}; possible: {possible:?}"
+                    "{setting:?} of {queue:?} is {found:?}, in effect {effective:?}; \
+                     possible: {possible:?}"
                 )
             },
         )?;

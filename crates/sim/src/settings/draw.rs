@@ -158,7 +158,9 @@ impl Family {
             S::MessageTtl => (random.length(8_000) as u64 - 1).into(),
             S::MaxLength | S::MaxPriority => random.below(12).into(),
             S::MaxLengthBytes => random.below(800).into(),
-            S::MaxLengthPerKey | S::MaxAttempts => random.between(1, 4).into(),
+            S::MaxLengthPerKey | S::MaxAttempts | S::MaxInFlight | S::MaxInFlightPerKey => {
+                random.between(1, 4).into()
+            }
             S::DeliveryLimit | S::ParkDeadLetterAfter => random.below(3).into(),
             S::VisibilityTimeout | S::ConsumerTimeout | S::ReclaimGrace | S::DedupWindow => {
                 random.between(20, 3_000).into()
@@ -177,6 +179,7 @@ impl Family {
             | S::RequeueBackoff
             | S::Overflow
             | S::OverflowCheck
+            | S::Fairness
             | S::Durability
             | S::RetryBackoff
             | S::DeadLetterStrategy
@@ -187,7 +190,8 @@ impl Family {
         vec![(setting, Some(value))]
     }
 
-    /// A queue without a target always gets `dead-letter-queue: false`, on which the history relies.
+    /// A queue without a target always gets `dead-letter-queue: false`, on which the history
+    /// relies.
     fn draw_target(&self, random: &mut Random, name: &str) -> Vec<Change> {
         let is_source = name == self.source;
         let is_paired = is_source && self.paired.is_some();

@@ -7,14 +7,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use tanda_engine::manage::browse::OpenRedrive;
-use tanda_engine::manage::policy::SetPolicy;
+
 use tanda_engine::manage::settings::ShowSettings;
 use tanda_engine::settings::{Changes, Setting};
 use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, ConnId, ConnRequest, Content, CreateQueueError,
-    DeliveryBatch, Event, Outcome, PublishResult, QueueEvent, QueueRequest, Reclassify, ReplyTo,
-    Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubId, SubRequest, TopologyCode,
-    TopologyError, UpdateQueueError, VhostId,
+    AdminCall, AdminReply, AdminRequest, ConnId, ConnRequest, Content, DeliveryBatch, Event,
+    Outcome, PublishResult, QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch, SettleItem,
+    SettleQueue, Settlement, SubId, SubRequest, UpdateQueueError, VhostId,
 };
 
 use super::Cx;
@@ -200,16 +199,11 @@ impl SettingsClient {
                 self.administer(pending, ShowSettings { vhost, name }.into_request());
             }
             9 => {
-                let (name, count, reclassify) = (target, self.random.below(6), Reclassify::All);
-                let request = match self.random.one_in(2) {
-                    true => AdminRequest::Redrive {
-                        vhost,
-                        name,
-                        count,
-                        reclassify,
-                    },
-                    false => OpenRedrive { vhost, name }.into_request(),
-                };
+                let request = requests::redrive(&mut self.random, target);
+                self.administer(Pending::Other, request);
+            }
+            10 => {
+                let request = requests::control(&mut self.random, name);
                 self.administer(Pending::Other, request);
             }
             _ => self.settle(cx),
@@ -415,7 +409,7 @@ impl SettingsClient {
                 .iter()
                 .any(|it| matches!(it.operation, Operation::Policy(..)));
             return ensure(
-                is_full(reply) || is_invalid && has_policy && self.required.is_empty(),
+                requests::is_full(reply) || is_invalid && has_policy && self.required.is_empty(),
                 protocol::NAME,
                 || format!("{write:?} was answered with {reply:?}"),
             );
@@ -441,15 +435,4 @@ impl SettingsClient {
             write.state = WriteState::Delayed;
         }
     }
-}
-
-/// Whether a full disk has caused a refusal.
-fn is_full(reply: &AdminReply) -> bool {
-    let is_storage = |it: &TopologyError| it.code == TopologyCode::Storage;
-    matches!(
-        reply,
-        AdminReply::Created(Err(CreateQueueError::Storage))
-            | AdminReply::Updated(Err(UpdateQueueError::Storage))
-    ) || matches!(reply, AdminReply::QueueDeclared(Err(it)) | AdminReply::Bound(Err(it)) if is_storage(it))
-        || matches!(SetPolicy::from_reply(reply.clone()), Some(Err(it)) if is_storage(&it))
 }

@@ -2,10 +2,13 @@
 
 use core::ops::Range;
 
-use tanda_engine::manage::browse::{Filter, RedriveSource, RedriveStep};
+use tanda_engine::manage::browse::{Filter, OpenRedrive, RedriveSource, RedriveStep};
+use tanda_engine::manage::controls::{ControlChange, SetControl};
+use tanda_engine::manage::policy::SetPolicy;
 use tanda_engine::{
-    AdminCall, AdminRequest, Form, LeaseMode, PublishBatch, PublishItem, PublishTarget, Reclassify,
-    Settlement, Span, SubscribeSpec,
+    AdminCall, AdminReply, AdminRequest, CreateQueueError, Form, LeaseMode, PublishBatch,
+    PublishItem, PublishTarget, Reclassify, Settlement, Span, SubscribeSpec, TopologyCode,
+    UpdateQueueError, VhostId,
 };
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 use tanda_wire::fila::enqueue::encode_content;
@@ -144,4 +147,53 @@ pub(super) fn redrive_step(
         dry_run: None,
     };
     step.into_request()
+}
+
+/// Pauses a queue or a key for a time, or overrides a key's limit or weight.
+pub(super) fn control(random: &mut Random, name: String) -> AdminRequest {
+    let number = u32::try_from(random.below(4)).ok().filter(|it| *it > 0);
+    let change = match random.below(4) {
+        0 => ControlChange::Pause(Some(random.between(1, 2_000))),
+        1 => ControlChange::Resume,
+        2 => ControlChange::Limit(number),
+        _ => ControlChange::Weight(number),
+    };
+    let key = random
+        .pick(&[None, Some(""), Some("0"), Some("1")])
+        .copied()
+        .flatten()
+        .map(str::to_owned);
+    SetControl {
+        vhost: VhostId::DEFAULT,
+        name,
+        key,
+        changes: vec![change],
+    }
+    .into_request()
+}
+
+/// Starts either kind of redrive.
+pub(super) fn redrive(random: &mut Random, target: String) -> AdminRequest {
+    let vhost = VhostId::DEFAULT;
+    let (name, count, reclassify) = (target, random.below(6), Reclassify::All);
+    match random.one_in(2) {
+        true => AdminRequest::Redrive {
+            vhost,
+            name,
+            count,
+            reclassify,
+        },
+        false => OpenRedrive { vhost, name }.into_request(),
+    }
+}
+
+/// Whether a full disk has caused a refusal.
+pub(super) fn is_full(reply: &AdminReply) -> bool {
+    if let AdminReply::QueueDeclared(Err(it)) | AdminReply::Bound(Err(it)) = reply {
+        return it.code == TopologyCode::Storage;
+    }
+    let of_policy = SetPolicy::from_reply(reply.clone()).and_then(Result::err);
+    of_policy.is_some_and(|it| it.code == TopologyCode::Storage)
+        || *reply == AdminReply::Created(Err(CreateQueueError::Storage))
+        || *reply == AdminReply::Updated(Err(UpdateQueueError::Storage))
 }
