@@ -11,14 +11,14 @@ use crate::leader::queue::lanes::Lanes;
 use crate::leader::queue::rings::Ring;
 use crate::state::queue::QueueState;
 
-/// The units of one lease or one millisecond at weight 1.
-const SCALE: u64 = 1 << 20;
+/// The units of one millisecond at weight 1.
+const SCALE: u128 = 1 << 20;
 /// The most time that a key is owed, so that one that could not be served does not shut others out.
-const CREDIT_MAX: u64 = 60_000 * SCALE;
+const CREDIT_MAX: u128 = 60_000 * SCALE;
 /// Lanes that one step ranks after time fairness was turned on.
 const STEP_LANES: u32 = 64;
 /// Approximate memory of a key with one lane, without its text.
-const KEY_BYTES: usize = 192;
+const KEY_BYTES: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Ranking {
@@ -30,8 +30,8 @@ pub(super) struct Ranking {
     order: BTreeSet<Rank>,
     /// The total of a key that has had exactly its share. A key that becomes active starts here, so
     /// idleness earns nothing, and a stream of new keys cannot starve an old one.
-    fair_total: u64,
-    weights: u64,
+    fair_total: u128,
+    weights: u128,
     /// The next of the lanes that preceded the ranking.
     backlog: Option<u32>,
 }
@@ -40,7 +40,7 @@ pub(super) struct Ranking {
 struct Usage {
     leases: u32,
     weight: u32,
-    total: u64,
+    total: u128,
     lanes: Vec<Place>,
 }
 
@@ -51,14 +51,14 @@ type Place = ((u8, u8), u32);
 struct Rank {
     ring: (u8, u8),
     leases: u64,
-    total: u64,
+    total: u128,
     lane: u32,
 }
 
 impl Usage {
     fn ranks(&self) -> impl Iterator<Item = Rank> {
         let (leases, total) = (
-            u64::from(self.leases) * SCALE / u64::from(self.weight),
+            (u64::from(self.leases) << 32) / u64::from(self.weight),
             self.total,
         );
         self.lanes.iter().map(move |&(ring, lane)| Rank {
@@ -146,7 +146,7 @@ impl Ranking {
         let total = self.change(key, |it| {
             (it.leases, it.weight) = (leases, weight.max(1));
             let total = it.total.max(fair.saturating_sub(CREDIT_MAX));
-            it.total = total.saturating_add(SCALE / u64::from(it.weight));
+            it.total = total.saturating_add(SCALE / u128::from(it.weight));
             total
         });
         self.fair_total = fair
@@ -156,9 +156,12 @@ impl Ranking {
 
     /// Adds the time of a lease that has ended.
     pub(super) fn charge(&mut self, key: &str, leases: u32, ms: u64) {
-        let time = ms.saturating_mul(SCALE);
+        let time = u128::from(ms) * SCALE;
         self.change(key, |it| {
-            (it.leases, it.total) = (leases, it.total.saturating_add(time / u64::from(it.weight)))
+            (it.leases, it.total) = (
+                leases,
+                it.total.saturating_add(time / u128::from(it.weight)),
+            )
         });
         self.fair_total = self.fair_total.saturating_add(time / self.weights.max(1));
         self.forget_if_idle(key);
@@ -216,9 +219,9 @@ impl Ranking {
     fn change<T>(&mut self, key: &str, change: impl FnOnce(&mut Usage) -> T) -> Option<T> {
         let it = self.keys.get_mut(key)?;
         it.ranks().for_each(|rank| _ = self.order.remove(&rank));
-        self.weights -= u64::from(it.weight);
+        self.weights -= u128::from(it.weight);
         let result = change(it);
-        self.weights += u64::from(it.weight);
+        self.weights += u128::from(it.weight);
         self.order.extend(it.ranks());
         Some(result)
     }
@@ -230,7 +233,7 @@ impl Ranking {
             .is_some_and(|it| it.leases == 0 && it.lanes.is_empty())
             && let Some(it) = self.keys.remove(key)
         {
-            self.weights -= u64::from(it.weight);
+            self.weights -= u128::from(it.weight);
             self.key_bytes -= key.len();
             if self.weights == 0 {
                 (self.lane_keys, self.fair_total) = (Chunks::new(), 0);
