@@ -281,8 +281,13 @@ impl Model {
         let tie = self.tie;
         for id in dead {
             let mut message = self.queue(name).unwrap().take_out(*id, tie);
-            // The attribute count, two lengths, the name and the reason.
-            message.bytes += if message.has_cause { 0 } else { 8 };
+            // The attribute count, two lengths, the name and the reason. The stamp has two
+            // lengths, a name, a time, a count and the queue's name.
+            message.bytes += if message.has_cause {
+                0
+            } else {
+                8 + 15 + name.len() as u64
+            };
             message.has_cause = true;
             let dead_letters = self.queue(&format!("{name}.dlq")).unwrap();
             dead_letters.put(message, false, None, tie);

@@ -95,7 +95,13 @@ fn a_cluster_grows_to_five_nodes_and_shrinks_again_under_load() {
         cluster.wait_until_formed();
         let (leader, other) = (cluster.leader(), cluster.followers()[0]);
         let command = format!("cluster remove {} --yes", cluster.id(leader));
-        cluster.node(other).ok(&command);
+        // On a busy machine the removal outlasts the command, and may end between two tries.
+        wait_for("the removal", || {
+            let it = cluster.node(other).run(&command);
+            let is_done = matches!(it.code, 0 | 3);
+            assert!(is_done || it.err.contains("in time"), "{it:?}");
+            is_done.then_some(())
+        });
         cluster.wait_for_exit(leader);
         load.update_addresses(&cluster);
     }
