@@ -247,7 +247,7 @@ impl World {
             backups: schedule.one_in(3) && !has_keys,
             policies: policies::PolicyOperator::new(seed, is_small),
             quotas: quotas::QuotaOperator::new(seed),
-            tenants: tenants::TenantOperator::new(seed, is_small),
+            tenants: tenants::TenantOperator::new(seed, is_small, options.canary),
             settings: SettingsWorkload::draw(seed, options, is_small),
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },

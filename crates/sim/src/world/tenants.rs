@@ -41,10 +41,11 @@ struct Tenant {
 }
 
 impl TenantOperator {
-    pub(super) fn new(seed: u64, is_small: bool) -> Self {
+    pub(super) fn new(seed: u64, is_small: bool, canary: crate::Canary) -> Self {
         let mut random = Random::stream(seed, "tenants");
         Self {
-            is_active: random.one_in(4) && !is_small,
+            // That canary sets cluster version 1, whose virtual hosts share one configuration.
+            is_active: random.one_in(4) && !is_small && canary != crate::Canary::LateSettlements,
             random,
             serial: 0,
             pending: None,
