@@ -179,7 +179,7 @@ const CASES: [Case; 22] = [
     case(ErrorCode::ImmutableSetting, |peer| {
         let changes = UpdateQueue {
             queue: "q.dlq",
-            max_attempts: Some(7),
+            dedup_window_ms: Some(7_000),
             ..UpdateQueue::default()
         };
         peer.ask(5, &changes)

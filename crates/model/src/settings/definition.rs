@@ -88,6 +88,10 @@ pub struct QueueDefinition {
 }
 
 impl QueueDefinition {
+    /// Why an automatic dead-letter queue refuses a setting of its source.
+    pub const SOURCE_ONLY: &str = "does not apply to an automatic dead-letter queue; set it on the \
+                                   source queue, or give that another 'dead-letter-queue'";
+
     /// A new queue, by default of the type `fila`. Any other type counts as declared with its
     /// values as arguments.
     ///
@@ -146,9 +150,7 @@ impl QueueDefinition {
                     return Err(SettingError::new(setting, rest));
                 }
             } else if setting.spec().is_source_only && self.is_dead_letter_queue {
-                let rest = "does not apply to an automatic dead-letter queue; set it on the source \
-                            queue, or give that another 'dead-letter-queue'";
-                return Err(SettingError::new(setting, rest));
+                return Err(SettingError::new(setting, Self::SOURCE_ONLY));
             } else if let Some(old) = next.values.set(setting, value) {
                 next.remember(setting, old);
             }

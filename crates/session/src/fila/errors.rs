@@ -1,5 +1,6 @@
 //! Maps engine errors to Fila error codes.
 
+use tanda_model::settings::QueueDefinition;
 use tanda_model::{
     CreateApiKeyError, CreateQueueError, DeleteQueueError, PublishError, RedriveError,
     RuntimeConfigError, SetAclError, SettleError, SubscribeError, UpdateQueueError,
@@ -102,10 +103,15 @@ pub(super) const fn create_queue(error: &CreateQueueError) -> ErrorCode {
 
 /// `UpdateQueueResult`. `UpdateQueue` has no fields for immutable settings, so `ImmutableSetting`
 /// arises only for dead-letter queues.
-pub(super) const fn update_queue(error: &UpdateQueueError) -> ErrorCode {
+pub(super) fn update_queue(error: &UpdateQueueError) -> ErrorCode {
     match error {
         UpdateQueueError::NotFound => ErrorCode::QueueNotFound,
         UpdateQueueError::ReservedName => ErrorCode::ImmutableSetting,
+        UpdateQueueError::InvalidSetting { problem, .. }
+            if problem.ends_with(QueueDefinition::SOURCE_ONLY) =>
+        {
+            ErrorCode::ImmutableSetting
+        }
         UpdateQueueError::InvalidSetting { .. } => ErrorCode::InvalidConfigValue,
         UpdateQueueError::ScriptsUnsupported | UpdateQueueError::ScriptRefused { .. } => {
             ErrorCode::LuaCompilationError

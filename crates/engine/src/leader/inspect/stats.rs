@@ -1,7 +1,7 @@
 //! Queue statistics and listings, gathered in slices.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::settings::Setting;
+use tanda_model::settings::{QueueType, Setting};
 
 use super::Inspector;
 use crate::manage::settings::{SettingsReport, ShowSettings};
@@ -83,12 +83,26 @@ impl Inspector<'_> {
         let index = self.queues.find_in(vhost, name).ok_or(QueueNotFound)?;
         let queue = self.queues.at(index);
         let name_of = |index: QueueIndex| self.queues.at(index).identity().name.to_string();
+        // A dead-letter queue without settings of its own reports those of its source, as released.
+        let is_plain = queue.policy.settings().is_none()
+            && queue
+                .definition()
+                .dead_letter_values
+                .iter()
+                .next()
+                .is_none();
+        let config = match self.queues.source_of(index).map(|it| self.queues.at(it)) {
+            Some(source) if is_plain && source.definition().queue_type == QueueType::Fila => {
+                source.definition().to_config(source.own_settings())
+            }
+            _ => queue.definition().to_config(queue.settings()),
+        };
         Ok(QueueDetails {
             id: queue.identity().id.to_string(),
             name: name.to_owned(),
             dead_letter_queue: self.queues.dead_letters_of(index).map(name_of),
             parent: self.queues.source_of(index).map(name_of),
-            config: queue.definition().to_config(queue.settings()),
+            config,
             own_config: queue
                 .policy
                 .settings()

@@ -74,20 +74,7 @@ fn no_sequence_of_updates_loses_a_message() {
 fn step(b: &mut Broker, random: &mut Random, held: &mut BTreeSet<String>, n: u32) {
     let queue = random.pick(&["jobs", "jobs", "jobs.dlq"]);
     match random.below(110) {
-        100.. => {
-            let change = random.pick(&[
-                Pause(Some(200)),
-                Resume,
-                Limit(Some(1)),
-                Limit(None),
-                Weight(Some(3)),
-            ]);
-            drop(b.control(
-                queue,
-                random.pick(&[None, Some(""), Some("x"), Some("p")]),
-                change,
-            ));
-        }
+        100.. => control(b, random, queue),
         0..40 => {
             let name = n.to_string();
             let mut message = job(&name)
@@ -150,4 +137,19 @@ fn step(b: &mut Broker, random: &mut Random, held: &mut BTreeSet<String>, n: u32
         }
     }
     b.out.clear();
+}
+
+fn control(b: &mut Broker, random: &mut Random, queue: &str) {
+    let change = random.pick(&[
+        Pause(Some(200)),
+        Resume,
+        Limit(Some(1)),
+        Limit(None),
+        Weight(Some(3)),
+    ]);
+    drop(b.control(
+        queue,
+        random.pick(&[None, Some(""), Some("x"), Some("p")]),
+        change,
+    ));
 }
