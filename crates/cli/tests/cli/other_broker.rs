@@ -44,6 +44,7 @@ const ARGUMENTS: &[(&str, &[&str])] = &[
     ("policy set", &["p q --max-length 1"]),
     ("queue create", &["q", "q --max-length 1"]),
     ("queue delete", &["q", "q --vhost v"]),
+    ("queue limit", &["q 1 --fairness-key k"]),
     ("queue list", &["", "--vhost v"]),
     ("queue update", &["q --max-attempts 1", "q --max-length 1"]),
     ("quota delete", &["user u"]),
