@@ -300,7 +300,9 @@ impl AdminRequest {
         reason = "the meta group answers all other requests"
     )]
     fn queue(&self) -> Option<QueueKey> {
-        use manage::Request::{Browse, ChangeSettings, Consumers, Controls, Monitor, Settings};
+        use manage::Request::{
+            Browse, ChangeSettings, Consumers, Controls, Messages, Monitor, Settings,
+        };
         let (vhost, name) = match self {
             Self::UpdateQueue { vhost, name, .. }
             | Self::DeleteQueue { vhost, name }
@@ -320,6 +322,10 @@ impl AdminRequest {
                 Settings(manage::settings::Request::ShowSettings(it)) => (it.vhost, &it.name),
                 Controls(manage::controls::Request::SetControl(it)) => (it.vhost, &it.name),
                 Controls(manage::controls::Request::ShowControls(it)) => (it.vhost, &it.name),
+                Messages(manage::messages::Request::OnMessage(it)) => (it.vhost, &it.name),
+                Messages(manage::messages::Request::RemovalStep(it)) => {
+                    return Some(QueueKey::Id(it.queue));
+                }
                 ChangeSettings(it) => (it.vhost, &it.name),
                 Monitor(monitor::Request::SampleQueue(it)) => (it.vhost, &it.name),
                 _ => return None,

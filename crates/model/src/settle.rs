@@ -191,6 +191,11 @@ pub enum Settlement {
     /// AMQP's `basic.reject` with requeue: a `Nack` that delayed retry treats as a failure. Needs
     /// cluster version 2.
     RejectAndRequeue,
+    /// Like `Reject`, with the consumer's error. Needs cluster version 2.
+    Abandon {
+        /// The error text.
+        error: Span,
+    },
 }
 
 /// The result for one item: the new lease end for `Extend`, otherwise zero.
@@ -229,6 +234,16 @@ impl Settlement {
         )
     }
 
+    /// The consumer's error; empty if there is none.
+    #[inline]
+    pub fn error(self, data: &[u8]) -> &[u8] {
+        if let Self::Fail { error, .. } | Self::Abandon { error } = self {
+            error.of(data)
+        } else {
+            &[]
+        }
+    }
+
     /// The exact lease named by the settlement, if any: consumer, deliveries, redrives.
     #[inline]
     pub const fn of_lease(self) -> Option<(u64, u32, u32)> {
@@ -249,6 +264,7 @@ impl Settlement {
             | Self::Requeue
             | Self::Release
             | Self::Reject
+            | Self::Abandon { .. }
             | Self::RejectAndRequeue
             | Self::Nack { .. }
             | Self::Extend { .. }

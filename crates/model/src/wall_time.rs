@@ -61,6 +61,8 @@ times_in! {
     crate::QueueSummary: counts;
     consumers::ConsumerInfo: oldest_unacked;
     consumers::OldestUnacked: since;
+    manage::messages::HistoryEvent: at;
+    manage::messages::MessageHistory: since, events;
     monitor::QueueSample: oldest_at, active_at, at;
     routing::ExchangeSample: recent_keys;
     routing::RecentKey: last_at;
@@ -126,6 +128,10 @@ impl Times for manage::Reply {
     fn convert(&mut self, by: WallOffset) {
         match self {
             Self::Browse(browse::Reply::Peek(Ok(it))) => it.messages.convert(by),
+            Self::Messages(manage::messages::Reply::OnMessage(Ok(it))) => {
+                it.message.iter_mut().for_each(|it| it.convert(by));
+                it.history.convert(by);
+            }
             Self::Consumers(consumers::Reply::ListConsumers(it)) => it.consumers.convert(by),
             Self::Consumers(consumers::Reply::ConsumersOfQueue(Ok(it))) => it.consumers.convert(by),
             Self::Consumers(consumers::Reply::ConsumersOfConnection(it)) => it.convert(by),

@@ -18,6 +18,7 @@ mod delivery;
 pub(crate) mod engine;
 mod enqueue;
 mod groups;
+mod history;
 pub(crate) mod host;
 mod inspect;
 mod jobs;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::settings::HistoryMode;
 use tanda_model::settings::QueueSettings;
 
 use crate::leader::consumers::Consumers;
@@ -77,6 +78,15 @@ impl Reconfigurer<'_> {
         if has_changed {
             let before = before.unwrap_or_else(|| queue.settings().clone());
             queue.policy.overlay = overlay.map(Box::new);
+            if queue.settings().history != before.history
+                && let Some(it) = &mut queue.activity
+            {
+                it.history_since = cx.now;
+            }
+            if queue.settings().history == HistoryMode::Off {
+                self.store.histories.clear(queue.identity().id);
+            }
+
             if was_fast && !queue.is_fast() {
                 self.store.lease_log().write_leases_now_committed(cx, index);
             }

@@ -76,6 +76,7 @@ pub(crate) fn encode_pages(
     for page in pages {
         put_page(out, page);
     }
+    pages.iter().for_each(|page| put_id_times(out, page));
 }
 
 /// Returns a `MixedPages` record.
@@ -87,6 +88,7 @@ pub(crate) fn encode_mixed_pages(queue: QueueId, pages: &[PageRef]) -> Vec<u8> {
         out.push(page.kind as u8);
         put_page(&mut out, page);
     }
+    pages.iter().for_each(|page| put_id_times(&mut out, page));
     out
 }
 
@@ -120,8 +122,34 @@ fn put_page(out: &mut Vec<u8>, page: &PageRef) {
     }
 }
 
-/// Reads one page of a `MixedPages` record.
-pub(crate) fn decode_mixed_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayError> {
+fn put_id_times(out: &mut Vec<u8>, page: &PageRef) {
+    for time in [page.id_times.0, page.id_times.1] {
+        out.extend_from_slice(&time.0.to_be_bytes());
+    }
+}
+
+/// Reads the pages of a `Pages` or `MixedPages` record.
+pub(crate) fn decode_pages(
+    kind: Kind,
+    reader: &mut Reader<'_>,
+) -> Result<Vec<PageRef>, ReplayError> {
+    let decode = if kind == Kind::Pages {
+        decode_page
+    } else {
+        decode_mixed_page
+    };
+    let mut pages = (0..reader.u32()?)
+        .map(|_| decode(reader))
+        .collect::<Result<Vec<_>, _>>()?;
+    if reader.has_more() {
+        for page in &mut pages {
+            page.id_times = (reader.millis()?, reader.millis()?);
+        }
+    }
+    Ok(pages)
+}
+
+fn decode_mixed_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayError> {
     let kind = decode_kind(reader)?;
     if kind == PageKind::Lane {
         return Err(reader.problem("a lane page among mixed pages"));
@@ -133,7 +161,7 @@ pub(crate) fn decode_mixed_page(reader: &mut Reader<'_>) -> Result<PageRef, Repl
 }
 
 /// Reads one page of a `Pages` record and checks that its segment usage adds up.
-pub(crate) fn decode_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayError> {
+fn decode_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayError> {
     let (id, slot, count) = (reader.u64()?, PageSlot(reader.u32()?), reader.u32()?);
     let (first, last, bytes) = (reader.u64()?, reader.u64()?, reader.u64()?);
     let mut segments = Vec::new();
@@ -160,6 +188,7 @@ pub(crate) fn decode_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayErro
         first,
         last,
         bytes,
+        id_times: PageRef::ANY_TIME,
         segments: segments.into(),
         is_odd: false,
     })

@@ -6,7 +6,7 @@
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
-use crate::record::page::{PageWritten, PagedLane, decode_mixed_page, decode_page};
+use crate::record::page::{PageWritten, PagedLane, decode_pages};
 use crate::record::reader::{Header, Reader};
 use crate::state::queue::entries::Flags;
 use crate::state::queue::mixed;
@@ -103,11 +103,7 @@ pub(super) fn read_pages(
 ) -> Result<(), ReplayError> {
     let lane = (header.kind == Kind::Pages).then(|| PagedLane::decode(reader));
     let (lane, mut bytes) = (lane.transpose()?, Vec::new());
-    for _ in 0..reader.u32()? {
-        let page = match lane {
-            Some(_) => decode_page(reader)?,
-            None => decode_mixed_page(reader)?,
-        };
+    for page in decode_pages(header.kind, reader)? {
         let images = match lane {
             _ if !read(page.slot, &mut bytes) => None,
             Some(lane) => read_page(&bytes, page.head(header.queue))

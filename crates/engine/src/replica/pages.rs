@@ -2,8 +2,9 @@
 //! log addresses, and so needs no more memory than the leader did.
 
 use super::messages::MessageReplay;
+use crate::record::Kind;
 use crate::record::image::Image;
-use crate::record::page::{PageWritten, PagedLane, decode_mixed_page, decode_page};
+use crate::record::page::{PageWritten, PagedLane, decode_pages};
 use crate::record::reader::Reader;
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{Flags, NIL, Slot};
@@ -46,8 +47,7 @@ impl PageReplay<'_> {
     pub(super) fn lane_pages(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         let index = self.messages.state.queues.index_or_placeholder(self.queue);
         let key = PagedLane::decode(reader)?;
-        for _ in 0..reader.u32()? {
-            let page = decode_page(reader)?;
+        for page in decode_pages(Kind::Pages, reader)? {
             let (id, first) = (page.id, page.first);
             self.check_new(index, id)?;
             let lane = self.messages.apply(index, MessageChange::Page(key, page));
@@ -60,8 +60,7 @@ impl PageReplay<'_> {
     pub(super) fn mixed_pages(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         let index = self.messages.state.queues.index_or_placeholder(self.queue);
         let mut bytes = Vec::new();
-        for _ in 0..reader.u32()? {
-            let page = decode_mixed_page(reader)?;
+        for page in decode_pages(Kind::MixedPages, reader)? {
             self.check_new(index, page.id)?;
             let images = self.read_mixed(&page, &mut bytes)?;
             self.note(index, page.id, PageOrigin::Snapshot(MIXED));

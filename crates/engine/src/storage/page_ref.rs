@@ -2,7 +2,7 @@
 
 use super::page::{PageHead, PageKind, PagedMessage, begin_page, page_bytes, put_paged, read_page};
 use super::segments::SegmentRefs;
-use crate::{PageSlot, QueueId, SegmentUse};
+use crate::{MessageId, Millis, PageSlot, QueueId, SegmentUse};
 
 /// A page's location and summary.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub(crate) struct PageRef {
     /// The lowest and highest position.
     pub(crate) first: u64,
     pub(crate) last: u64,
+    /// Includes the times in all message ids.
+    pub(crate) id_times: (Millis, Millis),
     /// Total content bytes.
     pub(crate) bytes: u64,
     /// Usage of each log segment, in order of first reference.
@@ -24,6 +26,9 @@ pub(crate) struct PageRef {
 }
 
 impl PageRef {
+    /// The `id_times` of a page from a snapshot that does not have them.
+    pub(crate) const ANY_TIME: (Millis, Millis) = (Millis(0), Millis::NEVER);
+
     /// Describes a page of `messages`; `None` if they are empty, or if those of a lane page are
     /// not in position order.
     pub(crate) fn of(
@@ -39,7 +44,10 @@ impl PageRef {
         let (first, last) = (positions.clone().min()?, positions.max()?);
         let mut segments: Vec<(u64, SegmentUse)> = Vec::new();
         let mut bytes = 0;
+        let mut id_times = (Millis::NEVER, Millis(0));
         for message in messages {
+            let at = message.id.enqueued_at();
+            id_times = (id_times.0.min(at), id_times.1.max(at));
             bytes += u64::from(message.len);
             let segment = log.segment_of(message.at);
             let known = segments.iter_mut().rev().find(|it| it.0 == segment);
@@ -58,9 +66,14 @@ impl PageRef {
             first,
             last,
             bytes,
+            id_times,
             segments: segments.into(),
             is_odd: false,
         })
+    }
+
+    pub(crate) fn may_hold(&self, id: MessageId) -> bool {
+        (self.id_times.0..=self.id_times.1).contains(&id.enqueued_at())
     }
 
     pub(crate) const fn memory_bytes(&self) -> usize {
@@ -94,6 +107,7 @@ impl PageRef {
             let (slot, is_odd) = (self.slot, self.is_odd);
             *self
                 == Self {
+                    id_times: self.id_times,
                     slot,
                     is_odd,
                     ..found

@@ -1,6 +1,6 @@
 //! Which requests may be resent when their session ends without a reply.
 
-use tanda_model::manage::{self, browse, policy, quotas};
+use tanda_model::manage::{self, browse, messages, policy, quotas};
 use tanda_model::{
     AdminRequest, GroupRequest, KvInput, KvOp, Millis, QueueRequest, Request, SettleError,
     SettleItem, SettleQueue, SettleResult, Settlement, Take,
@@ -195,6 +195,10 @@ const fn is_read(request: &manage::Request) -> bool {
         ),
         manage::Request::Quotas(request) => matches!(request, quotas::Request::ListQuotas(_)),
         manage::Request::Controls(it) => !matches!(it, manage::controls::Request::SetControl(_)),
+        manage::Request::Messages(messages::Request::OnMessage(it)) => {
+            matches!(it.action, messages::Action::Show { .. })
+        }
+        manage::Request::Messages(messages::Request::RemovalStep(it)) => it.dry_run,
         manage::Request::DefineQueue(_) | manage::Request::ChangeSettings(_) => false,
         manage::Request::Consumers(_)
         | manage::Request::Settings(_)

@@ -285,6 +285,8 @@ fn downgrade(request: &mut Request) {
             item.queue = item.queue.name().map_or(item.queue, SettleQueue::Name);
             if item.settlement == Settlement::RejectAndRequeue {
                 item.settlement = Settlement::Nack { requeue: true };
+            } else if let Settlement::Abandon { .. } = item.settlement {
+                item.settlement = Settlement::Reject;
             }
         }
     }

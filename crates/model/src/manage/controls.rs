@@ -66,6 +66,8 @@ pub struct ControlReport {
     pub max_key_in_flight: Option<u32>,
     /// See [`ControlSummary::held`].
     pub held: u64,
+    /// See [`ControlSummary::cancelled`].
+    pub cancelled: u64,
     /// By name: the keys with a control, and those of up to 1,024 leases.
     pub keys: Vec<KeyReport>,
 }
@@ -78,6 +80,7 @@ impl ControlReport {
             is_paused: self.pause.is_some(),
             paused_keys: self.keys.iter().filter(|it| it.pause.is_some()).count() as u64,
             held: self.held,
+            cancelled: self.cancelled,
         }
     }
 }
@@ -92,6 +95,8 @@ pub struct ControlSummary {
     /// Ready messages that a pause or limit holds back. Those of a single key count once the
     /// scheduler has passed over the key.
     pub held: u64,
+    /// Messages that were cancelled or removed under this leader.
+    pub cancelled: u64,
 }
 
 /// The controls of a fairness key.

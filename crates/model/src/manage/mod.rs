@@ -56,6 +56,7 @@ macro_rules! family {
 pub mod browse;
 pub mod consumers;
 pub mod controls;
+pub mod messages;
 pub mod monitor;
 pub mod policy;
 pub mod quotas;
@@ -88,6 +89,8 @@ pub enum Request {
     ChangeSettings(settings::ChangeSettings),
     /// Pauses and limits deliveries.
     Controls(controls::Request),
+    /// Acts on single messages, and removes some.
+    Messages(messages::Request),
 }
 
 /// The reply to a [`Request`] of the same family.
@@ -111,6 +114,8 @@ pub enum Reply {
     Settings(settings::Reply),
     /// See [`Request::Controls`].
     Controls(controls::Reply),
+    /// See [`Request::Messages`].
+    Messages(messages::Reply),
 }
 
 impl Reply {
@@ -125,6 +130,7 @@ impl Reply {
             Self::Quotas(reply) => reply.weight_bytes(),
             Self::Routing(reply) => reply.weight_bytes(),
             Self::Throttles(reply) => reply.weight_bytes(),
+            Self::Messages(reply) => reply.weight_bytes(),
             Self::Controls(reply) => reply.weight_bytes(),
             Self::Settings(reply) => reply.weight_bytes(),
         }

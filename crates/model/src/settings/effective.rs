@@ -10,6 +10,17 @@ use crate::{
     RetryPolicy, ScriptFailure, ThrottleSpec,
 };
 
+/// The events that the leader remembers of a queue's messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HistoryMode {
+    /// None.
+    Off,
+    /// Failures, and what follows them.
+    Failures,
+    /// Also publishes, deliveries and acknowledgements.
+    All,
+}
+
 /// Where a queue's dead letters go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeadLetterTarget {
@@ -50,6 +61,7 @@ pub struct QueueSettings {
     /// The operator policy's value, which also caps the limits of single keys.
     pub key_in_flight_cap: Option<u32>,
     pub shares_time: bool,
+    pub history: HistoryMode,
     pub throttles: Option<Arc<Vec<ThrottleSpec>>>,
     pub durability: DeliveryDurability,
     pub reclaim_grace_ms: u64,
@@ -108,6 +120,7 @@ impl QueueSettings {
             max_key_in_flight: count(S::MaxInFlightPerKey),
             key_in_flight_cap: from.policy.and_then(|it| it.key_in_flight_cap),
             shares_time: from.is(S::Fairness, "time"),
+            history: history_mode(from),
             throttles: throttles(from),
             durability: match from.is(S::Durability, "fast") {
                 true => DeliveryDurability::Fast,
@@ -217,4 +230,14 @@ fn script_version(from: &Resolver<'_>) -> u64 {
     hash.map_or(from.queue.script_version, |it| {
         u64::from_be_bytes(it) | 1 << 63
     })
+}
+
+fn history_mode(from: &Resolver<'_>) -> HistoryMode {
+    if from.is(Setting::History, "off") {
+        HistoryMode::Off
+    } else if from.is(Setting::History, "all") {
+        HistoryMode::All
+    } else {
+        HistoryMode::Failures
+    }
 }

@@ -13,7 +13,7 @@ mod value;
 mod values;
 
 pub use definition::{QueueDefinition, QueueType};
-pub use effective::{DeadLetterTarget, QueueSettings};
+pub use effective::{DeadLetterTarget, HistoryMode, QueueSettings};
 pub use resolver::{PolicyValues, Resolver, Source};
 pub use table::{DefaultValue, Precedence, Reach, Setting, Spec};
 pub use value::{SettingValue, ValueType};

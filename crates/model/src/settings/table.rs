@@ -290,6 +290,9 @@ settings! {
         DelayedRetryMin = "delayed-retry-min", duration(1), LIMIT, reach: Reach::Quorum;
         /// The longest delay of delayed retry, instead of `delayed-retry-min`.
         DelayedRetryMax = "delayed-retry-max", duration(1), LIMIT, reach: Reach::Quorum;
+        /// The leader remembers the `failures` of recent messages, `all` their events, or none.
+        History = "history", Choice(&["failures", "all", "off"]), SOURCE_ONLY,
+            defaults: [Word("failures"); 3];
     }
     "Dead letters" {
         /// Dead letters go to this queue, or with `true` to the automatic queue `NAME.dlq`.

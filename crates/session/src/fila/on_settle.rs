@@ -3,10 +3,10 @@
 use tanda_model::{
     MessageId, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue, Settlement,
 };
-use tanda_wire::fila::REQUEUE_ERROR;
 use tanda_wire::fila::batch::Batch;
 use tanda_wire::fila::field::Field;
 use tanda_wire::fila::settle::{AckItem, ExtendItem, NackItem};
+use tanda_wire::fila::{REJECT_PREFIX, REQUEUE_ERROR};
 
 use super::link::{Link, RawRequest};
 use super::on_publish::{span, too_many};
@@ -27,6 +27,12 @@ pub(super) fn on_nack(link: &mut Link, call: RawRequest) {
         id: MessageId::from_bytes(item.message_id),
         settlement: match (item.error, item.retry_after_ms) {
             (REQUEUE_ERROR, Some(0)) => Settlement::Release,
+            (error, Some(0)) if error.starts_with(REJECT_PREFIX) => Settlement::Abandon {
+                error: span(
+                    item.error_start + span(0, REJECT_PREFIX.len()).len,
+                    error.len() - REJECT_PREFIX.len(),
+                ),
+            },
             (error, retry_after_ms) => Settlement::Fail {
                 error: span(item.error_start, error.len()),
                 retry_after_ms,

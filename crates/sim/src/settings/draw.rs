@@ -180,6 +180,7 @@ impl Family {
             | S::Overflow
             | S::OverflowCheck
             | S::Fairness
+            | S::History
             | S::Durability
             | S::RetryBackoff
             | S::DeadLetterStrategy

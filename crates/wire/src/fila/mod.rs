@@ -68,6 +68,10 @@ pub const DEFAULT_PORT: u16 = 5555;
 /// A Tanda extension: a nack with this error and a retry delay of 0 uses no attempt.
 pub const REQUEUE_ERROR: &str = "tanda:requeue";
 
+/// A Tanda extension: a nack whose error starts with this, and whose retry delay is 0, dead-letters
+/// the message with the rest of the error.
+pub const REJECT_PREFIX: &str = "tanda:reject:";
+
 /// A message ID: a UUIDv7 in network byte order.
 pub type MessageId = [u8; 16];
 

@@ -162,6 +162,7 @@ fn report(queue: &Queue, now: Millis) -> ControlReport {
         max_in_flight: queue.settings().max_in_flight,
         max_key_in_flight: queue.settings().max_key_in_flight,
         held: queue.held_messages(),
+        cancelled: queue.activity.as_ref().map_or(0, |it| it.cancelled),
         keys: keys.collect(),
     }
 }

@@ -121,6 +121,7 @@ impl Remover<'_> {
         self.disown(index);
         let queue = self.store.state.queues.at_mut(index);
         self.store.quotas.remove_queue(queue);
+        self.store.histories.clear(queue.identity().id);
         self.inbound
             .key_limits
             .on_queue_deleted(queue.identity().id);

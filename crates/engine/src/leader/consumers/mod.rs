@@ -9,7 +9,8 @@ pub(crate) mod subscribe;
 pub(crate) mod turn;
 mod unacked;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
@@ -26,10 +27,12 @@ use self::unacked::Unacked;
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_budget::LeaseBudget;
+use crate::manage::messages::EventConsumer;
 use crate::{ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, PoolChange, SubId};
 
 /// An attached consumer's number is below this, so that the next numbers cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;
+const ENDED_TAGS_MAX: usize = 256;
 
 /// A one-shot consumer, which ends after the first turn that delivers to it.
 #[derive(Clone, Copy, Debug)]
@@ -81,6 +84,8 @@ pub(crate) struct Consumers {
     free: Vec<u32>,
     by_number: HashMap<u64, u32, RandomState>,
     by_sub: HashMap<SubId, u32, RandomState>,
+    /// The last consumers that ended with timed leases, whose expiry must name them.
+    ended_tags: VecDeque<(u64, Arc<str>)>,
     next_number: u64,
     /// The distance between this engine's numbers. A consumer keeps its number when its queue
     /// moves, so each group has its own remainder.
@@ -107,6 +112,7 @@ impl Consumers {
             free: Vec::new(),
             by_number: HashMap::with_hasher(hasher.clone()),
             by_sub: HashMap::with_hasher(hasher),
+            ended_tags: VecDeque::new(),
             next_number: first_number + u64::from(config.group.0),
             number_step,
             budgets: Budgets::new(config),
@@ -385,6 +391,10 @@ impl Consumers {
         let it = self.slots.get_mut(consumer as usize)?.take()?;
         let is_live = it.state == ConsumerState::Live;
         self.by_number.remove(&it.number);
+        if let Some(tag) = it.options.tag.clone().filter(|_| it.timed > 0) {
+            self.ended_tags.truncate(ENDED_TAGS_MAX - 1);
+            self.ended_tags.push_front((it.number, tag));
+        }
         if is_live {
             self.by_sub.remove(&it.sub);
         }
@@ -396,6 +406,24 @@ impl Consumers {
             }
         }
         Some(it)
+    }
+
+    /// Describes a consumer for a history; `None` for the 0 of an inherited lease.
+    #[cold]
+    pub(crate) fn identify(&self, number: u64) -> Option<EventConsumer> {
+        let it = self.index_of(number).and_then(|it| self.at(it));
+        let ended = || {
+            self.ended_tags
+                .iter()
+                .find(|it| it.0 == number)
+                .map(|it| it.1.clone())
+        };
+        let conn = it.and_then(|it| self.conn(it.sub.conn));
+        (number != 0).then(|| EventConsumer {
+            number,
+            tag: it.map_or_else(ended, |it| it.options.tag.clone()),
+            conn: conn.map(|it| it.origin.map_or(it.id, |origin| origin.conn)),
+        })
     }
 
     pub(crate) fn origin_of(&self, conn: ConnId) -> Option<Origin> {

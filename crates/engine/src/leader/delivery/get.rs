@@ -17,6 +17,7 @@ use crate::leader::consumers::turn::{PassScratch, Recipient};
 use crate::leader::context::Cx;
 use crate::leader::queue::leases::Holder;
 use crate::leader::store::QueueStore;
+use crate::leader::store::recorder::Recorder;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::{Flags, Location};
 use crate::throttle::registry::Throttles;
@@ -138,6 +139,12 @@ impl Gets<'_> {
                     .on_delivery(queue, Counter::GetNoAck, batch)
             }
             (Some(batch), _) => self.store.metrics.on_delivery(queue, Counter::Get, batch),
+        }
+        if let Some(batch) = batch.as_ref().filter(|_| Recorder::may_record_all(queue)) {
+            let consumer = self.consumers.identify(batch.consumer);
+            self.store
+                .history(index)
+                .record_deliveries(batch, consumer.as_ref());
         }
         if let Some((consumer, _)) = getter {
             self.flow().drop_idle_getter(index, consumer);

@@ -29,6 +29,7 @@ use crate::leader::queue::picks::Taken;
 use crate::leader::queue::tenants::{TenantGate, Verdict};
 use crate::leader::queue::turns::Turn;
 use crate::leader::store::QueueStore;
+use crate::leader::store::recorder::Recorder;
 use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
 use crate::manage::monitor::Counter;
 use crate::state::messages::LeaseChange;
@@ -191,6 +192,12 @@ impl Scheduler<'_> {
             }
             let queue = self.store.state.queues.at_mut(index);
             self.store.metrics.on_delivery(queue, counter, &batch);
+            if Recorder::may_record_all(queue) {
+                let consumer = self.consumers.identify(batch.consumer);
+                self.store
+                    .history(index)
+                    .record_deliveries(&batch, consumer.as_ref());
+            }
             let event = if is_one_shot {
                 pass.served.push(open.consumer);
                 let batch = Some(batch);

@@ -263,6 +263,7 @@ impl Engine {
     fn on_manage(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
         match request {
             Request::Browse(it) => self.job_starter().on_browse_request(cx, to, it),
+            Request::Messages(it) => self.job_starter().on_message_request(cx, to, it),
             Request::Consumers(it) => {
                 ConsumerQueries::new(&self.store, &self.consumers).on_consumer_request(cx, to, it)
             }

@@ -265,10 +265,10 @@ impl Engine {
         let config = self.store.state.catalog_bytes() + self.watches.memory_bytes();
         let records = self.store.record.capacity() + self.inbound.open.record.capacity();
         let scratch = records + self.store.atomic.memory_bytes();
+        let statistics = self.routes.traffic.memory_bytes() + self.store.histories.memory_bytes();
         let throttles = self.throttles.memory_bytes() + self.policies.memory_bytes();
         let parts = self.store.queue_bytes + config + scratch + self.replies.memory_bytes();
-        (parts + throttles + self.routes.traffic.memory_bytes() + self.orphans.memory_bytes())
-            as u64
+        (parts + throttles + statistics + self.orphans.memory_bytes()) as u64
     }
 
     /// Frees the scratch buffers, which grow to the largest recent record.

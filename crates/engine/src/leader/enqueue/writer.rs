@@ -11,7 +11,9 @@ use crate::leader::context::Cx;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::store::atomic::AtomicStep;
+use crate::leader::store::recorder::Recorder;
 use crate::leader::store::{QueueStore, RECORD_BYTES};
+use crate::manage::messages::EventKind;
 use crate::manage::monitor::Counter;
 use crate::record::atomic::{absolute, is_relative};
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
@@ -107,6 +109,7 @@ impl Writer<'_> {
             is_spilled,
             len: (new.content.len() + new.attributes.len()) as u32,
         };
+        let may_record = Recorder::may_record_all(queue);
         if new.delay_ms == 0 && [ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
             self.store.note_instant(index, id.enqueued_at());
         }
@@ -119,6 +122,11 @@ impl Writer<'_> {
                 is_transient,
             },
         );
+        if may_record {
+            self.store
+                .history(index)
+                .record(&[slot], EventKind::Published);
+        }
         let queue = self.store.state.queues.at_mut(index);
         self.store.metrics.count(queue, Counter::Enqueue, 1);
         match &new.parked {

@@ -72,6 +72,7 @@ impl Freezer<'_> {
             .paging
             .forget(queue.pageable_counted, index);
         self.store.leases.forget(queue);
+        self.store.histories.clear(queue.identity().id);
         self.inbound
             .key_limits
             .on_queue_deleted(queue.identity().id);

@@ -82,6 +82,7 @@ impl<'a> Sampler<'a> {
                 is_paused: queue.control(None).pause.is_some(),
                 paused_keys: keys.filter(|it| it.pause.is_some()).count() as u64,
                 held: queue.held_messages(),
+                cancelled: queue.activity.as_ref().map_or(0, |it| it.cancelled),
             };
             if summary != ControlSummary::default() {
                 part.push(((identity.vhost, identity.name.clone()), summary));

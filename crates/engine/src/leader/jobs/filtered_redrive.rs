@@ -1,8 +1,7 @@
 //! One step of a redrive with a filter.
 //!
 //! A Fila dead letter that returns to its own queue keeps its id and may pass through the queue's
-//! script ([`crate::leader::script::redrive`]). Any other message is a [`Transfer`]. Only pages
-//! with a message to move are loaded, and the step pages their other messages out again.
+//! script ([`crate::leader::script::redrive`]). Any other message is a [`Transfer`].
 
 use tanda_model::call::Fate;
 use tanda_model::ids::QueueIndex;
@@ -12,23 +11,17 @@ use super::filter::{Matcher, state_of};
 use super::redrive::{Candidates, Redrive, Redriver};
 use super::relayed::Relayed;
 use super::scan::{Scan, WINDOW_MESSAGES};
+use super::taker::{NotTaken, Taker};
 use super::transfer::{Transfer, Transfers};
 use crate::leader::context::Cx;
-use crate::leader::paging::READS_MAX;
-use crate::leader::paging::pager::LoadedPage;
 use crate::leader::queue::Queue;
-use crate::leader::queue::extract::{Extracted, Extractor};
 use crate::leader::queue::found::Found;
 use crate::leader::store::QueueStore;
-use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::x_death::origin::Origins;
 use crate::manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveStep, Reply, Skip};
 use crate::state::queue::entries::{Flags, Location};
 use crate::state::queues::Queues;
 use crate::{AdminReply, Content, Reclassify, ReplyTo};
-
-/// A step ends once it has loaded this many pages.
-const LOADED_PAGES_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Redriving {
@@ -37,8 +30,7 @@ pub(crate) struct Redriving {
     /// The queue whose Fila dead-letter queue this is.
     parent: Option<(QueueIndex, String)>,
     scan: Scan,
-    extractor: Extractor,
-    loaded: Vec<LoadedPage>,
+    taker: Taker,
     /// The results of the dead letters that went to the parent.
     pub(crate) to_parent: Redrive,
     /// Dead letters that go to the parent at the end of this slice.
@@ -80,8 +72,7 @@ impl Redriving {
             to_parent: Redrive::new(positions.end, request.count, request.reclassify),
             scan: Scan::open(queues.at_mut(from), owner, positions, WINDOW_MESSAGES),
             request,
-            extractor: Extractor::default(),
-            loaded: Vec::new(),
+            taker: Taker::new(from),
             batch: Candidates::default(),
             moved: 0,
             is_over: false,
@@ -352,36 +343,16 @@ impl Redriving {
         cx: &mut Cx<'_>,
         found: &Found,
     ) -> Result<u32, Stay> {
-        let Some(slot) = found.slot else {
-            if self.loaded.len() >= LOADED_PAGES_MAX {
-                return Err(Stay::EndOfStep);
+        let taken = self.taker.take(cx, parts.store, parts.throttles, found);
+        taken.map_err(|why| {
+            self.scan.charge(why);
+            match why {
+                NotTaken::Loaded | NotTaken::Walking => Stay::Again,
+                NotTaken::PageLimit => Stay::EndOfStep,
+                NotTaken::InUse => Stay::Skipped(Skip::InUse, None),
+                NotTaken::Unreadable => Stay::Skipped(Skip::Unreadable, None),
             }
-            self.scan.charge_disk();
-            if let Some(page) = found.mixed_page {
-                let slots = parts.store.pager().load_mixed(cx, self.from, page);
-                return Err(slots.map_or(Stay::Skipped(Skip::Unreadable, None), |_| Stay::Again));
-            }
-            let page =
-                parts
-                    .store
-                    .pager()
-                    .load_page_of(cx, self.from, found.lane, found.message.position);
-            let page = page.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
-            self.loaded.push(page);
-            return Err(Stay::Again);
-        };
-        let queue = parts.store.queue_mut(self.from);
-        match self.extractor.take(queue, slot) {
-            Extracted::Taken => {
-                ThrottleGate::new(parts.store, parts.throttles).unwake(cx.now, self.from, slot);
-                Ok(slot)
-            }
-            Extracted::Later => {
-                self.scan.charge_walk();
-                Err(Stay::Again)
-            }
-            Extracted::InUse => Err(Stay::Skipped(Skip::InUse, None)),
-        }
+        })
     }
 
     fn count(&mut self, to: &str, load: Load) {
@@ -394,14 +365,11 @@ impl Redriving {
     }
 
     fn finish(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> SliceResult {
-        for _ in 0..READS_MAX {
-            let Some(page) = self.loaded.pop() else {
-                self.progress.next = self.scan.close(parts.store.queue_mut(self.from));
-                return SliceResult::done(self.reply(None));
-            };
-            parts.store.pager().page_out_rest(cx, self.from, &page);
+        if !self.taker.finish(cx, parts.store) {
+            return SliceResult::More;
         }
-        SliceResult::More
+        self.progress.next = self.scan.close(parts.store.queue_mut(self.from));
+        SliceResult::done(self.reply(None))
     }
 
     fn check_destination(

@@ -3,19 +3,25 @@
 pub(crate) mod explain;
 mod filter;
 mod filtered_redrive;
+mod message;
 mod peek;
 mod purge;
 pub(crate) mod redrive;
 mod relayed;
+mod removal;
 mod scan;
+mod search;
 pub(crate) mod start;
+mod taker;
 mod transfer;
 
-use self::explain::{Explainer, Search};
+use self::explain::{Explainer, Explaining};
 use self::filtered_redrive::Redriving;
+use self::message::{MessageActions, MessageJob};
 use self::peek::Peeking;
 use self::purge::{Purge, Purger};
 use self::redrive::{Candidates, Redrive, Redriver};
+use self::removal::Removing;
 use self::transfer::Transfers;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
@@ -29,6 +35,7 @@ use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::manage::browse;
 use crate::manage::browse::BrowseError;
+use crate::manage::messages::{self, MessageError};
 use crate::throttle::registry::Throttles;
 use crate::{AdminReply, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
@@ -48,7 +55,9 @@ pub(crate) enum Work {
     RedriveStep(Box<Redriving>),
     Peek(Box<Peeking>),
     Purge(Purge),
-    Find(Search),
+    Explain(Explaining),
+    Message(Box<MessageJob>),
+    Removal(Box<Removing>),
     Stats(FairnessKeyWalk),
     List(QueueWalk),
     ListOf(VhostWalk),
@@ -115,7 +124,12 @@ impl JobRunner<'_> {
             Work::Purge(work) => {
                 Purger::new(self.store, self.throttles).purge_slice(cx, index, work)
             }
-            Work::Find(search) => self.explainer().find_slice(cx, index, search),
+            Work::Explain(work) => self.explainer().slice(cx, job.reply, index, work),
+            Work::Message(work) => {
+                MessageActions::new(self.store, self.consumers, self.throttles, index)
+                    .slice(cx, work)
+            }
+            Work::Removal(step) => step.slice(cx, self.store, self.throttles),
             Work::Stats(walk) => self.inspector().stats_slice(index, walk),
             Work::List(walk) => self.inspector().list_slice(walk),
             Work::ListOf(walk) => self.inspector().list_of_slice(walk),
@@ -159,7 +173,11 @@ impl Job {
             Work::RedriveStep(step) => step.reply(Some(BrowseError::NotFound)),
             Work::Peek(_) => browse::Reply::Peek(Err(BrowseError::NotFound)).into(),
             Work::Purge(work) => work.reply(),
-            Work::Find(_) => AdminReply::Explained(Err(QueueNotFound)),
+            Work::Message(_) => {
+                messages::Reply::OnMessage(Err(MessageError::Queue(BrowseError::NotFound))).into()
+            }
+            Work::Removal(_) => messages::Reply::RemovalStep(Err(BrowseError::NotFound)).into(),
+            Work::Explain(_) => AdminReply::Explained(Err(QueueNotFound)),
             Work::Stats(_) => AdminReply::Stats(Err(QueueNotFound)),
             Work::List(_) => AdminReply::Queues(Vec::new()),
             Work::ListOf(_) => AdminReply::QueuesOf(Ok(Vec::new())),

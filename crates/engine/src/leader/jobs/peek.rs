@@ -107,29 +107,47 @@ impl Peeking {
         if !content.map_or_else(|| !Matcher(filter).needs_content(), matches) {
             return None;
         }
-        let (key, message) = (queue.keys.at(found.lane), &found.message);
-        let payload = content.and_then(|it| it.payload().ok());
-        Some(Peeked {
-            position: message.position,
-            id: message.id,
-            wall_offset: crate::WallOffset::ZERO,
-            state,
-            fairness_key: key.name.to_string(),
-            weight: message.weight,
-            priority: key.priority,
-            deliveries: message.deliveries,
-            failures: message.failures,
-            redrives: u32::from(message.redrives),
-            due_at: found.due.filter(|_| state == MessageState::Delayed),
-            leased_until: (queue.leases.find(message.id).map(|it| it.expires_at))
-                .filter(|at| *at != Millis::NEVER),
-            is_transient: found.is_transient,
-            form: flags.form(),
-            content: content
-                .and_then(|it| Some(truncated(it, self.request.payload_bytes_max)?.into())),
-            payload_bytes: payload.map_or(0, |it| it.len() as u64),
-            dead_letter: content.and_then(|it| dead_letter_of(queues, index, it)),
-        })
+        Some(describe(
+            queues,
+            index,
+            found,
+            content,
+            self.request.payload_bytes_max,
+        ))
+    }
+}
+
+/// Describes a message. `content` is `None` if it is unreadable.
+pub(super) fn describe(
+    queues: &Queues<Queue>,
+    index: QueueIndex,
+    found: &Found,
+    content: Option<Content<'_>>,
+    payload_bytes_max: usize,
+) -> Peeked {
+    let queue = queues.at(index);
+    let state = state_of(queue, found.lane, found.location);
+    let (key, message) = (queue.keys.at(found.lane), &found.message);
+    let payload = content.and_then(|it| it.payload().ok());
+    Peeked {
+        position: message.position,
+        id: message.id,
+        wall_offset: crate::WallOffset::ZERO,
+        state,
+        fairness_key: key.name.to_string(),
+        weight: message.weight,
+        priority: key.priority,
+        deliveries: message.deliveries,
+        failures: message.failures,
+        redrives: u32::from(message.redrives),
+        due_at: found.due.filter(|_| state == MessageState::Delayed),
+        leased_until: (queue.leases.find(message.id).map(|it| it.expires_at))
+            .filter(|at| *at != Millis::NEVER),
+        is_transient: found.is_transient,
+        form: Flags::from_bits(message.flags).form(),
+        content: content.and_then(|it| Some(truncated(it, payload_bytes_max)?.into())),
+        payload_bytes: payload.map_or(0, |it| it.len() as u64),
+        dead_letter: content.and_then(|it| dead_letter_of(queues, index, it)),
     }
 }
 

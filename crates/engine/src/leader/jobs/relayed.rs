@@ -10,6 +10,7 @@ use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS};
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
 use crate::manage::browse::{Load, Skip};
+use crate::manage::messages::EventKind;
 use crate::state::queue::entries::Slot;
 use crate::{DeadLetterProblem, MessageId};
 
@@ -96,6 +97,7 @@ impl Relayed {
                 (name, outcome)
             });
         let outcomes = outcomes.collect();
+        store.history(from).record(&gone, EventKind::Redriven);
         store.messages().remove_all(cx, from, &gone);
         store.touch(from);
         outcomes

@@ -3,13 +3,14 @@
 use std::ops::Range;
 
 use super::filter::{Matcher, state_of};
+use super::taker::NotTaken;
 use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::{Found, PageReader, location_in};
 use crate::leader::queue::windows::Place;
 use crate::manage::browse::{BrowseError, Filter};
-use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::storage::Storage;
 use crate::storage::page::PageKind;
@@ -169,11 +170,8 @@ impl Scan {
     /// A message's content with its attributes; `None` if it is unreadable.
     pub(super) fn read(&mut self, cx: &mut Cx<'_>, queue: &Queue, it: &Found) -> Option<Vec<u8>> {
         self.spent_bytes += it.message.len as usize;
-        if Flags::from_bits(it.message.flags).has(Flags::TRANSIENT) {
-            return (queue.transient.of(queue.entries.at(it.slot?))).map(<[u8]>::to_vec);
-        }
         let mut bytes = Vec::new();
-        let read = (cx.journal).read_content(it.message.at, it.message.len, &mut bytes);
+        let read = it.read(cx, queue, &mut bytes);
         if read != ContentRead::Cached {
             self.charge_disk();
         }
@@ -188,11 +186,17 @@ impl Scan {
         self.spent_bytes += DISK_BYTES;
     }
 
-    /// Charges a part of a walk through a lane. The walk does not count towards the request's
-    /// limit, because the next request would have to start it again.
-    pub(super) const fn charge_walk(&mut self) {
-        self.spent_bytes = SLICE_BYTES;
-        self.slices = self.slices.saturating_sub(1);
+    /// Charges an attempt to take a message. A walk does not count towards the request's limit,
+    /// because the next request would have to start it again.
+    pub(super) const fn charge(&mut self, attempt: NotTaken) {
+        match attempt {
+            NotTaken::Loaded | NotTaken::Unreadable => self.charge_disk(),
+            NotTaken::Walking => {
+                self.spent_bytes = SLICE_BYTES;
+                self.slices = self.slices.saturating_sub(1);
+            }
+            NotTaken::PageLimit | NotTaken::InUse => {}
+        }
     }
 
     pub(super) const fn is_slice_over(&self) -> bool {

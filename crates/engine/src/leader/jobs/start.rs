@@ -5,9 +5,11 @@ use std::collections::VecDeque;
 use tanda_model::ids::QueueIndex;
 
 use super::filtered_redrive::Redriving;
+use super::message::MessageJob;
 use super::peek::Peeking;
 use super::purge::{Purge, PurgedFor, Round};
 use super::redrive::Redrive;
+use super::removal::Removing;
 use super::{Job, Work};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::{Cx, reply_after};
@@ -16,6 +18,7 @@ use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::FairnessKeyWalk;
 use crate::leader::store::QueueStore;
 use crate::manage::browse::{BrowseError, RedriveSource, Reply, Request};
+use crate::manage::messages::{self, MessageError};
 use crate::throttle::registry::Throttles;
 use crate::{
     AdminReply, PurgeQueueError, QueueNotFound, Reclassify, RedriveError, ReplyTo, TopologyCode,
@@ -67,6 +70,40 @@ impl JobStarter<'_> {
             queue: Some(self.store.queue(index).identity().id),
             work,
         });
+    }
+
+    pub(crate) fn on_message_request(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        request: messages::Request,
+    ) {
+        let started = match request {
+            messages::Request::OnMessage(it) => self
+                .find_browsed(to, it.vhost, &it.name)
+                .map_err(MessageError::Queue)
+                .and_then(|index| {
+                    let job = MessageJob::start(cx, self.store, index, to, &it)?;
+                    Ok((index, Work::Message(Box::new(job))))
+                })
+                .map_err(|error| messages::Reply::OnMessage(Err(error))),
+            messages::Request::RemovalStep(it) => self
+                .store
+                .index_of(it.queue)
+                .map(|index| {
+                    let step = Removing::start(self.store.queue_mut(index), index, to, it);
+                    (index, Work::Removal(Box::new(step)))
+                })
+                .ok_or(messages::Reply::RemovalStep(Err(BrowseError::NotFound))),
+        };
+        match started {
+            Ok((index, work)) => self.jobs.push_back(Job {
+                reply: to,
+                queue: Some(self.store.queue(index).identity().id),
+                work,
+            }),
+            Err(reply) => cx.answer(to, reply.into()),
+        }
     }
 
     fn find_browsed(

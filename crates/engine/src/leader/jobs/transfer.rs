@@ -14,6 +14,7 @@ use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::origin::Origins;
 use crate::manage::browse::Skip;
+use crate::manage::messages::EventKind;
 use crate::state::queue::entries::Slot;
 use crate::throttle::registry::Throttles;
 use crate::{Content, Form, MessageId, Millis, QueueId};
@@ -111,6 +112,10 @@ impl Transfer {
         parts
             .writer()
             .store_shared(cx, to, &keys, &new, &mut SharedBody::default());
+        parts
+            .store
+            .history(from)
+            .record(&[slot], EventKind::Redriven);
         parts.store.messages().remove_all(cx, from, &[slot]);
         parts.store.atomic.note_touched(from);
         parts.writer().commit_atomic(step);

@@ -59,6 +59,16 @@ impl Found {
         }
     }
 
+    /// Appends the content, with its attributes, to `into`.
+    pub(crate) fn read(&self, cx: &mut Cx<'_>, queue: &Queue, into: &mut Vec<u8>) -> ContentRead {
+        match self.slot {
+            Some(slot) => queue.read_whole(cx, slot, into),
+            None => cx
+                .journal
+                .read_content(self.message.at, self.message.len, into),
+        }
+    }
+
     pub(super) fn in_memory(queue: &QueueState, slot: Slot) -> Self {
         let entry = queue.entries.at(slot);
         Self {

@@ -16,6 +16,7 @@ pub(crate) mod extract;
 pub(crate) mod found;
 mod group_tails;
 pub(crate) mod hooks;
+mod id_filter;
 pub(crate) mod incoming;
 mod lane_checks;
 mod lanes;
@@ -275,7 +276,7 @@ impl Queue {
     }
 
     /// Makes a message ready or delayed once its group allows it.
-    pub(super) fn make_ready_or_delayed(&mut self, slot: Slot, due: Option<Millis>) {
+    pub(crate) fn make_ready_or_delayed(&mut self, slot: Slot, due: Option<Millis>) {
         if let Some(due) = due {
             self.postpone(slot, due);
         } else {

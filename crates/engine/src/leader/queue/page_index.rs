@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::delayed::DueKey;
+use super::id_filter::IdFilter;
 use super::sweep::Cursors;
+use crate::MessageId;
 use crate::Millis;
 use crate::record::image::Image;
 use crate::state::queue::mixed::MixedPages;
@@ -16,6 +18,8 @@ const PAGE_BYTES: usize = 200;
 #[derive(Debug, Default)]
 pub(crate) struct PageIndex {
     pages: BTreeMap<u64, Times>,
+    filters: BTreeMap<u64, IdFilter>,
+    filter_bytes: usize,
     by_due: BTreeSet<(DueKey, u64)>,
     by_expiry: BTreeSet<(Millis, u64)>,
     by_age: BTreeSet<(Millis, u64)>,
@@ -68,7 +72,22 @@ impl PageIndex {
         }
     }
 
+    pub(super) fn add_ids(&mut self, page: &PageRef, ids: impl Iterator<Item = MessageId>) {
+        if let Some(filter) = IdFilter::of(page, ids) {
+            self.filter_bytes += filter.memory_bytes();
+            self.filters.insert(page.id, filter);
+        }
+    }
+
+    pub(crate) fn may_hold(&self, page: &PageRef, id: MessageId) -> bool {
+        page.may_hold(id) && self.filters.get(&page.id).is_none_or(|it| it.may_hold(id))
+    }
+
     pub(super) fn remove(&mut self, page: &PageRef) {
+        self.filter_bytes -= self
+            .filters
+            .remove(&page.id)
+            .map_or(0, |it| it.memory_bytes());
         self.unlist(page.id);
         self.unreadable.take_if(|(id, _)| *id == page.id);
         if self.delayed_pages.remove(&(page.first, page.id)) {
@@ -132,7 +151,7 @@ impl PageIndex {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.pages.len() * PAGE_BYTES
+        self.pages.len() * PAGE_BYTES + self.filter_bytes
     }
 
     pub(super) fn assert_invariants(&self, pages: &MixedPages) {

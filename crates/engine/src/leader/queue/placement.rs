@@ -36,6 +36,8 @@ impl Placement<'_> {
         let listed = self.listed(slots);
         self.index(times, &listed);
         let queue = self.queue;
+        let ids = slots.iter().map(|it| queue.state.entries.at(*it).id);
+        queue.paged.add_ids(self.page, ids);
         for &slot in slots {
             queue.unlist_expiry(slot);
             let entry = queue.state.entries.at(slot);
@@ -83,6 +85,9 @@ impl Placement<'_> {
     pub(crate) fn attach(mut self, images: &[Image<'_>]) {
         let (mut times, mut listed) = (Times::NEVER, Vec::new());
         let queue = &mut *self.queue;
+        queue
+            .paged
+            .add_ids(self.page, images.iter().map(|it| it.id));
         for image in images {
             let Some(lane) = queue.keys.find(image.key, image.priority) else {
                 continue;

@@ -34,6 +34,7 @@ impl RetryRules<'_> {
             | Settlement::Release
             | Settlement::Unsent { .. }
             | Settlement::Oversized { .. }
+            | Settlement::Abandon { .. }
             | Settlement::Reject
             | Settlement::Extend { .. }
             | Settlement::Refused(_)) => other,

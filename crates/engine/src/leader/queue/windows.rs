@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::found::Found;
+use crate::MessageId;
 use crate::ReplyTo;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Slot};
@@ -21,6 +22,8 @@ pub(crate) struct Window {
     /// The start rises as messages are visited, and the end falls to keep within `capacity`.
     positions: Range<u64>,
     capacity: usize,
+    /// The only message that paging reports.
+    id: Option<MessageId>,
     places: BTreeMap<u64, Place>,
 }
 
@@ -40,9 +43,18 @@ impl Windows {
         let window = Window {
             positions,
             capacity,
+            id: None,
             places: BTreeMap::new(),
         };
         self.0.push((owner, window));
+    }
+
+    /// Opens a window that follows one message.
+    pub(crate) fn open_for(&mut self, owner: ReplyTo, id: MessageId) {
+        self.open(owner, 0..u64::MAX, usize::MAX);
+        if let Some((_, window)) = self.0.last_mut() {
+            window.id = Some(id);
+        }
     }
 
     /// Removes a window and returns the position to continue at.
@@ -62,7 +74,10 @@ impl Windows {
     pub(crate) fn on_paged_in(&mut self, entries: &Entries, slots: &[Slot]) {
         for (_, window) in &mut self.0 {
             for slot in slots {
-                window.offer(entries.at(*slot).position, Place::Memory(*slot));
+                let entry = entries.at(*slot);
+                if window.id.is_none_or(|id| id == entry.id) {
+                    window.offer(entry.position, Place::Memory(*slot));
+                }
             }
         }
     }
@@ -92,7 +107,9 @@ impl Window {
     }
 
     pub(crate) fn offer_paged(&mut self, found: Found) {
-        self.offer(found.message.position, Place::Page(found));
+        if self.id.is_none_or(|id| id == found.message.id) {
+            self.offer(found.message.position, Place::Page(found));
+        }
     }
 
     /// The first message that is still in the queue.

@@ -16,6 +16,7 @@ use crate::leader::queue::parking::NextTry;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::leader::x_death::death::Reason;
+use crate::manage::messages::EventKind;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::Slot;
@@ -275,6 +276,9 @@ impl Reclassifier<'_> {
                 DeadLetterReason::Unclassified,
             );
             self.store.metrics.on_dead_letters(queue, why, slots.len());
+            self.store
+                .history(index)
+                .record(&slots, EventKind::DeadLettered(why));
             if let Some(to) = self.store.lookup().open_partner(index)
                 && self.store.queue(to).dead_letters.is_none()
             {

@@ -19,6 +19,7 @@ use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::queue::retry::RetryRules;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Retry;
+use crate::manage::messages::EventKind;
 use crate::record::POSITIONS_MAX;
 use crate::throttle::registry::Throttles;
 use crate::{
@@ -92,6 +93,7 @@ impl Settlements<'_> {
                 | Settlement::Release
                 | Settlement::Unsent { .. }
                 | Settlement::Oversized { .. }
+                | Settlement::Abandon { .. }
                 | Settlement::Reject
                 | Settlement::RejectAndRequeue
                 | Settlement::Nack { .. }
@@ -110,6 +112,7 @@ impl Settlements<'_> {
                 let item = &RetryRules(queue).interpret(item);
                 if let Some(lease) = self.lease_for_script(index, item) {
                     let pending_item = self.replies.defer(answer, results.len());
+                    self.outcomes().record(index, lease, item.settlement, data);
                     self.defer_nack_to_script(index, lease, pending_item, item, data);
                     // Placeholder until the script decides.
                     results.push(Ok(Millis(0)));
@@ -160,7 +163,7 @@ impl Settlements<'_> {
             return;
         };
         let queue = self.store.queue_mut(index);
-        self.consumers.holders.on_ended(queue, item.id, lease);
+
         let Some(hooks) = &mut queue.hooks else {
             return;
         };
@@ -199,6 +202,11 @@ impl Settlements<'_> {
                 queue.requeue(slot, None);
                 continue;
             }
+            let consumer = self.consumers.identify(lease.consumer);
+            self.store
+                .history(index)
+                .record_by(slot, EventKind::LeaseExpired, consumer, &[]);
+            let queue = self.store.state.queues.at_mut(index);
             if lease.is_reclaim() && !queue.is_over_delivery_limit(slot) {
                 (scratch.requeues).requeue(self.store, cx.now, index, slot, RequeueCause::Failed);
                 any_requeued = true;

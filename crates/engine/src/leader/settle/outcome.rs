@@ -15,7 +15,9 @@ use crate::leader::queue::leases::{LEASE_MS_MAX, Lease};
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_log::Timed;
 use crate::leader::store::messages::{Messages, Move, Retry};
+use crate::leader::store::recorder::Recorder;
 use crate::leader::x_death::death::Reason;
+use crate::manage::messages::EventKind;
 use crate::manage::monitor::Counter;
 use crate::record::{Kind, MoveReason};
 use crate::state::messages::LeaseChange;
@@ -74,12 +76,13 @@ impl LeaseOutcomes<'_> {
         data: &[u8],
         scratch: &mut SettleScratch,
     ) -> SettleResult {
-        let queue = self.store.state.queues.at_mut(index);
+        let mut queue = self.store.state.queues.at_mut(index);
         let lease = settled_lease(queue, item)?;
         let slot = lease.slot;
         let position = queue.logged_position(slot);
-        if !matches!(item.settlement, Settlement::Ack | Settlement::Extend { .. }) {
-            self.consumers.holders.on_ended(queue, item.id, lease);
+        if !is_routine_ack(queue, slot, item.settlement) {
+            self.record(index, lease, item.settlement, data);
+            queue = self.store.state.queues.at_mut(index);
         }
         match item.settlement {
             Settlement::Oversized { .. } | Settlement::Release => {
@@ -119,8 +122,9 @@ impl LeaseOutcomes<'_> {
                     self.set_dead(index, slot, reason, error.of(data), scratch);
                 }
             }
-            Settlement::Reject => {
-                self.set_dead(index, slot, DeadLetterReason::Rejected, &[], scratch)
+            Settlement::Reject | Settlement::Abandon { .. } => {
+                let error = item.settlement.error(data);
+                self.set_dead(index, slot, DeadLetterReason::Rejected, error, scratch)
             }
             Settlement::Unsent { .. } => {
                 Messages::new(self.store).requeue(index, slot, LeaseChange::Requeued);
@@ -143,6 +147,39 @@ impl LeaseOutcomes<'_> {
             FlowControl::new(self.store, self.consumers).on_settled(lease.consumer, slot);
         }
         Ok(Millis(0))
+    }
+
+    /// Notes a settlement in the message's history, and its holder against late settlements.
+    #[cold]
+    pub(super) fn record(
+        &mut self,
+        index: QueueIndex,
+        lease: Lease,
+        settlement: Settlement,
+        data: &[u8],
+    ) {
+        let queue = self.store.queue(index);
+        if !matches!(settlement, Settlement::Ack | Settlement::Extend { .. }) {
+            self.consumers
+                .holders
+                .on_ended(queue, queue.entries.at(lease.slot).id, lease);
+        }
+        let kind = match settlement {
+            Settlement::Ack => EventKind::Acked,
+            Settlement::Fail { .. } | Settlement::Nack { .. } | Settlement::RejectAndRequeue => {
+                EventKind::Nacked
+            }
+            Settlement::Reject | Settlement::Abandon { .. } => EventKind::Rejected,
+            Settlement::Requeue | Settlement::Release => EventKind::Returned,
+            Settlement::Unsent { .. }
+            | Settlement::Oversized { .. }
+            | Settlement::Extend { .. }
+            | Settlement::Refused(_) => return,
+        };
+        let consumer = self.consumers.identify(lease.consumer);
+        self.store
+            .history(index)
+            .record_by(lease.slot, kind, consumer, settlement.error(data));
     }
 
     /// A lease that lasts as long as its connection stays as it is.
@@ -175,14 +212,23 @@ impl LeaseOutcomes<'_> {
         let queue = self.store.state.queues.at_mut(index);
         queue.end_lease(queue.state.entries.at(slot).id);
         if !queue.settings().has_dead_letter_target() {
+            self.store
+                .history(index)
+                .record(&[slot], EventKind::Dropped(reason));
             return scratch.acked.push(slot);
         }
-        // `x-death` says all about a rejection.
-        if queue.settings().moves_dead_letters() || reason != DeadLetterReason::Rejected {
+        // `x-death` says all about a rejection without an error.
+        if queue.settings().moves_dead_letters()
+            || reason != DeadLetterReason::Rejected
+            || !error.is_empty()
+        {
             scratch.causes.push(slot, reason, error);
         }
         scratch.dead.push(slot);
         self.store.metrics.on_dead_letters(queue, reason, 1);
+        self.store
+            .history(index)
+            .record(&[slot], EventKind::DeadLettered(reason));
     }
 
     pub(crate) fn finish_settle(
@@ -230,4 +276,14 @@ impl LeaseOutcomes<'_> {
             scratch.dead.clear();
         }
     }
+}
+
+/// Whether a first delivery succeeds, which a history of failures omits.
+#[inline(always)]
+fn is_routine_ack(queue: &Queue, slot: Slot, settlement: Settlement) -> bool {
+    let entry = queue.entries.at(slot);
+    matches!(settlement, Settlement::Ack)
+        && entry.deliveries <= 1
+        && entry.redrives == 0
+        && !Recorder::may_record_all(queue)
 }

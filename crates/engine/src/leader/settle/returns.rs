@@ -20,6 +20,7 @@ use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
+use crate::manage::messages::EventKind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::throttle::permits::Outcome;
@@ -138,6 +139,18 @@ impl Requeuer<'_> {
         // Restore position order. A reused slot may appear twice.
         slots.sort_unstable_by_key(|slot| queue.entries.at(*slot).position);
         slots.dedup();
+        // Only the acknowledgement timeout returns messages without a failure.
+        let kind = if it.cause == RequeueCause::Returned {
+            EventKind::LeaseExpired
+        } else {
+            EventKind::Returned
+        };
+        let consumer = self.consumers.identify(it.consumer);
+        for slot in &slots {
+            self.store
+                .history(index)
+                .record_by(*slot, kind, consumer.clone(), &[]);
+        }
         self.requeue_all(cx, index, &slots, it.cause);
     }
 

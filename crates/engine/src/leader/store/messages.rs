@@ -8,6 +8,7 @@ use super::QueueStore;
 use crate::leader::context::Cx;
 use crate::leader::queue::retry::RetryRules;
 use crate::leader::x_death::death::Reason;
+use crate::manage::messages::EventKind;
 use crate::manage::monitor::Counter;
 use crate::record::image::Image;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
@@ -67,6 +68,9 @@ impl Messages<'_> {
     pub(crate) fn move_all(&mut self, cx: &mut Cx<'_>, how: Move, slots: &[Slot]) {
         let Move { from, to, reason } = how;
         self.store.count(to, Counter::Enqueue, slots.len());
+        if reason == MoveReason::Redrive {
+            self.store.history(from).record(slots, EventKind::Redriven);
+        }
         let expires = self
             .store
             .queue(to)
@@ -202,11 +206,17 @@ impl Messages<'_> {
         let is_wanted = queue.settings().dead_letters_all
             || matches!(reason, Reason::Rejected | Reason::DeliveryLimit);
         if !is_wanted || !queue.settings().has_dead_letter_target() {
+            self.store
+                .history(index)
+                .record(slots, EventKind::Dropped(reason.public()));
             return self.remove_all(cx, index, slots);
         }
         self.store
             .metrics
             .on_dead_letters(queue, reason.public(), slots.len());
+        self.store
+            .history(index)
+            .record(slots, EventKind::DeadLettered(reason.public()));
         self.set_aside(index, slots, reason);
     }
 

@@ -6,6 +6,7 @@ pub(crate) mod lease_budget;
 pub(crate) mod lease_log;
 pub(crate) mod lookup;
 pub(crate) mod messages;
+pub(crate) mod recorder;
 
 use std::collections::BTreeSet;
 
@@ -20,6 +21,7 @@ use self::lookup::Lookup;
 use self::messages::Messages;
 use crate::leader::agenda::Agenda;
 use crate::leader::context::{Cx, Space};
+use crate::leader::history::Histories;
 use crate::leader::metrics::Metrics;
 use crate::leader::paging::PagingPass;
 use crate::leader::paging::pager::Pager;
@@ -30,6 +32,7 @@ use crate::leader::queue::incoming::Intake;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::quota::Quotas;
+use crate::leader::store::recorder::Recorder;
 use crate::manage::monitor::Counter;
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::{Control, ControlRecord};
@@ -57,6 +60,7 @@ pub(crate) struct QueueStore {
 
     // Accounting.
     pub(crate) metrics: Metrics,
+    pub(crate) histories: Histories,
     pub(crate) quotas: Quotas,
     pub(crate) pressure: Pressure,
     pub(crate) leases: LeaseBudget,
@@ -98,6 +102,7 @@ impl QueueStore {
         Self {
             agenda: Agenda::new(&config),
             metrics: Metrics::new(cx.now, config.hasher()),
+            histories: Histories::new(limit_bytes(&config)),
             quotas: Quotas::new(state.quotas()),
             pressure: Pressure::new(config.memory_limit_bytes),
             leases: LeaseBudget::new(limit_bytes(&config), config.unacked_message_bytes),
@@ -436,6 +441,10 @@ impl QueueStore {
 
     pub(crate) fn messages(&mut self) -> Messages<'_> {
         Messages::new(self)
+    }
+
+    pub(crate) fn history(&mut self, index: QueueIndex) -> Recorder<'_> {
+        Recorder::new(self, index)
     }
 
     pub(crate) fn lease_log(&mut self) -> LeaseLog<'_> {

@@ -58,6 +58,17 @@ impl BucketFinder<'_> {
     /// Of a message's exhausted buckets, the last to regain capacity. For a paged message only lane
     /// and queue throttles are considered.
     pub(crate) fn waits_for(&self, cx: &mut Cx<'_>, lane: u32, slot: Option<Slot>) -> Option<u32> {
+        let wanted = self.all(cx, lane, slot);
+        let next = |it: &Wanted| {
+            let bucket = it.bucket?;
+            let next = self.throttles.next_available(bucket, cx.now);
+            (next != NextAvailable::Now).then_some((next, bucket))
+        };
+        let latest = wanted.iter().filter_map(next).max();
+        latest.map(|(_, bucket)| bucket)
+    }
+
+    pub(crate) fn all(&self, cx: &mut Cx<'_>, lane: u32, slot: Option<Slot>) -> Vec<Wanted> {
         let mut scratch = Scratch {
             reads: 1,
             ..Scratch::default()
@@ -70,13 +81,7 @@ impl BucketFinder<'_> {
                 self.want_message(slot, &mut scratch);
             }
         }
-        let next = |it: &Wanted| {
-            let bucket = it.bucket?;
-            let next = self.throttles.next_available(bucket, cx.now);
-            (next != NextAvailable::Now).then_some((next, bucket))
-        };
-        let latest = scratch.wanted.iter().filter_map(next).max();
-        latest.map(|(_, bucket)| bucket)
+        scratch.wanted
     }
 
     pub(crate) fn want_queue(&self, scratch: &mut Scratch) {

@@ -63,6 +63,9 @@ impl Meters {
 pub(crate) struct Activity {
     pub(crate) meters: Meters,
     pub(crate) trend: Trend,
+    pub(crate) cancelled: u64,
+    /// The history of the messages is complete from this time on.
+    pub(crate) history_since: Millis,
     keys: Option<Box<ServedKeys>>,
 }
 
@@ -80,6 +83,8 @@ impl Activity {
     fn new(queue: &Queue, now: Millis) -> Box<Self> {
         Box::new(Self {
             meters: Meters::default(),
+            cancelled: 0,
+            history_since: now,
             trend: Trend::new(now, Level::of(queue)),
             keys: None,
         })

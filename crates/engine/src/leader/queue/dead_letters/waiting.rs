@@ -216,7 +216,7 @@ impl Waiting {
         usize::try_from(work).unwrap_or(usize::MAX)
     }
 
-    fn remove(&mut self, position: u64) -> Option<Waiter> {
+    pub(crate) fn remove(&mut self, position: u64) -> Option<Waiter> {
         let waiter = self.by_position.remove(&position)?;
         self.body_bytes -= waiter.body_bytes;
         if self.by_position.is_empty() {

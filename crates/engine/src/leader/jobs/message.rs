@@ -1,0 +1,206 @@
+//! Shows, cancels or releases one message.
+
+use tanda_model::ids::QueueIndex;
+use tanda_model::key_hash::idempotency_hash;
+
+use super::filter::state_of;
+use super::peek::describe;
+use super::removal::cancel;
+use super::search::{Search, Searched};
+use super::taker::{NotTaken, Taker};
+use crate::leader::consumers::Consumers;
+use crate::leader::consumers::flow::FlowControl;
+use crate::leader::context::Cx;
+use crate::leader::queue::found::Found;
+use crate::leader::store::QueueStore;
+use crate::leader::store::lease_log::Timed;
+use crate::manage::browse::{BrowseError, Peeked};
+use crate::manage::messages::{
+    Action, EventKind, MessageError, MessageReport, OnMessage, Reply, Selector,
+};
+use crate::record::Kind;
+use crate::state::messages::LeaseChange;
+use crate::state::queue::entries::{Flags, Location};
+use crate::throttle::registry::Throttles;
+use crate::{AdminReply, Content, KeyKind, MessageId, ReplyTo};
+
+/// An [`OnMessage`] in progress.
+#[derive(Debug)]
+pub(crate) struct MessageJob {
+    action: Action,
+    search: Search,
+    taker: Taker,
+}
+
+impl MessageJob {
+    pub(super) fn start(
+        cx: &Cx<'_>,
+        store: &mut QueueStore,
+        index: QueueIndex,
+        owner: ReplyTo,
+        request: &OnMessage,
+    ) -> Result<Self, MessageError> {
+        let id = match &request.selector {
+            Selector::Id(id) => *id,
+            Selector::IdempotencyKey(key) => id_of_key(cx, store, index, key)?,
+        };
+        Ok(Self {
+            action: request.action,
+            search: Search::open(store.queue_mut(index), owner, id),
+            taker: Taker::new(index),
+        })
+    }
+}
+
+/// A dead letter's key stays with its source queue.
+fn id_of_key(
+    cx: &Cx<'_>,
+    store: &mut QueueStore,
+    index: QueueIndex,
+    key: &str,
+) -> Result<MessageId, MessageError> {
+    let source = store.state.queues.dedup_owner(index);
+    let parts = store.queue(source).settings().dedup_key.as_deref();
+    if parts.is_some_and(|it| !matches!(it, [only] if only.kind == KeyKind::IdempotencyKey)) {
+        return Err(MessageError::KeysNotIndexed);
+    }
+    let hash = Some(idempotency_hash(key.as_bytes()));
+    let id = [index, source]
+        .into_iter()
+        .find_map(|it| store.remembered(cx, it, hash));
+    store.touch(source);
+    id.ok_or(MessageError::NotFound)
+}
+
+/// Runs a [`MessageJob`] on its queue.
+#[derive(derive_more::Constructor)]
+pub(super) struct MessageActions<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    index: QueueIndex,
+}
+
+impl MessageActions<'_> {
+    /// Runs one slice, and returns the reply after the last.
+    pub(super) fn slice(&mut self, cx: &mut Cx<'_>, job: &mut MessageJob) -> Option<AdminReply> {
+        let result = self.advance(cx, job);
+        if result.is_some() {
+            job.taker.finish(cx, self.store);
+            job.search.close(self.store.queue_mut(self.index));
+        }
+        self.store.touch(self.index);
+        let id = job.search.id;
+        let report = result?.map(|message| MessageReport {
+            id,
+            message: message.map(Box::new),
+            history: self.store.history(self.index).read(id),
+        });
+        Some(Reply::OnMessage(report).into())
+    }
+
+    fn advance(
+        &mut self,
+        cx: &mut Cx<'_>,
+        job: &mut MessageJob,
+    ) -> Option<Result<Option<Peeked>, MessageError>> {
+        const UNREADABLE: MessageError = MessageError::Queue(BrowseError::Unreadable);
+        // The second round follows the loading of a page, before paging can undo that.
+        loop {
+            let found = match (job.search.slice(cx, self.store, self.index), job.action) {
+                (Searched::Found(found), _) => found,
+                (Searched::More, _) => return None,
+                (Searched::Unreadable, _) => return Some(Err(UNREADABLE)),
+                (Searched::Absent, Action::Show { .. }) => return Some(Ok(None)),
+                (Searched::Absent, _) => return Some(Err(MessageError::NotFound)),
+            };
+            let acted = match job.action {
+                Action::Show { payload_bytes_max } => Ok(self.copy(cx, &found, payload_bytes_max)),
+                Action::Cancel { force } => self.cancel(cx, &mut job.taker, &found, force),
+                Action::Release => self.release(cx, &mut job.taker, &found),
+            };
+            let state = || state_of(self.store.queue(self.index), found.lane, found.location);
+            return Some(match acted {
+                Ok(message) => Ok(Some(message)),
+                Err(NotTaken::Loaded) => continue,
+                Err(NotTaken::Walking) => return None,
+                Err(NotTaken::InUse) => Err(MessageError::State(state())),
+                Err(NotTaken::Unreadable | NotTaken::PageLimit) => Err(UNREADABLE),
+            });
+        }
+    }
+
+    fn cancel(
+        &mut self,
+        cx: &mut Cx<'_>,
+        taker: &mut Taker,
+        found: &Found,
+        force: bool,
+    ) -> Result<Peeked, NotTaken> {
+        let lease = self.store.queue(self.index).leases.find(found.message.id);
+        let slot = match lease.filter(|_| force) {
+            Some(lease) => lease.slot,
+            None => taker.take(cx, self.store, self.throttles, found)?,
+        };
+        let before = self.copy(cx, found, 0);
+        if let Some(lease) = self.store.queue_mut(self.index).end_lease(before.id)
+            && lease.consumer != 0
+        {
+            FlowControl::new(self.store, self.consumers).on_settled(lease.consumer, slot);
+        }
+        cancel(cx, self.store, self.index, &[slot]);
+        Ok(before)
+    }
+
+    fn release(
+        &mut self,
+        cx: &mut Cx<'_>,
+        taker: &mut Taker,
+        found: &Found,
+    ) -> Result<Peeked, NotTaken> {
+        let is_delayed = found.location == Location::Delayed;
+        let waits = matches!(
+            found.location,
+            Location::Behind | Location::Parked | Location::Stopped
+        );
+        let slot = if is_delayed {
+            taker.take(cx, self.store, self.throttles, found)?
+        } else if waits && found.due.is_some_and(|due| due > cx.now) {
+            taker.load(cx, self.store, found)?
+        } else {
+            return Err(NotTaken::InUse);
+        };
+        let before = self.copy(cx, found, 0);
+        let mut released = Timed::default();
+        released.push(self.store.queue(self.index).logged_position(slot), cx.now);
+        self.store
+            .change_lease(self.index, slot, LeaseChange::Postponed(cx.now));
+        self.store
+            .lease_log()
+            .write_timed(cx, self.index, Kind::Postponed, &mut released);
+        self.store
+            .history(self.index)
+            .record(&[slot], EventKind::Released);
+        let queue = self.store.queue_mut(self.index);
+        // No delivery may show a release that a crash can undo.
+        queue.stored_lsn = queue.last_lsn;
+        match is_delayed {
+            true => queue.make_ready_or_delayed(slot, None),
+            false => _ = queue.behind_due.remove(&slot),
+        }
+        Ok(before)
+    }
+
+    fn copy(&self, cx: &mut Cx<'_>, found: &Found, payload_bytes_max: usize) -> Peeked {
+        let (mut bytes, form) = (Vec::new(), Flags::from_bits(found.message.flags).form());
+        let read = found.read(cx, self.store.queue(self.index), &mut bytes);
+        let content = read.is_read().then(|| Content::new(form, &bytes));
+        describe(
+            &self.store.state.queues,
+            self.index,
+            found,
+            content,
+            payload_bytes_max,
+        )
+    }
+}

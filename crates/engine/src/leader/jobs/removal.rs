@@ -1,0 +1,154 @@
+//! One step of a removal by filter.
+
+use tanda_model::ids::QueueIndex;
+
+use super::filter::{Matcher, state_of};
+use super::scan::{Scan, WINDOW_MESSAGES};
+use super::taker::{NotTaken, Taker};
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::queue::activity::Activity;
+use crate::leader::queue::found::Found;
+use crate::leader::store::QueueStore;
+use crate::manage::browse::Filter;
+use crate::manage::messages::{EventKind, RemovalProgress, RemovalStep, Reply};
+use crate::state::queue::entries::{Flags, Location, Slot};
+use crate::throttle::registry::Throttles;
+use crate::{AdminReply, Content, ReplyTo};
+
+#[derive(Debug)]
+pub(crate) struct Removing {
+    request: RemovalStep,
+    index: QueueIndex,
+    scan: Scan,
+    taker: Taker,
+    /// The messages that are removed at the end of this slice.
+    taken: Vec<Slot>,
+    progress: RemovalProgress,
+    is_over: bool,
+}
+
+impl Removing {
+    pub(super) fn start(
+        queue: &mut Queue,
+        index: QueueIndex,
+        owner: ReplyTo,
+        request: RemovalStep,
+    ) -> Self {
+        Self {
+            scan: Scan::open(queue, owner, request.positions.clone(), WINDOW_MESSAGES),
+            request,
+            index,
+            taker: Taker::new(index),
+            taken: Vec::new(),
+            progress: RemovalProgress::default(),
+            is_over: false,
+        }
+    }
+
+    /// Runs one slice, and returns the reply after the last.
+    pub(super) fn slice(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut QueueStore,
+        throttles: &mut Throttles,
+    ) -> Option<AdminReply> {
+        let queue = store.state.queues.at_mut(self.index);
+        // The window holds every message, so that `examined` shows the progress.
+        let filled = self
+            .scan
+            .begin_slice(cx, queue, &mut store.storage, &Filter::default());
+        if filled == Ok(true) && !self.is_over {
+            self.is_over = self.visit_some(cx, store, throttles);
+            cancel(cx, store, self.index, &core::mem::take(&mut self.taken));
+        }
+        let is_done = filled.is_err() || self.is_over && self.taker.finish(cx, store);
+        if is_done {
+            self.progress.next = self.scan.close(store.queue_mut(self.index));
+        }
+        store.touch(self.index);
+        is_done.then(|| Reply::RemovalStep(filled.map(|_| self.progress)).into())
+    }
+
+    /// Returns true at the end of the step.
+    fn visit_some(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut QueueStore,
+        throttles: &mut Throttles,
+    ) -> bool {
+        while self.progress.removed < self.request.count
+            && let Some(found) = self.scan.current(store.queue_mut(self.index))
+        {
+            if self.scan.is_slice_over() {
+                return self.scan.is_last_slice();
+            }
+            match self
+                .visit(cx, store, throttles, &found)
+                .inspect_err(|why| self.scan.charge(*why))
+            {
+                Ok(is_removed) => self.progress.removed += u64::from(is_removed),
+                Err(NotTaken::Loaded | NotTaken::Walking) => continue,
+                Err(NotTaken::PageLimit) => return true,
+                Err(NotTaken::InUse) => self.progress.in_use += 1,
+                Err(NotTaken::Unreadable) => self.progress.unreadable += 1,
+            }
+            self.progress.examined += 1;
+            self.scan.advance(store.queue_mut(self.index));
+        }
+        true
+    }
+
+    /// Returns whether the message matches.
+    fn visit(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut QueueStore,
+        throttles: &mut Throttles,
+        found: &Found,
+    ) -> Result<bool, NotTaken> {
+        let (queue, matcher) = (store.queue(self.index), Matcher(&self.request.filter));
+        if !matcher.matches_metadata(
+            queue,
+            found.lane,
+            state_of(queue, found.lane, found.location),
+        ) {
+            return Ok(false);
+        }
+        // Taking a throttled message reads its headers, which must count against the slice.
+        if matcher.needs_content() || found.location == Location::Throttled {
+            let bytes = self
+                .scan
+                .read(cx, queue, found)
+                .ok_or(NotTaken::Unreadable)?;
+            let content = Content::new(Flags::from_bits(found.message.flags).form(), &bytes);
+            if !matcher.matches_content(&store.state.queues, self.index, content) {
+                return Ok(false);
+            }
+        }
+        if matches!(
+            found.location,
+            Location::Leased | Location::Deciding | Location::HeldForRedrive
+        ) {
+            return Err(NotTaken::InUse);
+        }
+        if !self.request.dry_run {
+            self.taken
+                .push(self.taker.take(cx, store, throttles, found)?);
+        }
+        Ok(true)
+    }
+}
+
+/// Removes messages that are leased or taken.
+pub(super) fn cancel(cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex, slots: &[Slot]) {
+    if slots.is_empty() {
+        return;
+    }
+    store.history(index).record(slots, EventKind::Cancelled);
+    store.messages().remove_all(cx, index, slots);
+    let queue = store.queue_mut(index);
+    // The next message of an ordering group must not overtake one that a crash would restore.
+    queue.stored_lsn = queue.last_lsn;
+    Activity::of(queue, cx.now).cancelled += slots.len() as u64;
+}

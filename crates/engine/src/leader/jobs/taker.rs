@@ -1,0 +1,127 @@
+//! Takes messages out of their lanes and lists, from memory or from pages.
+
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::context::Cx;
+use crate::leader::paging::READS_MAX;
+use crate::leader::paging::pager::LoadedPage;
+use crate::leader::queue::extract::{Extracted, Extractor};
+use crate::leader::queue::found::Found;
+use crate::leader::queue::throttled::BucketRef;
+use crate::leader::store::QueueStore;
+use crate::leader::throttle::admit::ThrottleGate;
+use crate::leader::throttle::wanted::BucketFinder;
+use crate::state::queue::entries::{Location, Slot};
+use crate::throttle::registry::Throttles;
+
+const LOADED_PAGES_MAX: usize = 256;
+
+/// Serves one request. It loads only pages with a wanted message, and pages the others out again.
+#[derive(Debug)]
+pub(super) struct Taker {
+    index: QueueIndex,
+    extractor: Extractor,
+    loaded: Vec<LoadedPage>,
+}
+
+/// Why a message has not been taken.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum NotTaken {
+    /// Its page has been loaded; ask again with its new place.
+    Loaded,
+    /// The walk to it continues in the next slice.
+    Walking,
+    /// The request may load no more pages.
+    PageLimit,
+    InUse,
+    Unreadable,
+}
+
+impl Taker {
+    pub(super) fn new(index: QueueIndex) -> Self {
+        Self {
+            index,
+            extractor: Extractor::default(),
+            loaded: Vec::new(),
+        }
+    }
+
+    /// The same slice must remove, move or hold the message.
+    pub(super) fn take(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut QueueStore,
+        throttles: &mut Throttles,
+        found: &Found,
+    ) -> Result<Slot, NotTaken> {
+        let slot = self.load(cx, store, found)?;
+        // With groups, a waiting dead letter may be on its way to its target.
+        let is_local =
+            !store.config.has_groups || store.queue(self.index).settings().moves_dead_letters();
+        let queue = store.queue_mut(self.index);
+        let extracted = if found.location == Location::Throttled {
+            let wanted = BucketFinder { queue, throttles }.all(cx, found.lane, Some(slot));
+            let buckets = wanted.iter().filter_map(|it| {
+                Some(BucketRef {
+                    throttle: it.throttle,
+                    bucket: it.bucket?,
+                })
+            });
+            Extractor::take_throttled(queue, slot, buckets)
+        } else if matches!(found.location, Location::Parked | Location::Stopped)
+            || found.location == Location::DeadLettering
+                && is_local
+                && queue
+                    .pending_dead_letters
+                    .waiting
+                    .remove(found.message.position)
+                    .is_some()
+        {
+            Extracted::Taken
+        } else {
+            self.extractor.take(queue, slot)
+        };
+        match extracted {
+            Extracted::Taken => {
+                ThrottleGate::new(store, throttles).unwake(cx.now, self.index, slot);
+                Ok(slot)
+            }
+            Extracted::Later => Err(NotTaken::Walking),
+            Extracted::InUse => Err(NotTaken::InUse),
+        }
+    }
+
+    /// Returns the slot of a message in memory, and otherwise loads its page.
+    pub(super) fn load(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut QueueStore,
+        found: &Found,
+    ) -> Result<Slot, NotTaken> {
+        if let Some(slot) = found.slot {
+            return Ok(slot);
+        }
+        if self.loaded.len() >= LOADED_PAGES_MAX {
+            return Err(NotTaken::PageLimit);
+        }
+        let mut pager = store.pager();
+        let loaded = match found.mixed_page {
+            Some(page) => pager.load_mixed(cx, self.index, page).map(drop),
+            None => pager
+                .load_page_of(cx, self.index, found.lane, found.message.position)
+                .map(|it| self.loaded.push(it)),
+        };
+        Err(loaded.map_or(NotTaken::Unreadable, |()| NotTaken::Loaded))
+    }
+
+    /// Runs one slice of paging out. Returns true after the last.
+    pub(super) fn finish(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore) -> bool {
+        for _ in 0..READS_MAX {
+            let Some(page) = self.loaded.pop() else {
+                return true;
+            };
+            store.pager().page_out_rest(cx, self.index, &page);
+        }
+        false
+    }
+}

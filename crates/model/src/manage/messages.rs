@@ -1,0 +1,210 @@
+//! Shows, cancels and releases single messages, and removes those that match a filter. These
+//! requests need [`crate::settings::SETTINGS_VERSION`].
+
+use core::ops::Range;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::browse::{BrowseError, Filter, MessageState, Peeked};
+use crate::{ConnId, DeadLetterReason, MessageId, Millis, QueueId, VhostId};
+
+family! {
+    Messages:
+    /// Finds one message and acts on it. The reply waits until a change is durable.
+    OnMessage {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name. Its dead-letter queue is not searched.
+        name: String,
+        /// The message.
+        selector: Selector,
+        /// What to do.
+        action: Action,
+    } -> Result<MessageReport, MessageError>;
+
+
+
+    /// Removes the next matching messages without dead-lettering them. The caller gets the queue
+    /// and its end from [`super::browse::OpenRedrive`].
+    RemovalStep {
+        /// The queue.
+        queue: QueueId,
+        /// The positions that remain to be examined.
+        positions: Range<u64>,
+        /// Selects the messages.
+        filter: Filter,
+        /// The most messages to remove.
+        count: u64,
+        /// Only counts.
+        dry_run: bool,
+    } -> Result<RemovalProgress, BrowseError>;
+}
+
+/// Identifies a message of a queue.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Selector {
+    /// The broker's ID.
+    Id(MessageId),
+    /// The key with which it was published.
+    IdempotencyKey(String),
+}
+
+/// What [`OnMessage`] does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// Changes nothing, and also succeeds for a message that has left.
+    Show {
+        /// A longer payload is truncated.
+        payload_bytes_max: usize,
+    },
+    /// Removes the message without dead-lettering it.
+    Cancel {
+        /// Also ends a lease.
+        force: bool,
+    },
+    /// Ends the message's delay or backoff.
+    Release,
+}
+
+/// Why [`OnMessage`] changed nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MessageError {
+    /// The queue cannot be searched.
+    Queue(BrowseError),
+    /// The queue has no such message, or remembers no such idempotency key.
+    NotFound,
+    /// The queue does not deduplicate by the idempotency key alone, so it has no index of them.
+    KeysNotIndexed,
+    /// The action does not apply to a message in this state.
+    State(MessageState),
+}
+
+/// The reply to [`OnMessage`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MessageReport {
+    /// The message's ID.
+    pub id: MessageId,
+    /// The message before the action; `None` if it is not in the queue. Only [`Action::Show`]
+    /// returns a payload.
+    pub message: Option<Box<Peeked>>,
+    /// Its history after the action.
+    pub history: MessageHistory,
+}
+
+/// What the leader remembers of a message. A queue shares this with its automatic dead-letter
+/// queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MessageHistory {
+    /// Earlier events may be missing; `None` if the queue keeps no history.
+    pub since: Option<Millis>,
+    /// Events that made room for later ones of this message.
+    pub omitted: u32,
+    /// Oldest first.
+    pub events: Vec<HistoryEvent>,
+}
+
+/// Something that happened to a message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryEvent {
+    /// When it happened.
+    pub at: Millis,
+    /// What happened.
+    pub kind: EventKind,
+    /// The message's deliveries until then.
+    pub attempt: u32,
+    /// The consumer that held the message.
+    pub consumer: Option<EventConsumer>,
+    /// The start of the consumer's error.
+    pub error: Option<Box<str>>,
+}
+
+/// The consumer of a [`HistoryEvent`], with the fields of [`super::consumers::ConsumerInfo`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventConsumer {
+    /// The broker's number for it.
+    pub number: u64,
+    /// Its tag, if its client gave it one.
+    pub tag: Option<Arc<str>>,
+    /// Its connection, unless that had closed.
+    pub conn: Option<ConnId>,
+}
+
+/// The kind of a [`HistoryEvent`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventKind {
+    /// The queue stored the message.
+    Published,
+    /// A consumer got the message.
+    Delivered,
+    /// A consumer acknowledged it.
+    Acked,
+    /// A consumer reported a failure that allows a retry.
+    Nacked,
+    /// A consumer reported a failure that allows no retry.
+    Rejected,
+    /// A consumer gave the message back, or ended while it held the message.
+    Returned,
+    /// Its lease or its consumer's acknowledgement timeout ran out.
+    LeaseExpired,
+    /// It left for the dead-letter queue or exchange.
+    DeadLettered(DeadLetterReason),
+    /// It was discarded, because the queue has no dead-letter target for this reason.
+    Dropped(DeadLetterReason),
+    /// A redrive moved it.
+    Redriven,
+    /// A request ended its delay.
+    Released,
+    /// A cancellation or a removal took it out of the queue.
+    Cancelled,
+}
+
+impl EventKind {
+    /// A stable machine-readable name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Published => "published",
+            Self::Delivered => "delivered",
+            Self::Acked => "acked",
+            Self::Nacked => "nacked",
+            Self::Rejected => "rejected",
+            Self::Returned => "returned",
+            Self::LeaseExpired => "lease_expired",
+            Self::DeadLettered(_) => "dead_lettered",
+            Self::Dropped(_) => "dropped",
+            Self::Redriven => "redriven",
+            Self::Released => "released",
+            Self::Cancelled => "cancelled",
+        }
+    }
+}
+
+/// What one [`RemovalStep`] did.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemovalProgress {
+    /// The position to continue at.
+    pub next: u64,
+    /// Messages compared with the filter.
+    pub examined: u64,
+    /// Messages removed.
+    pub removed: u64,
+    /// Matching messages that stay, because a consumer, a script or another request has them.
+    pub in_use: u64,
+    /// Messages that stay because they cannot be read.
+    pub unreadable: u64,
+}
+
+impl Reply {
+    pub(super) fn weight_bytes(&self) -> usize {
+        const EVENT_BYTES: usize = 512;
+        match self {
+            Self::OnMessage(Ok(it)) => {
+                it.message.as_deref().map_or(0, Peeked::weight_bytes)
+                    + it.history.events.len() * EVENT_BYTES
+            }
+
+            Self::OnMessage(Err(_)) | Self::RemovalStep(_) => 0,
+        }
+    }
+}
