@@ -19,7 +19,7 @@ pub struct Summary {
     pub channels: u32,
     /// Channels opened so far; wraps.
     pub channels_opened: u32,
-    /// Counts the methods that configure a channel; wraps.
+    /// Counts the requests that configure a channel or name the connection; wraps.
     pub revision: u32,
 }
 

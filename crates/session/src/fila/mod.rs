@@ -22,6 +22,7 @@ mod input;
 mod keepalive;
 mod key_replies;
 mod link;
+mod name;
 mod on_admin;
 mod on_cluster;
 mod on_keys;

@@ -9,8 +9,8 @@ use super::link::{Link, RawRequest};
 use super::slots::RequestKind;
 use super::throttles;
 
-/// Credit is ignored unless `has_credit`, meaning both sides support `CREDIT_FLOW_CONTROL`.
-pub(super) fn on_consume(link: &mut Link, call: &RawRequest, has_credit: bool) {
+/// Credit is ignored unless both sides support `CREDIT_FLOW_CONTROL`.
+pub(super) fn on_consume(link: &mut Link, call: &RawRequest, tag: &str) {
     let Some(consume) = link.decode::<Consume<'_>>(call) else {
         return;
     };
@@ -29,8 +29,9 @@ pub(super) fn on_consume(link: &mut Link, call: &RawRequest, has_credit: bool) {
     let spec = SubscribeSpec {
         vhost: link.protocol.vhost.id,
         queue: consume.queue.to_owned(),
-        credit: Some(consume.credit).filter(|credit| has_credit && *credit > 0),
+        credit: Some(consume.credit).filter(|credit| link.protocol.has_credit && *credit > 0),
         lease: LeaseMode::Timed,
+        tag: tag.to_owned(),
         needs_leader: !link.protocol.is_upgraded,
         throttles,
         ..SubscribeSpec::default()

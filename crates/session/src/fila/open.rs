@@ -5,7 +5,6 @@ use std::convert::Infallible;
 use bytes::{Bytes, BytesMut};
 use tanda_model::Event;
 use tanda_wire::fila::continuation::{Reassembler, ReassemblyLimits};
-use tanda_wire::fila::control::{Ping, Pong};
 use tanda_wire::fila::frame::{FrameHeader, RequestIdClass, request_id_class};
 use tanda_wire::fila::{Direction, Opcode};
 
@@ -13,11 +12,13 @@ use super::authority::LostKey;
 use super::cluster::Cluster;
 use super::input::{InvalidStream, take_frame};
 use super::link::{Fila, Link, RawRequest};
+use super::name::ConnectionName;
 use super::{
     events, on_admin, on_cluster, on_keys, on_publish, on_settle, on_subscribe, permissions,
     throttles,
 };
 use crate::lifecycle::{OpenState, Protocol, Transition};
+use crate::status::Summary;
 
 /// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,7 @@ pub(super) enum FrameEffect {
 #[derive(Debug)]
 pub(crate) struct Open {
     reassembler: Reassembler,
+    pub(super) name: ConnectionName,
 }
 
 impl OpenState<Fila> for Open {
@@ -39,7 +41,8 @@ impl OpenState<Fila> for Open {
             total_bytes_max: link.config.max_body_bytes,
             unfinished_max: link.config.unfinished_max,
         });
-        Self { reassembler }
+        let name = ConnectionName::default();
+        Self { reassembler, name }
     }
 
     fn read_frames(&mut self, link: &mut Link, input: &mut BytesMut) -> Transition<Fila> {
@@ -60,6 +63,13 @@ impl OpenState<Fila> for Open {
     fn on_engine_event(&mut self, link: &mut Link, event: Event) -> Result<(), Infallible> {
         events::on_event(link, event);
         Ok(())
+    }
+
+    fn summary(&self) -> Summary {
+        Summary {
+            revision: self.name.revision,
+            ..Summary::default()
+        }
     }
 }
 
@@ -97,14 +107,14 @@ impl Open {
         } else {
             part
         };
-        Self::on_call(link, RawRequest::new(header, body))
+        self.on_call(link, RawRequest::new(header, body))
     }
 
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "on_admin_call handles the rest"
     )]
-    fn on_call(link: &mut Link, call: RawRequest) -> FrameEffect {
+    fn on_call(&mut self, link: &mut Link, call: RawRequest) -> FrameEffect {
         if link.protocol.cluster.is_some()
             && link.protocol.caller.has_credentials()
             && needs_current_keys(call.opcode)
@@ -113,16 +123,12 @@ impl Open {
             return FrameEffect::Stay;
         }
         match call.opcode {
-            Opcode::Ping => {
-                if link.decode::<Ping>(&call).is_some() {
-                    link.outbound.body(call.request_id, &Pong {});
-                }
-            }
+            Opcode::Ping => self.name.on_ping(link, &call),
             Opcode::Pong => link.timer.on_pong(call.request_id),
             Opcode::Disconnect => return FrameEffect::Close,
             Opcode::Enqueue => on_publish::on_enqueue(link, call),
             Opcode::Consume if permissions::refuses(link, &call) => {}
-            Opcode::Consume => on_subscribe::on_consume(link, &call, link.protocol.has_credit),
+            Opcode::Consume => on_subscribe::on_consume(link, &call, &self.name.text),
             Opcode::Credit => on_subscribe::on_credit(link, &call),
             Opcode::CancelConsume => on_subscribe::on_cancel(link, &call),
             Opcode::Ack => on_settle::on_ack(link, call),

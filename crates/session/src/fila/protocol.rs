@@ -112,8 +112,12 @@ impl Protocol for Fila {
         }
     }
 
-    fn status(link: &Link, _open: Option<&Open>) -> Status {
-        Status::of_caller(Some(&link.protocol.caller), &link.protocol.vhost.name)
+    fn status(link: &Link, open: Option<&Open>) -> Status {
+        let properties = open.map(|it| it.name.client_properties());
+        Status {
+            client_properties: properties.unwrap_or_default(),
+            ..Status::of_caller(Some(&link.protocol.caller), &link.protocol.vhost.name)
+        }
     }
 
     /// A bound key is revoked with its virtual host, and its client gets that error instead.

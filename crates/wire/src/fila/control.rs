@@ -29,9 +29,32 @@ wire_struct! {
     /// Checks that the peer is alive.
     pub struct Ping: Ping {}
 
+    /// A Tanda extension: a ping that names its connection. Other servers see an ordinary ping,
+    /// because they ignore trailing bytes.
+    pub struct NamePing<'a>: Ping {
+        /// [`NamePing::MARKER`]. A ping with any other body names nothing.
+        marker: &'a str,
+        /// At most [`NamePing::NAME_BYTES_MAX`] bytes. An empty name removes the previous one.
+        name: &'a str,
+    }
+
     /// Answers a ping with its request ID.
     pub struct Pong: Pong {}
 
     /// Announces a close after the pending responses.
     pub struct Disconnect: Disconnect {}
+}
+
+impl<'a> NamePing<'a> {
+    /// The first string of the body.
+    pub const MARKER: &'static str = "tanda:name";
+    /// The maximum length of a name, which is that of an AMQP consumer tag.
+    pub const NAME_BYTES_MAX: usize = 255;
+
+    /// Creates the ping for `name`.
+    #[must_use]
+    pub const fn new(name: &'a str) -> Self {
+        let marker = Self::MARKER;
+        Self { marker, name }
+    }
 }

@@ -10,6 +10,7 @@ mod hostile;
 mod key_admin;
 mod lifecycle;
 mod member;
+mod name;
 mod outbound;
 mod permissions;
 mod refusals;
