@@ -1,6 +1,8 @@
-# `examples`, `install-check` and `bench` need a broker: TANDA_ADDR, TANDA_FIREMQ_URL, TANDA_AMQP_URL.
+# `examples`, `install-check` and `bench` need a broker: TANDA_ADDR, TANDA_HTTP_URL, TANDA_FIREMQ_URL
+# and TANDA_AMQP_URL.
 
 DRIVER := ../../target/sdk/typescript/driver
+README := $(dir $(DRIVER))readme
 INSTALLED := node_modules/.package-lock.json
 BIN := node_modules/.bin
 
@@ -28,7 +30,9 @@ test: build
 driver: build
 	mkdir -p $(dir $(DRIVER))
 	printf '#!/bin/sh\nexec node --experimental-websocket "%s" "$$@"\n' "$(CURDIR)/conformance/main.js" >$(DRIVER)
-	chmod +x $(DRIVER)
+	awk '/^```js$$/ { inside = 1; next } inside && /^```$$/ { exit } inside' README.md >$(README).js
+	printf '#!/bin/sh\ncd "%s" && exec node --input-type=module <"%s"\n' "$(CURDIR)" "$(abspath $(README)).js" >$(README)
+	chmod +x $(DRIVER) $(README)
 
 examples: build
 	for example in examples/*.js; do echo "$$example"; timeout 30 node "$$example" || exit 1; done

@@ -51,8 +51,9 @@ export class Driver {
     return this.#lastHandle;
   }
 
-  async connect({ client: name, reconnect, resend }, open) {
+  async connect({ client: name, name: connectionName, reconnect, resend }, open) {
     const client = await open({
+      name: connectionName,
       resend,
       reconnect: reconnect && {
         initialDelayMs: reconnect.initial_ms,
@@ -94,16 +95,18 @@ export function results(settled) {
 const KINDS = {
   FilaError: "server",
   FireError: "server",
+  ManagementError: "http",
   UnroutableError: "unroutable",
   NackedError: "nacked",
   ClosedError: "closed",
   ConnectionError: "closed",
 };
 
-function describe({ name, errno, code, message, retryable, outcomeUnknown, metadata }) {
+function describe({ name, errno, status, code, message, retryable, outcomeUnknown, metadata }) {
   const kind = KINDS[name] ?? "other";
   return {
     kind,
+    status,
     code: errno ?? code,
     message,
     retryable,

@@ -1,6 +1,6 @@
 // The driver's Fila commands.
 
-import { connect } from "tanda-client";
+import { connect, PermanentError } from "tanda-client";
 import { camel, fromBase64, mapEntries, results, snake, toBase64 } from "./driver.js";
 
 /** Renames the keys of a value at every depth, and the kinds of key parts. */
@@ -16,10 +16,10 @@ function renamed(value, rename) {
 const input = (value) => renamed(value, camel);
 const output = (value) => renamed(value, (key) => snake(key).replace(/_at$/, "_at_ms"));
 
-const message = ({ payload, headers, ...rest }) => ({
+const message = ({ payload, json, headers, ...rest }) => ({
   ...input(rest),
   headers,
-  payload: fromBase64(payload),
+  ...(json === undefined ? { payload: fromBase64(payload) } : { json }),
 });
 const present = ({ payload, headers, ...rest }) => ({
   ...output(rest),
@@ -60,37 +60,49 @@ const ADMIN = {
   move_queue_leader: (admin, { name, node_id }) => admin.moveQueueLeader(name, BigInt(node_id)),
 };
 
+/** The span recorders of traced clients, by name. */
+const recorders = new Map();
+
 const workers = (driver) => ({
-  "worker.start": ({ worker, queue, concurrency }, { consumer }) => {
+  "worker.start": async ({ client, worker, queue, ...args }, { consumer }) => {
     const handler = (delivery, signal) =>
       new Promise((resolve, reject) => {
+        const json = args.json ? delivery.json() : undefined;
         const job = driver.register({ resolve, reject });
         signal.addEventListener("abort", () => {
-          driver.emit({ event: "cancelled", worker, job });
-          resolve();
+          driver.emit({ event: "cancelled", worker, job, cause: signal.reason.code });
+          if (!args.ignore_cancel) resolve();
         });
-        driver.emit({ event: "job", worker, job, message: present(delivery) });
+        const span_id = recorders.get(client)?.activeSpanId();
+        driver.emit({ event: "job", worker, job, message: present(delivery), json, span_id });
       });
-    const running = consumer.work(queue, handler, { concurrency });
+    const running = consumer.work(queue, handler, input(args));
     driver.handles.set(worker, running);
+    await running;
   },
-  "worker.finish": ({ job, error }) => {
+  "worker.finish": ({ job, error, permanent }) => {
     const { resolve, reject } = driver.handles.get(job);
-    return error == null ? resolve() : reject(new Error(error));
+    return error == null ? resolve() : reject(new (permanent ? PermanentError : Error)(error));
   },
   "worker.stop": async ({ worker, timeout_ms }) =>
     (await driver.handles.get(worker)).stop({ timeoutMs: timeout_ms }),
 });
 
 export const fila = (readTls) => (driver) => ({
-  "fila.connect": (args) =>
-    driver.connect(args, (shared) =>
+  "fila.connect": async (args) => {
+    if (args.tracing) recorders.set(args.client, (await import("./tracing.js")).record());
+    await driver.connect(args, (shared) =>
       connect(args.addresses, {
         ...shared,
         apiKey: args.api_key ?? undefined,
         tls: args.tls && readTls(args.tls),
+        priorityHeader: args.priority_header,
+        ttlHeader: args.ttl_header,
+        tracer: recorders.get(args.client)?.tracer,
       }),
-    ),
+    );
+  },
+  "trace.spans": ({ client }) => ({ spans: recorders.get(client).spans() }),
   "fila.send": (args, { producer }) => producer.send(message(args.message)),
   "fila.send_batch": async ({ messages }, { producer }) =>
     results(await producer.sendBatch(messages.map(message))),
@@ -103,6 +115,7 @@ export const fila = (readTls) => (driver) => ({
   "fila.ack": ({ delivery }) => driver.handles.get(delivery).ack(),
   "fila.nack": ({ delivery, error, retry_after_ms }) =>
     driver.handles.get(delivery).nack(error, { retryAfterMs: retry_after_ms ?? undefined }),
+  "fila.reject": ({ delivery, error }) => driver.handles.get(delivery).reject(error),
   "fila.extend": async ({ delivery, by_ms }) => ({
     lease_expires_at_ms: await driver.handles.get(delivery).extendLease(by_ms),
   }),

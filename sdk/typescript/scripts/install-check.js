@@ -4,15 +4,27 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 
+assert.ok(
+  process.env.TANDA_ADDR && process.env.TANDA_HTTP_URL,
+  "set TANDA_ADDR and TANDA_HTTP_URL",
+);
+
 const run = (cwd, command, ...args) =>
   execFileSync(command, args, { cwd, stdio: ["ignore", "inherit", "inherit"] });
 const [, example] = /```js\n(.*?)```/s.exec(readFileSync("README.md", "utf8"));
-const [, queue] = /\.work\(\s*"(.*?)"/.exec(example);
 const tsc = resolve("node_modules/.bin/tsc");
 
 const USAGE = `
@@ -24,18 +36,11 @@ export async function use(): Promise<Sent> {
   return (await connect()).producer.send({ queue: "q" });
 }`;
 
-const ADMIN = `
+const EMPTY = `
 require("tanda-client/firemq");
-require("tanda-client").connect(process.env.TANDA_ADDR).then(async ({ admin, producer }) => {
-  if (process.argv[2] === "create") {
-    await admin.createQueue("${queue}");
-    await producer.send({ queue: "${queue}", payload: '{"to":"ada@example.com"}' });
-  } else {
-    const { depth, inFlight } = await admin.queueStats("${queue}");
-    await admin.deleteQueue("${queue}");
-    process.exitCode = depth + inFlight;
-  }
-  process.exit();
+require("tanda-client").connect(process.env.TANDA_ADDR).then(async ({ admin }) => {
+  const { depth, inFlight } = await admin.queueStats("emails");
+  process.exit(depth + inFlight);
 });`;
 
 async function check(folder, source) {
@@ -43,7 +48,7 @@ async function check(folder, source) {
   const files = {
     "package.json": "{}",
     "worker.mjs": example,
-    "admin.cjs": ADMIN,
+    "empty.cjs": EMPTY,
     "usage.mts": USAGE,
     "usage.cts": USAGE,
   };
@@ -61,21 +66,21 @@ async function check(folder, source) {
     "usage.cts",
   );
 
-  run(folder, "node", "admin.cjs", "create");
-  try {
-    const worker = spawn("node", ["worker.mjs"], {
-      cwd: folder,
-      stdio: ["ignore", "pipe", "inherit"],
-      timeout: 20_000,
-    });
-    const exited = once(worker, "exit");
-    const [output] = await Promise.race([once(worker.stdout, "data"), exited]);
-    assert.match(`${output}`, /ada@example.com/);
-    worker.kill("SIGTERM");
-    assert.deepEqual(await exited, [0, null]);
-  } finally {
-    run(folder, "node", "admin.cjs", "delete");
-  }
+  const isInstalled = (path) => existsSync(join(folder, "node_modules", path));
+  assert.ok(isInstalled("tanda-client/LICENSE-MIT") && isInstalled("tanda-client/LICENSE-APACHE"));
+  assert.ok(!isInstalled("@opentelemetry/api"));
+
+  const worker = spawn("node", ["worker.mjs"], {
+    cwd: folder,
+    stdio: ["ignore", "pipe", "inherit"],
+    timeout: 20_000,
+  });
+  const exited = once(worker, "exit");
+  const [output] = await Promise.race([once(worker.stdout, "data"), exited]);
+  assert.match(`${output}`, /ada@example.com/);
+  worker.kill("SIGTERM");
+  assert.deepEqual(await exited, [0, null]);
+  run(folder, "node", "empty.cjs");
   console.log(`the README's example ran from ${source}`);
 }
 

@@ -1,5 +1,5 @@
 /**
- * The Fila client: work queues with leases, throttles and batches.
+ * The Fila client: work queues with leases, throttles and batches. `Management` controls them.
  * FireMQ has its own entry point, `tanda-client/firemq`.
  * @module
  */
@@ -10,6 +10,11 @@ export { connect, type FilaClient, type FilaOptions } from "./fila/client.js";
 export type { Consumer, SubscribeOptions, WorkOptions } from "./fila/consumer.js";
 export type { Delivery } from "./fila/delivery.js";
 export { FilaError, type FilaErrorCode } from "./fila/errors.js";
+export { CancelledError, PermanentError } from "./fila/failure.js";
 export type * from "./fila/model.js";
 export type { Producer } from "./fila/producer.js";
+export type { Tracer } from "./fila/tracer.js";
 export type { Handler, Worker } from "./fila/worker.js";
+export { Management } from "./management/client.js";
+export { ManagementError } from "./management/errors.js";
+export type * from "./management/model.js";

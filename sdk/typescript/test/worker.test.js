@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { Inbox } from "../dist/esm/core/subscription.js";
 import { Delivery } from "../dist/esm/fila/delivery.js";
 import { FilaError } from "../dist/esm/fila/errors.js";
+import { PermanentError } from "../dist/esm/fila/failure.js";
 import { checkHandler, Worker } from "../dist/esm/fila/worker.js";
 import { turn } from "./support.js";
 
@@ -25,7 +26,7 @@ function pauseClock(t) {
 }
 
 /** Starts a worker with one slot. The broker answers settlements, and by default no renewal. */
-function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => {})) {
+function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => {}), options = {}) {
   const log = [];
   const leases = {
     ack: { add: async ({ id }) => log.push(`ack ${id}`) },
@@ -34,11 +35,24 @@ function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => 
   };
   const inbox = new Inbox(10, { cancel: async () => {} });
   inbox.open();
+  // What the broker had received when each credit was returned.
+  const credits = [];
   for (const id of ids) {
-    inbox.push(new Delivery({ id, leasedAt: 0, leaseExpiresAt: leaseMs }, leases, inbox.release));
+    const message = {
+      id,
+      payload: Buffer.from(id, "latin1"),
+      leasedAt: 0,
+      leaseExpiresAt: leaseMs,
+    };
+    inbox.push(new Delivery(message, leases, () => credits.push(log.join())));
   }
-  const settings = { concurrency: 1, closed: new AbortController().signal };
-  return { log, inbox, worker: new Worker(inbox.subscription, handler, settings) };
+  const settings = {
+    concurrency: 1,
+    renewIntervalMs: 5000,
+    closed: new AbortController().signal,
+    ...options,
+  };
+  return { log, credits, inbox, worker: new Worker(inbox.subscription, handler, settings) };
 }
 
 test("returning acks, throwing nacks, and the handler's own settlement stands", async () => {
@@ -89,19 +103,19 @@ test("a timeout beyond the range of timers does not expire at once", async () =>
 
 test("a longer extension by the handler is neither shortened nor taken for expired", async (t) => {
   const advance = pauseClock(t);
-  const extensions = [];
+  const ends = [];
   const handler = async (job) => {
     await job.extendLease(60_000);
     await sleep(580);
   };
   const { log, worker } = start(handler, "a", 300, async ({ byMs }) => {
-    extensions.push(byMs);
-    return { leaseExpiresAt: byMs };
+    ends.push(performance.now() + byMs);
+    return { leaseExpiresAt: ends.at(-1) };
   });
   // The second step is a blocked event loop, and outlasts the original lease.
   await advance(150, 400, 30);
   await worker.stop();
-  assert.deepEqual([log, extensions], [["ack a"], [60_000]]);
+  assert.deepEqual([log, ends], [["ack a"], [60_000, 60_000, 60_000]]);
 });
 
 test("a renewal that the handler's own ack overtakes does not abort the handler", async (t) => {
@@ -139,4 +153,44 @@ test("no handler starts for a lease that has expired", async () => {
   await turn();
   await worker.stop();
   assert.deepEqual([calls, log], [0, []]);
+});
+
+test("only a permanent failure is sent as a rejection", async () => {
+  const commonJs = await import("../dist/cjs/fila/failure.js");
+  for (const [handler, reason] of [
+    [() => Promise.reject(new PermanentError("no")), "tanda:reject:no"],
+    [() => Promise.reject(new commonJs.PermanentError("no")), "tanda:reject:no"],
+    [(job) => job.json(), "tanda:reject:the payload is not valid JSON"],
+    [(job) => job.nack("tanda:reject:no", { retryAfterMs: 0 }), " tanda:reject:no"],
+    [() => Promise.reject(new SyntaxError("own")), "own"],
+    [() => Promise.reject(null), "null"],
+  ]) {
+    const { log, worker } = start(handler, ['"\xff"']);
+    await turn();
+    await worker.stop();
+    assert.deepEqual(log, [`nack "\xff": ${reason}`]);
+  }
+});
+
+test("the time limit nacks at once, and the credit waits for the handler", async (t) => {
+  const advance = pauseClock(t);
+  let code;
+  const handler = async (_, signal) => {
+    await sleep(300);
+    code = signal.reason.code;
+  };
+  const { log, credits, worker } = start(handler, "a", 60_000, undefined, { timeoutMs: 100 });
+  const nack = "nack a: the handler exceeded its time limit of 100 ms";
+  await advance(100);
+  assert.deepEqual([log, credits], [[nack], []]);
+  await advance(200);
+  await worker.stop();
+  assert.deepEqual([code, log, credits], ["timeout", [nack], [nack]]);
+});
+
+test("credit follows the settlement", async () => {
+  const { credits, worker } = start(() => {}, "a");
+  await turn();
+  await worker.stop();
+  assert.deepEqual(credits, ["ack a"]);
 });

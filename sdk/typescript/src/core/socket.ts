@@ -25,11 +25,7 @@ export function dialSocket(host: string, port: number, secure?: TlsOptions, prea
     socket.on("data", (chunk) => {
       receiver.receiveBytes(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length));
     });
-    socket.on("error", (cause: NodeJS.ErrnoException) => {
-      const retryable = !/CERT|SIGNATURE|^ERR_(SSL|TLS)/.test(cause.code ?? "");
-      const message = `the connection to ${receiver.address} failed: ${cause.message || cause.code}`;
-      receiver.destroy(new ConnectionError(message, { cause, retryable }));
-    });
+    socket.on("error", (cause) => receiver.destroy(connectionFailed(receiver.address, cause)));
     socket.on("close", () => {
       receiver.destroy(new ConnectionError(`${receiver.address} closed the connection`));
     });
@@ -51,6 +47,16 @@ export function dialSocket(host: string, port: number, secure?: TlsOptions, prea
       },
     };
   };
+}
+
+export function connectionFailed(
+  address: string,
+  cause: Error & { code?: string },
+  outcomeUnknown = false,
+) {
+  const retryable = !/CERT|SIGNATURE|^ERR_(SSL|TLS)/.test(cause.code ?? "");
+  const message = `the connection to ${address} failed: ${cause.message || cause.code}`;
+  return new ConnectionError(message, { cause, retryable, outcomeUnknown });
 }
 
 export function nodeTlsOptions({ ca, cert, key, passphrase, servername }: TlsOptions) {

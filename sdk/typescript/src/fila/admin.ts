@@ -14,7 +14,10 @@ export class Admin {
     this.#cluster = cluster;
   }
 
-  /** Creates a queue and its dead-letter queue, `NAME.dlq`. Returns the queue's ID. */
+  /**
+   * Creates a queue and its dead-letter queue, `NAME.dlq`. Returns the queue's ID.
+   * `Management.ensureQueue` also accepts an existing queue, and has further settings.
+   */
   async createQueue(name: string, settings: model.QueueSettings = {}): Promise<string> {
     const onEnqueue = settings.onEnqueue ?? undefined;
     const onFailure = settings.onFailure ?? undefined;

@@ -19,6 +19,8 @@ interface Entry<Result> {
   signal: AbortSignal | undefined;
   /** The item is sent only while this lease is held. */
   lease: Lease | undefined;
+  /** Runs after each write of the item to a connection. */
+  onSent: (() => void) | undefined;
   resolve(result: Result): void;
   reject(error: unknown): void;
 }
@@ -47,13 +49,14 @@ export class Batcher<Item extends { queue: string }, Result> {
     this.#isRepeatable = isRepeatable;
   }
 
-  add(item: Item, signal?: AbortSignal, lease?: Lease): Promise<Result> {
+  add(item: Item, signal?: AbortSignal, lease?: Lease, onSent?: () => void): Promise<Result> {
     const result = new Promise<Result>((resolve, reject) => {
       if (this.#closing) throw new ClosedError();
       // Encoding now confines an invalid value to its own item, and copies the payload.
       const bytes = encode(this.#call.item, item);
       const repeatable = this.#isRepeatable(item);
-      this.#waiting.push({ queue: item.queue, bytes, repeatable, signal, lease, resolve, reject });
+      const { queue } = item;
+      this.#waiting.push({ queue, bytes, repeatable, signal, lease, onSent, resolve, reject });
       if (!this.#pumping) void this.#pump();
     });
     return abortable(result, signal);
@@ -159,7 +162,9 @@ export class Batcher<Item extends { queue: string }, Result> {
 
   async #request(connection: FilaConnection, entries: Entry<Result>[]) {
     const body = concat([encode(u32, entries.length), ...entries.map((entry) => entry.bytes)]);
-    const { results, hints = [] } = await connection.request(this.#call, body);
+    const reply = connection.request(this.#call, body);
+    for (const entry of entries) entry.onSent?.();
+    const { results, hints = [] } = await reply;
     if (results.length !== entries.length) {
       const problem = `the broker sent ${results.length} results for ${entries.length} items`;
       throw withUnknownOutcome(invalidFrame(problem));

@@ -1,3 +1,4 @@
+import { toBytes } from "../core/bytes.js";
 import { integer } from "../core/errors.js";
 import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
 import { dialSocket } from "../core/socket.js";
@@ -6,18 +7,24 @@ import { Batcher } from "./batcher.js";
 import { Cluster, type Open } from "./cluster.js";
 import { FilaConnection } from "./connection.js";
 import { Consumer } from "./consumer.js";
+import type { HeaderNames } from "./message.js";
 import type { Message, Sent } from "./model.js";
 import { Producer } from "./producer.js";
 import { enqueue } from "./protocol.js";
+import type { Tracer } from "./tracer.js";
 
 /** The options of `connect`. */
-export interface FilaOptions extends ClientOptions {
+export interface FilaOptions extends ClientOptions, HeaderNames {
   /** The secret of an API key. */
   apiKey?: string;
   /** Turns TLS on. `true` trusts the runtime's certificate authorities. */
   tls?: TlsOptions | boolean;
   /** The client leaves a node that is silent for this long. 0 disables pings. Default: 5,000. */
   keepaliveMs?: number;
+  /** The client's name in lists of connections and in histories, of at most 255 bytes. */
+  name?: string;
+  /** Creates spans: pass `openTelemetry()` from `tanda-client/opentelemetry`. */
+  tracer?: Tracer;
 }
 
 /**
@@ -34,6 +41,10 @@ export async function connect(
   if (seeds.length === 0) throw new TypeError("the list of addresses is empty; pass host:port");
   const tls = options.tls === true ? {} : options.tls || undefined;
   const keepaliveMs = integer("keepaliveMs", options.keepaliveMs ?? 5000, 0);
+  const { apiKey, name = "" } = options;
+  if (typeof name !== "string")
+    throw new TypeError(`name has the type ${typeof name}; pass a string`);
+  integer("the size of name in bytes", toBytes(name).length, 0, 255);
   const dial = (address: string) => {
     const [, host, port = tls ? 5556 : 5555] =
       /^([\w.-]+|\[[\w:.%]+\])(?::(\d+))?$/.exec(address) ?? [];
@@ -43,12 +54,12 @@ export async function connect(
   };
   for (const seed of seeds) dial(seed);
   const open: Open = async (address, { connectTimeoutMs, signal }) => {
-    const settings = { apiKey: options.apiKey, connectTimeoutMs, keepaliveMs };
+    const settings = { apiKey, name, connectTimeoutMs, keepaliveMs };
     return new FilaConnection(address).open(dial(address), settings, signal);
   };
   const cluster = new Cluster(seeds, open, options);
   await cluster.link.start();
-  return new FilaClient(cluster, options.resend ?? false);
+  return new FilaClient(cluster, options);
 }
 
 /** A Fila client, with one handle for each permission. `connect` creates it. */
@@ -61,11 +72,12 @@ export class FilaClient {
   readonly #enqueues: Batcher<Message, Sent>;
 
   /** @internal */
-  constructor(cluster: Cluster, resend: boolean) {
+  constructor(cluster: Cluster, options: FilaOptions) {
+    const { resend = false, tracer } = options;
     this.#cluster = cluster;
     this.#enqueues = new Batcher(cluster, enqueue, (message) => resend && !!message.idempotencyKey);
-    this.producer = new Producer(this.#enqueues);
-    this.consumer = new Consumer(cluster);
+    this.producer = new Producer(this.#enqueues, options);
+    this.consumer = new Consumer(cluster, tracer);
     this.admin = new Admin(cluster);
   }
 

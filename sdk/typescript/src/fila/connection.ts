@@ -38,6 +38,7 @@ export interface Stream {
 
 export interface Settings {
   apiKey: string | undefined;
+  name: string;
   connectTimeoutMs: number;
   keepaliveMs: number;
 }
@@ -51,7 +52,7 @@ export class FilaConnection extends Connection {
   #lastId = 0;
 
   async open(dial: Dial, settings: Settings, signal: AbortSignal): Promise<this> {
-    const { apiKey, connectTimeoutMs, keepaliveMs } = settings;
+    const { apiKey, name, connectTimeoutMs, keepaliveMs } = settings;
     const hello = encode(wire.handshake.request, {
       version: 1,
       apiKey,
@@ -67,6 +68,13 @@ export class FilaConnection extends Connection {
       this.inboundMax = Math.min(this.#maxFrame, INBOUND_BYTES_MAX);
     };
     await this.establish(dial, handshake, connectTimeoutMs, signal);
+    if (name) {
+      this.#send(
+        Op.ping,
+        this.#nextId(),
+        encode(wire.property, { key: "tanda:name", value: name }),
+      );
+    }
     this.keepAlive(keepaliveMs, () => this.#send(Op.ping, this.#nextId()));
     return this;
   }

@@ -6,6 +6,7 @@ import type { Delivery } from "./delivery.js";
 import { Leases } from "./leases.js";
 import type { Throttle } from "./model.js";
 import { Subscriber } from "./subscriber.js";
+import type { Tracer } from "./tracer.js";
 import { checkHandler, type Handler, Worker } from "./worker.js";
 
 /** The options of `subscribe`. */
@@ -20,8 +21,15 @@ export interface SubscribeOptions {
 
 /** The options of `work`. */
 export interface WorkOptions extends Omit<SubscribeOptions, "prefetch"> {
-  /** The limit on handlers that run at once. Default: 1. */
+  /** The limit on handlers that run at once, and the prefetch. Default: 1. */
   concurrency?: number;
+  /** After this time, the worker aborts a handler's signal and nacks its message. Default: none. */
+  timeoutMs?: number;
+  /**
+   * The longest time between renewals of a lease, and so until a handler learns that its message was
+   * cancelled. Default: 5,000.
+   */
+  renewIntervalMs?: number;
   /**
    * Receives the errors of handlers, leases and settlements, and the one that ends the worker.
    * Without it, they go to the client's `log`.
@@ -33,14 +41,16 @@ export interface WorkOptions extends Omit<SubscribeOptions, "prefetch"> {
 export class Consumer {
   readonly #cluster: Cluster;
   readonly #leases: Leases;
+  readonly #tracer: Tracer | undefined;
   readonly #subscribers = new Set<Subscriber>();
   readonly #workers = new Set<Promise<void>>();
   #closing = false;
 
   /** @internal */
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, tracer?: Tracer) {
     this.#cluster = cluster;
     this.#leases = new Leases(cluster);
+    this.#tracer = tracer;
   }
 
   /** Subscribes to a queue. The application must settle each delivery. */
@@ -57,6 +67,9 @@ export class Consumer {
   async work(queue: string, handler: Handler, options: WorkOptions = {}): Promise<Worker> {
     checkHandler(handler);
     const concurrency = integer("concurrency", options.concurrency ?? 1, 1);
+    const renewIntervalMs = integer("renewIntervalMs", options.renewIntervalMs ?? 5000, 1);
+    const { timeoutMs } = options;
+    if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
     const subscription = await this.subscribe(queue, { ...options, prefetch: concurrency });
     const { log, signal: closed } = this.#cluster.link;
     const report = (event: string, error: unknown, delivery?: Delivery) => {
@@ -64,7 +77,14 @@ export class Consumer {
       const message = delivery ? `, message ${delivery.id}, attempt ${delivery.attempt}` : "";
       log.write(event, `queue "${queue}"${message}`, error);
     };
-    const worker = new Worker(subscription, handler, { concurrency, report, closed });
+    const worker = new Worker(subscription, handler, {
+      concurrency,
+      timeoutMs,
+      renewIntervalMs,
+      tracer: this.#tracer,
+      report,
+      closed,
+    });
     this.#workers.add(worker.done);
     void worker.done.catch(noop).then(() => this.#workers.delete(worker.done));
     return worker;

@@ -1,16 +1,22 @@
 import { toText } from "../core/bytes.js";
 import { integer, messageOf, TandaError } from "../core/errors.js";
 import { hasCode, leaseLost } from "./errors.js";
+import { permanent } from "./failure.js";
 import { Lease } from "./lease.js";
 import type { Leases } from "./leases.js";
 import type { Leased } from "./protocol.js";
 
 const REASON_LENGTH_MAX = 4096;
+// Tanda gives these reasons a meaning if the retry delay is 0.
+const REQUEUE = "tanda:requeue";
+const REJECT_PREFIX = "tanda:reject:";
+
+const strictDecoder = new TextDecoder("utf-8", { fatal: true });
 
 /**
- * A leased message. It counts against the subscription's prefetch until `ack`, `nack` or `requeue`
- * is called. All methods also work after a reconnect, and reject with the code `MessageNotFound`
- * once the lease has ended.
+ * A leased message. It counts against the subscription's prefetch until `ack`, `nack`, `reject` or
+ * `requeue` settles it. All methods also work after a reconnect, and reject with the code
+ * `MessageNotFound` once the lease has ended.
  */
 export class Delivery {
   /** The message's UUID. */
@@ -36,10 +42,13 @@ export class Delivery {
   lost = false;
 
   readonly #leases: Leases;
-  #release: (() => void) | undefined;
+  #returnCredit: (() => void) | undefined;
+  #settled = false;
+  #released = false;
+  #handling = false;
 
   /** @internal */
-  constructor(message: Leased, leases: Leases, release: () => void) {
+  constructor(message: Leased, leases: Leases, returnCredit: () => void) {
     this.id = message.id;
     this.queue = message.queue;
     this.payload = message.payload;
@@ -53,12 +62,12 @@ export class Delivery {
     this.leaseExpiresAt = message.leaseExpiresAt;
     this.lease = new Lease(message.leasedAt, message.leaseExpiresAt);
     this.#leases = leases;
-    this.#release = release;
+    this.#returnCredit = returnCredit;
   }
 
   /** Whether the application has settled the delivery, or has learned that its lease ended. */
   get settled(): boolean {
-    return !this.#release;
+    return this.#settled;
   }
 
   /** The payload, decoded as UTF-8. */
@@ -66,22 +75,22 @@ export class Delivery {
     return toText(this.payload);
   }
 
-  /** The payload, parsed as JSON. The type is not checked. */
+  /**
+   * The payload, parsed as JSON. The type is not checked. A worker treats the `SyntaxError` of an
+   * invalid payload like a `PermanentError`, because a retry cannot help.
+   */
   json<T = unknown>(): T {
-    return JSON.parse(this.text());
+    try {
+      return JSON.parse(strictDecoder.decode(this.payload));
+    } catch {
+      // The parser's error quotes the payload, which must not reach a log.
+      throw permanent(new SyntaxError("the payload is not valid JSON"));
+    }
   }
 
   /** Removes the message from its queue. */
-  async ack(): Promise<void> {
-    this.release();
-    this.#requireLease();
-    try {
-      await this.#leases.ack.add(this, undefined, this.lease);
-      this.lease.ended = true;
-    } catch (error) {
-      this.lease.ended ||= hasCode(error, "MessageNotFound");
-      throw error;
-    }
+  ack(): Promise<void> {
+    return this.#settle((onSent) => this.#leases.ack.add(this, undefined, this.lease, onSent));
   }
 
   /**
@@ -93,28 +102,54 @@ export class Delivery {
     { retryAfterMs }: { retryAfterMs?: number } = {},
   ): Promise<void> {
     integer("retryAfterMs", retryAfterMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
-    this.release();
-    const error = messageOf(reason).slice(0, REASON_LENGTH_MAX);
-    const item = { queue: this.queue, id: this.id, error, retryAfterMs };
-    this.#requireLease();
-    this.lease.nacked = true;
-    try {
-      await this.#leases.nack.add(item, undefined, this.lease);
-      this.lease.ended = true;
-    } catch (failure) {
-      this.lease.ended ||= hasCode(failure, "MessageNotFound");
-      this.lease.nacked = failure instanceof TandaError && failure.outcomeUnknown;
-      throw failure;
-    }
+    const text = messageOf(reason);
+    const isReserved = retryAfterMs === 0 && text.startsWith(REJECT_PREFIX);
+    await this.#nack(isReserved ? ` ${text}` : text, retryAfterMs);
+  }
+
+  /** Dead-letters the message without a retry. Broker 0.1.1 treats this as a nack. */
+  reject(reason: unknown = ""): Promise<void> {
+    return this.#nack(REJECT_PREFIX + messageOf(reason), 0);
   }
 
   /** Returns the message to its queue at once, without using an attempt. */
   requeue(): Promise<void> {
-    return this.nack("tanda:requeue", { retryAfterMs: 0 });
+    return this.#nack(REQUEUE, 0);
   }
 
   /** Lets the lease end `byMs` from now, and returns that time. */
   async extendLease(byMs: number): Promise<number> {
+    const previous = this.lease.requested;
+    this.lease.requested = performance.now() + byMs;
+    try {
+      return await this.#extend(byMs);
+    } catch (error) {
+      this.lease.requested = previous;
+      throw error;
+    }
+  }
+
+  /** @internal Like `extendLease`, but keeps a later end that the application has asked for. */
+  renew(byMs: number): Promise<number> {
+    return this.#extend(Math.max(byMs, Math.ceil(this.lease.requested - performance.now())));
+  }
+
+  /** @internal Frees the delivery's share of the prefetch, once no handler runs for it. */
+  release(): void {
+    this.#settled = true;
+    this.#released = true;
+    if (this.#handling) return;
+    this.#returnCredit?.();
+    this.#returnCredit = undefined;
+  }
+
+  /** @internal */
+  setHandling(handling: boolean): void {
+    this.#handling = handling;
+    if (this.#released) this.release();
+  }
+
+  async #extend(byMs: number): Promise<number> {
     const sentAt = performance.now();
     try {
       this.#requireLease();
@@ -133,10 +168,33 @@ export class Delivery {
     }
   }
 
-  /** @internal Frees the delivery's share of the prefetch. */
-  release(): void {
-    this.#release?.();
-    this.#release = undefined;
+  #nack(reason: string, retryAfterMs: number | undefined): Promise<void> {
+    const error = reason.slice(0, REASON_LENGTH_MAX);
+    const item = { queue: this.queue, id: this.id, error, retryAfterMs };
+    return this.#settle(async (onSent) => {
+      this.lease.nacked = true;
+      try {
+        await this.#leases.nack.add(item, undefined, this.lease, onSent);
+      } catch (failure) {
+        this.lease.nacked = failure instanceof TandaError && failure.outcomeUnknown;
+        throw failure;
+      }
+    });
+  }
+
+  async #settle(send: (onSent: () => void) => Promise<unknown>): Promise<void> {
+    this.#settled = true;
+    try {
+      this.#requireLease();
+      // Credit follows the settlement, because time fairness counts the messages in flight.
+      await send(() => this.release()).catch((error) => {
+        this.lease.ended ||= hasCode(error, "MessageNotFound");
+        throw error;
+      });
+      this.lease.ended = true;
+    } finally {
+      this.release();
+    }
   }
 
   #requireLease(): void {

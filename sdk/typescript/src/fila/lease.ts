@@ -7,6 +7,8 @@ const SWEEP_SIZE_MIN = 1024;
 export class Lease {
   /** The end of the lease on the clock of `performance.now()`. */
   deadline: number;
+  /** The end that the application last asked for, which a renewal must not bring forward. */
+  requested = 0;
   ended = false;
   /** A nack may have reached the broker, so no further request may start. */
   nacked = false;

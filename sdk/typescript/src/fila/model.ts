@@ -15,6 +15,23 @@ export interface Message {
   delayMs?: number;
   /** The queue drops a later message with the same key. */
   idempotencyKey?: string;
+  /**
+   * From 0 to 255; a higher one is delivered first. It is sent as a header, and needs a queue from
+   * `ensureQueue`, or one whose `priority-header` names that header. Other queues ignore it.
+   */
+  priority?: number;
+  /**
+   * The message expires after this time. It is sent as a header, and needs a queue from
+   * `ensureQueue`, or one whose `ttl-header` names that header. Other queues ignore it.
+   */
+  ttlMs?: number;
+}
+
+/** A message whose payload is the JSON text of a value. */
+export interface JsonMessage extends Omit<Message, "payload"> {
+  /** The header `content-type` defaults to `application/json`. */
+  json: unknown;
+  payload?: undefined;
 }
 
 /** A message that the broker has stored. */

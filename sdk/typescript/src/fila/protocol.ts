@@ -104,6 +104,8 @@ export const handshake = call(
   { version: u16, nodeId: bigU64, maxFrame: u32, capabilities: u32 },
 );
 export const ping = call(Op.ping, {}, {});
+/** The body of a ping that sets a property of the connection. Other brokers ignore it. */
+export const property = struct({ key: string, value: string });
 export const credit = u32;
 export const error = struct({ errno: u8, message: string, metadata: headers });
 

@@ -1,19 +1,26 @@
 import { abortable, Condition, noop, onAbort, settledWithin } from "../core/async.js";
-import { TandaError } from "../core/errors.js";
 import type { Subscription } from "../core/subscription.js";
 import type { Delivery } from "./delivery.js";
 import { leaseLost } from "./errors.js";
+import { CancelledError, isPermanent } from "./failure.js";
 import { renewLease } from "./renewal.js";
+import type { Tracer } from "./tracer.js";
 
 /**
  * Processes one message. Returning acks it and throwing nacks it, unless the handler has settled
- * it. `signal` is aborted when the lease is lost, or when a shutdown runs out of time.
- * Returning a generator is a failure, because its code has not run.
+ * it. Throwing a `PermanentError` dead-letters it. Returning a generator is a failure, because its
+ * code has not run.
+ *
+ * Once `signal` is aborted, with a `CancelledError`, the worker ignores the result. The handler
+ * counts against the concurrency until it returns, and a retry may run meanwhile.
  */
 export type Handler = (delivery: Delivery, signal: AbortSignal) => unknown;
 
 interface Settings {
   concurrency: number;
+  timeoutMs?: number;
+  renewIntervalMs: number;
+  tracer?: Tracer;
   report?: (event: string, error: unknown, delivery?: Delivery) => void;
   /** Aborted when the client has closed, after which no lease can be renewed. */
   closed: AbortSignal;
@@ -51,7 +58,7 @@ export class Worker {
   async stop({ timeoutMs = 30_000 }: { timeoutMs?: number } = {}): Promise<void> {
     this.#stopping = true;
     await settledWithin(timeoutMs, Promise.allSettled([this.#subscription.cancel(), this.done]));
-    this.#abortJobs(new TandaError(`the handler did not finish within ${timeoutMs} ms of stop`));
+    this.#abortJobs(`the handler did not finish within ${timeoutMs} ms of stop`);
   }
 
   async #run(): Promise<void> {
@@ -72,34 +79,52 @@ export class Worker {
   }
 
   async #process(delivery: Delivery, job: AbortController): Promise<void> {
-    const stopRenewing = renewLease(delivery, (error) => job.abort(error));
-    // The prefetch is the concurrency, but a reconnect or a lost lease can bring further messages.
-    while (this.#running >= this.#settings.concurrency && !this.#stopping && !job.signal.aborted) {
+    const { concurrency, renewIntervalMs, tracer } = this.#settings;
+    const onLost = (error: unknown) => job.abort(new CancelledError("lease_lost", error));
+    const stopRenewing = renewLease(delivery, renewIntervalMs, onLost);
+    // The prefetch is the concurrency, but a reconnect can bring further messages.
+    while (this.#running >= concurrency && !this.#stopping && !job.signal.aborted) {
       await abortable(this.#slotFreed.wait(), job.signal).catch(noop);
     }
-    if (!delivery.lease.held) job.abort(leaseLost());
+    if (!delivery.lease.held) onLost(leaseLost());
     let settle = () => delivery.requeue();
     try {
       job.signal.throwIfAborted();
       if (!this.#stopping) {
-        await abortable(this.#handle(delivery, job.signal), job.signal);
+        const next = () => this.#handleInTime(delivery, job);
+        await (tracer ? tracer.process(delivery, next) : next());
         settle = () => delivery.ack();
       }
     } catch (error) {
       const event = job.signal.aborted ? "the handler was cancelled" : "the handler failed";
       this.#report(event, error, delivery);
-      settle = () => delivery.nack(error);
+      settle = () => (isPermanent(error) ? delivery.reject(error) : delivery.nack(error));
     }
     stopRenewing();
     // After a lost lease, a settlement would apply to the next consumer's delivery.
-    if (job.signal.aborted) delivery.release();
+    if (job.signal.aborted && job.signal.reason.code !== "timeout") delivery.release();
     if (delivery.settled) return;
     await settle().catch((error) => this.#report("cannot settle a message", error, delivery));
   }
 
-  /** Holds a slot for as long as the handler runs, even if it ignores its signal. */
+  async #handleInTime(delivery: Delivery, job: AbortController): Promise<void> {
+    const { timeoutMs } = this.#settings;
+    const expire = () => {
+      const problem = `the handler exceeded its time limit of ${timeoutMs} ms`;
+      job.abort(new CancelledError("timeout", problem));
+    };
+    const timer = timeoutMs && setTimeout(expire, timeoutMs);
+    try {
+      await abortable(this.#handle(delivery, job.signal), job.signal);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** Holds a slot and its credit for as long as the handler runs, even if it ignores its signal. */
   async #handle(delivery: Delivery, signal: AbortSignal): Promise<void> {
     this.#running++;
+    delivery.setHandling(true);
     try {
       if (isGenerator(await this.#handler(delivery, signal))) {
         throw new TypeError(
@@ -108,12 +133,13 @@ export class Worker {
       }
     } finally {
       this.#running--;
+      delivery.setHandling(false);
       this.#slotFreed.notify();
     }
   }
 
   #abortJobs(reason: unknown): void {
-    for (const job of this.#jobs.keys()) job.abort(reason);
+    for (const job of this.#jobs.keys()) job.abort(new CancelledError("shutdown", reason));
   }
 
   #report(event: string, error: unknown, delivery?: Delivery): void {

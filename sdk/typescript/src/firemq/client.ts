@@ -62,7 +62,11 @@ export class FireClient {
           ? { mech: "external" }
           : { mech: "plain", user: username, pass: password },
       heartbeat: integer("heartbeatSeconds", options.heartbeatSeconds ?? 30, 0, 65_535),
-      client: { name: options.name ?? "tanda-client", lang: "typescript" },
+      client: {
+        name: options.name ?? "tanda-client",
+        lang: "typescript",
+        ...(options.name && { connection_name: options.name }),
+      },
     };
     const link: Link<FireConnection> = new Link(() => {
       const { connectTimeoutMs, maxInFlight } = link;

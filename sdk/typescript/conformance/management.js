@@ -1,0 +1,40 @@
+// The driver's commands for the HTTP API.
+
+import { Management } from "tanda-client";
+import { camel, mapEntries } from "./driver.js";
+
+const camelKeys = (fields) => mapEntries(fields, (name, value) => [camel(name), value]);
+
+const onMessage =
+  (action) =>
+  async (management, queue, { message, ...options }) => {
+    const info = await management[action](queue, message, options);
+    const state = info.message?.state ?? null;
+    return { id: info.id, queue: info.queue, state, events: info.history.events };
+  };
+
+const COMMANDS = {
+  ensure_queue: async (management, queue, { settings, update }) => ({
+    created: await management.ensureQueue(queue, settings, { update }),
+  }),
+  pause: (management, queue, options) => management.pause(queue, options),
+  resume: (management, queue, options) => management.resume(queue, options),
+  limit_key: (management, queue, { fairnessKey, ...limits }) =>
+    management.limitKey(queue, fairnessKey, limits),
+  show: onMessage("show"),
+  cancel: onMessage("cancel"),
+  release: onMessage("release"),
+  remove: (management, queue, { filter, ...options }) =>
+    management.remove(queue, camelKeys(filter), options),
+};
+
+export const management = (readTls) => (driver) => ({
+  "manage.open": ({ manager, url, tls, ...args }) => {
+    const options = mapEntries(args, (name, value) => [camel(name), value ?? undefined]);
+    driver.handles.set(manager, new Management(url, { ...options, tls: tls && readTls(tls) }));
+  },
+  ...mapEntries(COMMANDS, (op, run) => [
+    `manage.${op}`,
+    ({ manager, queue, ...args }) => run(driver.handles.get(manager), queue, camelKeys(args)),
+  ]),
+});

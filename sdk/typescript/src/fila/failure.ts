@@ -1,0 +1,40 @@
+// The failures of a handler that a worker treats specially.
+
+import { messageOf, TandaError } from "../core/errors.js";
+
+// A registered symbol also works in a process that loads both the ESM and the CommonJS build.
+const PERMANENT = Symbol.for("tanda.permanent");
+
+/** A handler throws this error to dead-letter its message without a retry. */
+export class PermanentError extends Error {
+  override name = "PermanentError";
+
+  constructor(message?: string, options?: { cause?: unknown }) {
+    super(message, options);
+    permanent(this);
+  }
+}
+
+/** The `reason` of a handler's aborted signal. */
+export class CancelledError extends TandaError {
+  override name = "CancelledError";
+  /**
+   * - `timeout`: the handler exceeded `timeoutMs`, and the worker nacks the message.
+   * - `lease_lost`: the lease expired, or the message was cancelled with `force`.
+   * - `shutdown`: `stop` or `close` ran out of time.
+   */
+  readonly code: "timeout" | "lease_lost" | "shutdown";
+
+  constructor(code: CancelledError["code"], cause: unknown) {
+    super(messageOf(cause), cause instanceof Error ? { cause } : {});
+    this.code = code;
+  }
+}
+
+export function permanent(error: Error): Error {
+  return Object.defineProperty(error, PERMANENT, { value: true });
+}
+
+export function isPermanent(error: unknown): boolean {
+  return PERMANENT in Object(error);
+}

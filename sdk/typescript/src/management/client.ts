@@ -1,0 +1,158 @@
+import { backoff, sleep } from "../core/async.js";
+import { withUnknownOutcome } from "../core/errors.js";
+import type { Abortable } from "../core/options.js";
+import { ManagementError } from "./errors.js";
+import { toMessageInfo, toRequest } from "./fields.js";
+import { Http, segment, stringify } from "./http.js";
+import type * as model from "./model.js";
+import { compare, DEFAULTS, type Setting } from "./settings.js";
+
+interface RemovalJob extends model.Removal {
+  id: string;
+  state: string;
+  error: string | null;
+}
+
+/**
+ * Creates queues and controls their jobs through the broker's HTTP API. It keeps no connection
+ * open, and repeats no request.
+ */
+export class Management {
+  readonly #http: Http;
+  readonly #vhost: string | undefined;
+
+  /** `url` is the broker's HTTP listener, such as `http://127.0.0.1:15672`. */
+  constructor(url: string, options: model.ManagementOptions = {}) {
+    this.#http = new Http(url, options);
+    this.#vhost = options.vhost === undefined ? undefined : segment("vhost", options.vhost);
+  }
+
+  /**
+   * Creates a queue unless it exists, and returns whether it did. If the queue has other values for
+   * these settings, `update` changes them; without it, the call fails with `settings_differ`.
+   * `priority-header` and `ttl-header` default to the headers that `send` uses.
+   */
+  async ensureQueue(
+    queue: string,
+    settings: model.Settings = {},
+    { update = false, signal }: Abortable & { update?: boolean } = {},
+  ): Promise<boolean> {
+    const path = `${this.#path(queue)}/settings`;
+    const wanted: model.Settings = JSON.parse(stringify(settings));
+    try {
+      await this.#http.request("POST", path, signal, { ...DEFAULTS, ...wanted });
+      return true;
+    } catch (error) {
+      if (!(error instanceof ManagementError && error.code === "queue_exists")) throw error;
+    }
+    const current: { settings: Record<string, Setting> } = await this.#http.request(
+      "GET",
+      path,
+      signal,
+    );
+    const { changes, conflicts } = compare(wanted, current.settings);
+    if (conflicts.length > 0 && !update) {
+      const problem = `the queue "${queue}" has other settings: ${conflicts.join("; ")}`;
+      throw new ManagementError(409, "settings_differ", `${problem}; pass update to change them`);
+    }
+    if (Object.keys(changes).length > 0) await this.#http.request("PATCH", path, signal, changes);
+    return false;
+  }
+
+  /** Stops the deliveries of a queue or one fairness key, for `durationMs` or until `resume`. */
+  pause(queue: string, options: model.PauseScope & { durationMs?: number } = {}): Promise<void> {
+    return this.#control(queue, "pause", options);
+  }
+
+  /** Ends a pause. Resuming a queue leaves its fairness keys paused. */
+  resume(queue: string, options: model.PauseScope = {}): Promise<void> {
+    return this.#control(queue, "resume", options);
+  }
+
+  /** Gives one fairness key its own concurrency limit or weight. */
+  limitKey(queue: string, fairnessKey: string, limits: model.KeyLimits & Abortable): Promise<void> {
+    return this.#control(queue, "limit", { ...limits, fairnessKey });
+  }
+
+  /** Returns a message of the queue or its dead-letter queue, with its failed attempts. */
+  show(queue: string, id: string, options: model.LookupOptions = {}): Promise<model.MessageInfo> {
+    return this.#message("GET", queue, id, options);
+  }
+
+  /**
+   * Removes a message without dead-lettering it. A leased message needs `force`, and its worker
+   * then aborts the handler at the next renewal.
+   */
+  cancel(
+    queue: string,
+    id: string,
+    options: model.LookupOptions & { force?: boolean } = {},
+  ): Promise<model.MessageInfo> {
+    return this.#message("DELETE", queue, id, options);
+  }
+
+  /** Ends a message's delay or backoff. */
+  release(
+    queue: string,
+    id: string,
+    options: model.LookupOptions = {},
+  ): Promise<model.MessageInfo> {
+    return this.#message("POST", queue, id, options, "/release");
+  }
+
+  /**
+   * Removes the matching messages, except leased ones, and waits for the result. The broker
+   * continues a removal whose call is aborted or loses its connection.
+   */
+  async remove(
+    queue: string,
+    filter: model.Filter,
+    { signal, ...options }: model.RemoveOptions = {},
+  ): Promise<model.Removal> {
+    const path = `${this.#path(queue)}/removals`;
+    const body = toRequest({ ...options, filter: toRequest(filter) });
+    let job = await this.#http.request<RemovalJob>("POST", path, signal, body);
+    try {
+      for (let polls = 0; job.state === "running"; polls++) {
+        await sleep(backoff(polls, 20, 1000), signal);
+        job = await this.#http.request("GET", `${path}/${segment("the job", job.id)}`, signal);
+      }
+    } catch (error) {
+      throw withUnknownOutcome(error);
+    }
+    const { state, error, matched, removed, skipped } = job;
+    if (state === "done") return { matched, removed, skipped };
+    const problem = `the removal ended after ${removed} messages: ${error ?? state}`;
+    throw new ManagementError(409, `removal_${state}`, `${problem}; run it again for the rest`);
+  }
+
+  async #control(queue: string, action: string, { signal, ...fields }: model.PauseScope) {
+    // These routes have no form for the caller's default virtual host.
+    const vhost = this.#vhost ?? (await this.#vhostOf(queue, signal));
+    const path = `/api/queues/${vhost}/${segment("the queue", queue)}/${action}`;
+    await this.#http.request("PUT", path, signal, toRequest(fields));
+  }
+
+  async #vhostOf(queue: string, signal?: AbortSignal): Promise<string> {
+    const path = `${this.#path(queue)}/controls`;
+    const { vhost } = await this.#http.request<{ vhost: string }>("GET", path, signal);
+    return segment("vhost", vhost);
+  }
+
+  async #message(
+    method: string,
+    queue: string,
+    id: string,
+    { by = "id", force, signal }: model.LookupOptions & { force?: boolean },
+    suffix = "",
+  ) {
+    const query = new URLSearchParams(force ? { by, force: `${force}` } : { by });
+    const path = `${this.#path(queue)}/messages/${segment("the ID", id)}${suffix}?${query}`;
+    return toMessageInfo(await this.#http.request(method, path, signal));
+  }
+
+  #path(queue: string): string {
+    const scope = this.#vhost === undefined ? "" : `/vhosts/${this.#vhost}`;
+    return `/api/tanda${scope}/queues/${segment("the queue", queue)}`;
+  }
+}

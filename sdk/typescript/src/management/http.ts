@@ -1,0 +1,120 @@
+import { Buffer } from "node:buffer";
+import http from "node:http";
+import https from "node:https";
+import { deferred, onAbort } from "../core/async.js";
+import { ConnectionError, integer, ProtocolError } from "../core/errors.js";
+import { connectionFailed, EVERY_ADDRESS, nodeTlsOptions } from "../core/socket.js";
+import { ManagementError } from "./errors.js";
+import type { ManagementOptions } from "./model.js";
+
+const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Exchanges JSON with one HTTP listener. It does not use `fetch`, which takes no TLS options. */
+export class Http {
+  readonly #url: URL;
+  readonly #options: https.RequestOptions;
+  readonly #timeoutMs: number;
+
+  constructor(url: string, options: ManagementOptions) {
+    // The error omits the URL, which could contain a password.
+    if (!/^https?:\/\/[^@?#]+$/i.test(url) || !URL.canParse(url)) {
+      throw new TypeError("the URL is invalid; use http(s)://host:port, without a user or a query");
+    }
+    this.#url = new URL(url);
+    if (options.tls && this.#url.protocol !== "https:") {
+      throw new TypeError("tls has no effect on an http URL; use https");
+    }
+    this.#timeoutMs = integer("timeoutMs", options.timeoutMs ?? 30_000, 1);
+    this.#options = {
+      ...EVERY_ADDRESS,
+      ...nodeTlsOptions(options.tls ?? {}),
+      // A connection per request needs no `close`, and bypasses the proxy of the global agent.
+      agent: false,
+      headers: { "content-type": "application/json", ...authorization(options) },
+    };
+  }
+
+  async request<T>(method: string, path: string, signal?: AbortSignal, body?: object): Promise<T> {
+    signal?.throwIfAborted();
+    const { status, text } = await this.#exchange(method, path, signal, body && stringify(body));
+    const json = status === 204 ? {} : parse(text);
+    if (status < 300 && json) return json;
+    const { error, reason } = json ?? {};
+    const code = error?.code ?? error;
+    if (typeof code !== "string") {
+      const message = `${this.#url.host} answered ${status}, but not as a broker; check the URL`;
+      throw new ManagementError(status, "", message);
+    }
+    const message = [error.message ?? reason, error.hint].filter(Boolean).join("; ");
+    throw new ManagementError(status, code, message);
+  }
+
+  #exchange(method: string, route: string, signal?: AbortSignal, body?: string) {
+    const { host, pathname, protocol } = this.#url;
+    const secure = protocol === "https:";
+    const path = pathname.replace(/\/$/, "") + route;
+    const request = (secure ? https : http).request(this.#url, { ...this.#options, method, path });
+    const { promise, resolve, reject } = deferred<{ status: number; text: string }>();
+    const details = { outcomeUnknown: false };
+    const fail = (cause: Error) => reject(connectionFailed(host, cause, details.outcomeUnknown));
+    request.on("error", fail).on("socket", (socket) => {
+      socket.once(secure ? "secureConnect" : "connect", () => {
+        details.outcomeUnknown = method !== "GET";
+      });
+    });
+    request.on("response", (response) => {
+      const chunks: Buffer[] = [];
+      let size = 0;
+      response.on("error", fail).on("data", (chunk: Buffer) => {
+        size += chunk.length;
+        if (size <= RESPONSE_BYTES_MAX) chunks.push(chunk);
+        else reject(new ProtocolError(`${host} sent over 16 MiB; check the URL`, details));
+      });
+      response.on("end", () => {
+        resolve({ status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString() });
+      });
+    });
+    const timer = setTimeout(() => {
+      reject(new ConnectionError(`${host} did not answer within ${this.#timeoutMs} ms`, details));
+    }, this.#timeoutMs);
+    const unregister = onAbort(signal, () => reject(signal?.reason));
+    request.end(body);
+    return promise.finally(() => {
+      clearTimeout(timer);
+      unregister();
+      request.destroy();
+    });
+  }
+}
+
+/** Encodes a name for a path. Proxies resolve dots, so that those would name another object. */
+export function segment(what: string, name: string): string {
+  if (typeof name === "string" && !/^\.{0,2}$|\p{Cs}/u.test(name)) return encodeURIComponent(name);
+  throw new TypeError(`${what} is ${JSON.stringify(name)}, which a URL cannot contain`);
+}
+
+/** `JSON.stringify` turns NaN into `null`, which would remove a limit or pause for ever. */
+export function stringify(body: object): string {
+  return JSON.stringify(body, (name, value) => {
+    if (typeof value !== "number" || Number.isFinite(value)) return value;
+    throw new RangeError(`${name} is ${value}; use a finite number`);
+  });
+}
+
+function parse(text: string) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function authorization({ apiKey, username, password }: ManagementOptions) {
+  if (username === undefined && password === undefined) {
+    return apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
+  }
+  if (apiKey !== undefined || username === undefined || password === undefined) {
+    throw new TypeError("the credentials are ambiguous; pass apiKey, or username and password");
+  }
+  return { authorization: `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}` };
+}

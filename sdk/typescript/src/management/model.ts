@@ -1,0 +1,123 @@
+// The values that `Management` takes and returns. Times are milliseconds since the Unix epoch.
+
+import type { Abortable, TlsOptions } from "../core/options.js";
+
+/** The options of `Management`. Pass either `apiKey`, or `username` and `password`. */
+export interface ManagementOptions {
+  apiKey?: string;
+  username?: string;
+  password?: string;
+  /** Default: the virtual host that a Fila client with the same API key uses. */
+  vhost?: string;
+  /** The certificates for `https`. */
+  tls?: TlsOptions;
+  /** The time limit for each request. Default: 30,000. */
+  timeoutMs?: number;
+}
+
+/**
+ * Any settings of a queue, by the broker's names, such as `{ "max-attempts": 5, fairness: "time" }`.
+ * Durations are milliseconds, and `null` selects the default. The broker validates them.
+ */
+export type Settings = Record<string, unknown>;
+
+/** What `pause` and `resume` act on. */
+export interface PauseScope extends Abortable {
+  /** `""` is the key of messages without one. Default: the whole queue. */
+  fairnessKey?: string;
+}
+
+/** The overrides of one fairness key. `null` removes one, and an absent one is kept. */
+export interface KeyLimits {
+  /** The most messages of the key that consumers may hold at once. */
+  limit?: number | null;
+  weight?: number | null;
+}
+
+/** How to find a single message. */
+export interface LookupOptions extends Abortable {
+  /** `message_id` is the property of AMQP and FireMQ. Default: `id`, which `send` returns. */
+  by?: "id" | "idempotency_key" | "message_id";
+}
+
+/** A message and its history. */
+export interface MessageInfo {
+  id: string;
+  /** Where the message is, which may be the dead-letter queue. */
+  queue: string;
+  /** `null` if only the history remains, as after a cancellation. */
+  message: StoredMessage | null;
+  history: {
+    /** Earlier events may be missing. `null` if the queue keeps no history. */
+    since: number | null;
+    /** The number of events that later ones have replaced. */
+    omitted: number;
+    /** Oldest first. */
+    events: HistoryEvent[];
+  };
+}
+
+/** A message in a queue. */
+export interface StoredMessage {
+  /** Such as `ready`, `delayed` or `leased`. */
+  state: string;
+  /** Only `show` returns the payload. */
+  payload: Uint8Array;
+  /** Whether `payload` is only the first 4 KiB of the payload. */
+  truncated: boolean;
+  headers: Record<string, unknown>;
+  fairnessKey: string;
+  priority: number;
+  /** The failed deliveries so far. */
+  attempts: number;
+  enqueuedAt: number;
+  /** When a delayed message becomes ready. */
+  dueAt: number | null;
+  /** Why the message was last dead-lettered, and from which queue. */
+  deadLetter: { reason: string; error: string | null; queue: string } | null;
+}
+
+/** Something that happened to a message. */
+export interface HistoryEvent {
+  at: number;
+  /** Such as `nacked` or `dead_lettered`. */
+  event: string;
+  attempt: number;
+  /** The consumer's tag, which for Fila is the client's `name`. */
+  consumer: string | null;
+  connection: string | null;
+  error: string | null;
+  /** Why the message was dead-lettered or dropped. */
+  reason: string | null;
+}
+
+/** Selects the messages that match every field. It needs at least one. */
+export interface Filter {
+  /** Such as `ready` or `delayed`. */
+  state?: string;
+  fairnessKey?: string;
+  /** Headers, each as `NAME:VALUE`. */
+  header?: string[];
+  /** Text in the payload. */
+  contains?: string;
+  /** The dead-letter reason. */
+  reason?: string;
+}
+
+/** The options of `remove`. */
+export interface RemoveOptions extends Abortable {
+  /** The most messages to remove. Default: all. */
+  count?: number;
+  /** The most messages to remove in a second. Default: no limit. */
+  rate?: number;
+  /** Only counts the messages. */
+  dryRun?: boolean;
+}
+
+/** The result of `remove`. */
+export interface Removal {
+  matched: number;
+  removed: number;
+  /** The matching messages that stay in the queue, such as leased ones. */
+  skipped: number;
+}

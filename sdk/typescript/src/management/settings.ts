@@ -1,0 +1,31 @@
+// Compares the settings that an application wants with those of an existing queue.
+
+import { isDeepStrictEqual } from "node:util";
+import { PRIORITY_HEADER, TTL_HEADER } from "../fila/message.js";
+import type { Settings } from "./model.js";
+
+export const DEFAULTS: Settings = { "priority-header": PRIORITY_HEADER, "ttl-header": TTL_HEADER };
+
+export interface Setting {
+  value?: unknown;
+  source?: string;
+  /** The queue's own value, if a policy overrides it. */
+  queue_value?: unknown;
+}
+
+/** Returns the changes that the queue needs, and describes those that would replace a value. */
+export function compare(wanted: Settings, current: Record<string, Setting>) {
+  const changes: Settings = {};
+  const conflicts: string[] = [];
+  for (const [name, want] of Object.entries({ ...DEFAULTS, ...wanted })) {
+    const { value = null, source, queue_value } = current[name] ?? {};
+    const own = queue_value ?? (source === "queue" ? value : null);
+    if (isDeepStrictEqual(want, value) || isDeepStrictEqual(want, own)) continue;
+    changes[name] = want;
+    if (!(name in wanted) && value === null) continue;
+    // A script may be long, or contain a secret.
+    if (name === "on-enqueue" || name === "on-failure") conflicts.push(`${name} differs`);
+    else conflicts.push(`${name} is ${JSON.stringify(value)}, not ${JSON.stringify(want)}`);
+  }
+  return { changes, conflicts };
+}

@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+import { Management } from "tanda-client";
+
+/** Answers requests in turn, each with a JSON value or by a function. */
+async function serve(t, answers, options) {
+  const requests = [];
+  const server = createServer(async (request, response) => {
+    requests.push(`${request.method} ${request.url} ${await text(request).catch(String)}`.trim());
+    const answer = answers.shift();
+    if (typeof answer === "function") answer(response);
+    else response.end(JSON.stringify(answer));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  const url = `http://127.0.0.1:${server.address().port}/mq/`;
+  return { requests, management: new Management(url, { vhost: "/", ...options }) };
+}
+
+test("invalid arguments send nothing", async (t) => {
+  const { requests, management } = await serve(t, []);
+  for (const name of ["", ".", "..", "\ud800", undefined]) {
+    await assert.rejects(management.cancel("q", name), TypeError);
+    await assert.rejects(management.pause(name), TypeError);
+  }
+  await assert.rejects(management.pause("q", { durationMs: NaN }), RangeError);
+  await assert.rejects(management.ensureQueue("q", { "max-length": NaN }), RangeError);
+  for (const options of [{ tls: {} }, { password: "p" }, { apiKey: "k", username: "u" }]) {
+    await assert.rejects(serve(t, [], options), TypeError);
+  }
+  assert.deepEqual(requests, []);
+});
+
+test("a message's fields are converted, and its headers are not", async (t) => {
+  const headers = { due_at_ms: "1" };
+  const message = { payload: "/w==", payload_encoding: "base64", due_at_ms: 3, headers };
+  const history = { since_ms: 1, events: [{ at_ms: 2 }] };
+  const { requests, management } = await serve(t, [{ id: "i", queue: "q", message, history }]);
+  assert.deepEqual(await management.show("q", "a/?"), {
+    id: "i",
+    queue: "q",
+    message: { payload: Buffer.of(255), dueAt: 3, headers },
+    history: { since: 1, events: [{ at: 2 }] },
+  });
+  assert.deepEqual(requests, ["GET /mq/api/tanda/vhosts/%2F/queues/q/messages/a%2F%3F?by=id"]);
+});
+
+test("a removal sends misspelt fields, and reports its progress when it fails", async (t) => {
+  const running = { id: "1", state: "running" };
+  const answers = [running, { state: "failed", removed: 7 }, running, (it) => it.destroy()];
+  const { requests, management } = await serve(t, answers);
+  const remove = () => management.remove("q", { fairnessKey: "", stat: "ready" }, { dry: true });
+  await assert.rejects(remove(), { code: "removal_failed", message: /after 7 messages/ });
+  assert.match(requests[0], /{"dry":true,"filter":{"fairness_key":"","stat":"ready"}}$/);
+  await assert.rejects(remove(), { name: "ConnectionError", outcomeUnknown: true });
+});
+
+test("a server that is not a working broker causes an error", async (t) => {
+  const cut = (it) => it.write("{", () => it.destroy());
+  for (const [answer, error, options] of [
+    [(it) => it.end("<html>"), { status: 200, code: "" }],
+    [(it) => it.writeHead(307, { location: "/" }).end(), { status: 307 }],
+    [(it) => it.end(Buffer.alloc(2 ** 24 + 1)), { name: "ProtocolError" }],
+    [cut, { name: "ConnectionError", outcomeUnknown: true }],
+    [() => {}, /did not answer within 20 ms/, { timeoutMs: 20 }],
+  ]) {
+    const { management } = await serve(t, [answer], options);
+    await assert.rejects(management.pause("q"), error);
+  }
+});
+
+test("a signal aborts a request", async (t) => {
+  const controller = new AbortController();
+  const { management } = await serve(t, [() => controller.abort(new Error("enough"))]);
+  await assert.rejects(management.pause("q", { signal: controller.signal }), /enough/);
+});
