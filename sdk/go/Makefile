@@ -29,7 +29,7 @@ lint: $(STATICCHECK)
 	cd tools && $(STATICCHECK) tanda.invalid/tanda/...
 
 test:
-	go test -vet=off -ldflags='-s -w' ./fila ./firemq ./internal/...
+	go test -vet=off -ldflags='-s -w' ./fila ./firemq ./manage ./internal/...
 
 race:
 	CGO_ENABLED=1 go test -race ./...
@@ -40,6 +40,8 @@ fuzz:
 
 driver:
 	go -C tools build -ldflags='-s -w' -o $(OUT)/ ./driver
+	awk '/^```go$$/ { inside = 1; next } inside && /^```$$/ { exit } inside' README.md >$(OUT)/readme.go
+	go build -ldflags='-s -w' -o $(OUT)/readme $(OUT)/readme.go
 
 examples:
 	go build -ldflags='-s -w' -o $(OUT)/examples/ ./examples/...

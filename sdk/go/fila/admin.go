@@ -12,6 +12,7 @@ import (
 type Admin struct{ requests *dispatcher }
 
 // CreateQueue creates a queue and its dead-letter queue, and returns the queue's ID.
+// [tanda.invalid/tanda/manage.Client.EnsureQueue] also accepts an existing queue, and has further settings.
 func (a Admin) CreateQueue(ctx context.Context, config QueueConfig) (id string, err error) {
 	err = a.write(ctx, filawire.CreateQueue, args{config}, &id)
 	return id, err

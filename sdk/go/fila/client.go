@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -24,6 +25,8 @@ import (
 // Options configures a client. The zero value is ready to use.
 type Options struct {
 	APIKey Secret
+	// Name identifies the client in lists of connections and in histories. It has at most 255 bytes.
+	Name string
 	// TLS turns TLS on, for all nodes.
 	TLS *tls.Config
 	// DialTimeout limits each attempt to connect to a node. The default is 10 s.
@@ -40,11 +43,15 @@ type Options struct {
 	// Logger receives outages, failures of handlers, and errors that no call can return. Nil selects
 	// [slog.Default], and a logger with [slog.DiscardHandler] discards them.
 	Logger *slog.Logger
+	// Tracer creates spans. Nil turns tracing off.
+	Tracer Tracer
+	// PriorityHeader and TTLHeader replace the default headers for [Message.Priority] and [Message.TTL].
+	PriorityHeader, TTLHeader string
 }
 
 // Client has at most one connection to each node of a broker.
 type Client struct {
-	resend        bool
+	tracer        Tracer
 	pool          *pool
 	requests      *dispatcher
 	subscriptions link.Group
@@ -55,8 +62,11 @@ type Client struct {
 // list of a cluster's nodes. ctx limits only this call, and opts may be nil.
 func Dial(ctx context.Context, addrs string, opts *Options) (*Client, error) {
 	opts = cmp.Or(opts, &Options{})
+	if len(opts.Name) > maxName {
+		return nil, fmt.Errorf("%w: Name has %d bytes, above the limit of %d", tanda.ErrInvalid, len(opts.Name), maxName)
+	}
 	pool := newPool(*opts)
-	c := &Client{resend: opts.Resend, pool: pool, requests: newDispatcher(pool, opts.MaxInFlight)}
+	c := &Client{tracer: cmp.Or[Tracer](opts.Tracer, noTracer{}), pool: pool, requests: newDispatcher(pool, opts.MaxInFlight)}
 	if err := pool.start(ctx, addrs, c.requests); err != nil {
 		return nil, err
 	}

@@ -85,6 +85,30 @@ func TestWorkerSettlesByTheHandlersResult(t *testing.T) {
 			func(ctx context.Context, d *Delivery) error { return d.Nack(ctx, "later") },
 			filawire.Nack, []any{"later", false},
 		},
+		"permanent": {
+			func(context.Context, *Delivery) error { return fmt.Errorf("a: %w", Permanent(errors.New("b"))) },
+			filawire.Nack, []any{"tanda:reject:a: b", true, time.Duration(0)},
+		},
+		"invalid JSON": {
+			func(_ context.Context, d *Delivery) error { return d.JSON(new(int)) },
+			filawire.Nack, []any{"tanda:reject:the payload is not valid JSON", true, time.Duration(0)},
+		},
+		"JSON of another type": {
+			func(context.Context, *Delivery) error { return (&Delivery{Payload: []byte("1.5")}).JSON(new(int)) },
+			filawire.Nack, []any{"tanda:reject:the payload is not valid JSON for *int: expected int before byte 3", true, time.Duration(0)},
+		},
+		"text of a rejection": {
+			func(context.Context, *Delivery) error { return RetryAfter(0, errors.New("tanda:reject:a")) },
+			filawire.Nack, []any{" tanda:reject:a", true, time.Duration(0)},
+		},
+		"text of a requeue": {
+			func(context.Context, *Delivery) error { return RetryAfter(0, errors.New("tanda:requeue")) },
+			filawire.Nack, []any{" tanda:requeue", true, time.Duration(0)},
+		},
+		"another worker's cause": {
+			func(context.Context, *Delivery) error { return ErrLeaseLost },
+			filawire.Nack, []any{"the lease has ended", false},
+		},
 		"delay": {
 			func(context.Context, *Delivery) error { return RetryAfter(time.Second, errors.New("busy\xff")) },
 			filawire.Nack, []any{"busy?", true, time.Second},
@@ -144,6 +168,54 @@ func TestWorkerCancelsAHandlerWhoseRenewalHasNoAnswer(t *testing.T) {
 		t.Fatalf("error %v, cause %v", err, cause)
 	}
 	client.Close(ctx)
+}
+
+func TestRenewalKeepsALongerExtension(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	extensions := 0
+	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		switch f.Op {
+		case filawire.Consume:
+			reply(f.Op.Reply(), "consumer")
+			reply(filawire.Delivery, deliveries(1, time.Minute))
+		case filawire.Extend:
+			var items []pair[lease, time.Duration]
+			filawire.Decode(f.Body, &items)
+			results := make([]result[time.Time], len(items))
+			for i, item := range items {
+				if item.Second > time.Minute {
+					extensions++
+				}
+				if extensions > 2 {
+					results[i].Status = MessageNotFound
+				}
+			}
+			reply(f.Op.Reply(), results)
+		}
+		return true
+	}), nil)
+	ctx, stop := context.WithCancel(t.Context())
+	var cause error
+	opts := &WorkOptions{RenewInterval: time.Millisecond, Timeout: 8 * time.Second}
+	err := client.Consumer().Work(ctx, "q", opts, func(ctx context.Context, d *Delivery) error {
+		defer stop()
+		_, err := d.Extend(ctx, time.Hour)
+		<-ctx.Done()
+		cause = context.Cause(ctx)
+		return err
+	})
+	if err != nil || cause != ErrLeaseLost {
+		t.Fatalf("error %v, cause %v", err, cause)
+	}
+}
+
+func TestPriorityAndTTLLeaveTheCallersHeaders(t *testing.T) {
+	headers := map[string]string{"ttl": "7"}
+	m := Message{Headers: headers, Priority: 9, TTL: time.Nanosecond}
+	err := m.prepare(&Options{TTLHeader: "ttl"})
+	if got := fmt.Sprint(headers, m.Headers); err != nil || got != "map[ttl:7] map[tanda-priority:9 ttl:1]" {
+		t.Fatal(got, err)
+	}
 }
 
 func TestSubscriptionEndsIfTheBrokerIgnoresCredit(t *testing.T) {

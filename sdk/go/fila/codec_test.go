@@ -140,7 +140,7 @@ func TestUnencodableMessages(t *testing.T) {
 		"FairnessKey": {FairnessKey: "\xff"},
 	} {
 		r := new(request)
-		err := addMessage(r, &m)
+		err := r.add(m)
 		if !errors.Is(err, tanda.ErrInvalid) || !strings.Contains(err.Error(), field) || len(r.body) > 0 {
 			t.Errorf("%s: error %v, %d bytes", field, err, len(r.body))
 		}

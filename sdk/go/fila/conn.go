@@ -16,6 +16,7 @@ const (
 	protocolVersion  = 1
 	capabilityCredit = 1
 	defaultMaxFrame  = 16 << 20
+	maxName          = 255
 )
 
 // conn moves the frames of a mux over a socket.
@@ -46,18 +47,31 @@ func dial(ctx context.Context, addr string, opts *Options) (*conn, error) {
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
+	name, err := filawire.Append(nil, struct{ Key, Name string }{"tanda:name", opts.Name})
+	if err != nil {
+		return nil, link.Invalid(err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, link.Default(opts.DialTimeout, 10*time.Second))
 	defer cancel()
 	c := &conn{addr: addr, leave: make(chan struct{}, 1), done: make(chan struct{})}
 	var reply handshakeReply
 	err = link.Dial(ctx, addr, opts.TLS, func(s *link.Socket) error {
 		c.socket = s
-		return greet(s, hello, &reply)
+		if err := greet(s, hello, &reply); err != nil {
+			return err
+		}
+		c.mux = newMux(int(min(cmp.Or(reply.MaxFrame, defaultMaxFrame), link.MaxMessage)))
+		if opts.Name == "" {
+			return nil
+		}
+		// The name must precede the first subscription. Other brokers ignore the body of a ping.
+		c.post(filawire.Frame{Op: filawire.Ping, Body: name})
+		_, err := s.Write(c.flush(nil))
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.mux = newMux(int(min(cmp.Or(reply.MaxFrame, defaultMaxFrame), link.MaxMessage)))
 	c.keepAlive = link.Default(opts.KeepAlive, 30*time.Second)
 	if reply.NodeID != 0 {
 		c.keepAlive = link.Default(opts.KeepAlive, 5*time.Second)

@@ -2,12 +2,22 @@ package fila
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"tanda.invalid/tanda/internal/filawire"
 	"tanda.invalid/tanda/internal/link"
+)
+
+// Tanda gives these reasons a meaning if the retry delay is 0.
+const (
+	requeueReason = "tanda:requeue"
+	rejectPrefix  = "tanda:reject:"
 )
 
 // Delivery is a leased message. The broker delivers it again unless it is acked before the lease
@@ -31,7 +41,26 @@ type Delivery struct {
 	sub      *Subscription
 	lease    *leaseState
 	settled  atomic.Bool // A settlement has been submitted.
+	handling atomic.Bool // A handler runs, so the delivery keeps its share of the prefetch.
 	released atomic.Bool
+}
+
+// JSON decodes the payload into v. The error for a payload that does not fit matches [ErrPermanent].
+// It wraps the decoder's error but omits its text, which may quote the payload.
+func (d *Delivery) JSON(v any) error {
+	const problem = "the payload is not valid JSON"
+	if !utf8.Valid(d.Payload) {
+		return &permanentError{text: problem + ": it is not UTF-8"}
+	}
+	err := json.Unmarshal(d.Payload, v)
+	var mismatch *json.UnmarshalTypeError
+	switch {
+	case err == nil, errors.As(err, new(*json.InvalidUnmarshalError)):
+		return link.Invalid(err) // A wrong argument is no reason to dead-letter the message.
+	case errors.As(err, &mismatch):
+		return &permanentError{fmt.Sprintf("%s for %T: expected %v before byte %d", problem, v, mismatch.Type, mismatch.Offset), err}
+	}
+	return &permanentError{problem, err}
 }
 
 // Ack removes the message from its queue.
@@ -50,12 +79,27 @@ func (d *Delivery) Nack(ctx context.Context, reason string) error {
 
 // Retry is Nack with a delay that overrides the queue's backoff.
 func (d *Delivery) Retry(ctx context.Context, delay time.Duration, reason string) error {
-	delay = max(0, delay)
+	if delay = max(0, delay); delay == 0 && strings.HasPrefix(reason, rejectPrefix) {
+		reason = " " + reason
+	}
 	return d.settle(ctx, filawire.Nack, link.Truncate(reason), &delay)
+}
+
+// Reject dead-letters the message without a retry. Broker 0.1.1 treats this as a nack.
+func (d *Delivery) Reject(ctx context.Context, reason string) error {
+	return d.settle(ctx, filawire.Nack, link.Truncate(rejectPrefix+reason), new(time.Duration))
 }
 
 // Extend sets the lease to end after by, counted from now, and returns the new end.
 func (d *Delivery) Extend(ctx context.Context, by time.Duration) (expires time.Time, err error) {
+	previous := d.lease.requested.Swap(int64(time.Now().Add(by).Sub(d.lease.received)))
+	if expires, err = d.extend(ctx, by); err != nil {
+		d.lease.requested.Store(previous)
+	}
+	return expires, err
+}
+
+func (d *Delivery) extend(ctx context.Context, by time.Duration) (expires time.Time, err error) {
 	start := time.Now()
 	r, err := d.request(filawire.Extend, by)
 	if err == nil {
@@ -71,7 +115,7 @@ func (d *Delivery) Extend(ctx context.Context, by time.Duration) (expires time.T
 
 // requeue returns the message without using an attempt.
 func (d *Delivery) requeue(ctx context.Context) (*PendingSettlement, error) {
-	return d.submit(ctx, ctx.Done(), filawire.Nack, "tanda:requeue", new(time.Duration))
+	return d.submit(ctx, ctx.Done(), filawire.Nack, requeueReason, new(time.Duration))
 }
 
 func (d *Delivery) settle(ctx context.Context, op filawire.Op, fields ...any) error {
@@ -110,7 +154,7 @@ func (d *Delivery) request(op filawire.Op, fields ...any) (*request, error) {
 }
 
 func (d *Delivery) release() {
-	if !d.released.Swap(true) {
+	if !d.handling.Load() && !d.released.Swap(true) {
 		d.sub.inbox.Release()
 	}
 }

@@ -12,15 +12,18 @@ const minSweepSize = 1024
 // leaseState is what the client knows about the lease of one delivery. A settlement names only the
 // message, so the broker could apply a late one to a later delivery.
 type leaseState struct {
-	received time.Time
-	length   atomic.Int64 // The time from received to the end of the lease.
-	ended    atomic.Bool
-	nacked   atomic.Bool // A nack may have reached the broker, so no further request may start.
+	received  time.Time
+	length    atomic.Int64 // The time from received to the end of the lease.
+	requested atomic.Int64 // The length that the application last asked for, which renewals keep.
+	ended     atomic.Bool
+	nacked    atomic.Bool // A nack may have reached the broker, so no further request may start.
 }
 
 func (l *leaseState) held() bool {
 	return !l.ended.Load() && int64(time.Since(l.received)) < l.length.Load()
 }
+
+func (l *leaseState) deadline() time.Time { return l.received.Add(time.Duration(l.length.Load())) }
 
 // extended records an extension that the broker applied between start and now. reported is the
 // whole length of the lease on the broker's clock, which may have been adjusted.

@@ -3,31 +3,13 @@ package fila
 import (
 	"context"
 	"fmt"
-	"time"
 
-	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/internal/filawire"
-	"tanda.invalid/tanda/internal/link"
 )
 
 // partBytes keeps each request of a batch within the lowest limit that a broker can have, 64 KiB.
 // The connection merges the requests up to the actual limit.
 const partBytes = 63 << 10
-
-// Message is a message to enqueue. Only Queue is required. The client copies the message.
-type Message struct {
-	Queue   string
-	Headers map[string]string
-	Payload []byte
-	// FairnessKey names the tenant, and Weight sets its share of the deliveries. The queue's
-	// on_enqueue script overrides both.
-	FairnessKey string `wire:"optional"`
-	Weight      uint32 `wire:"optional"`
-	// Delay is the time before the first delivery.
-	Delay time.Duration `wire:"optional"`
-	// IdempotencyKey lets the queue recognize a repeated message within its deduplication window.
-	IdempotencyKey string `wire:"optional"`
-}
 
 // ID is a message's UUID.
 type ID [16]byte
@@ -54,10 +36,11 @@ type Producer struct{ client *Client }
 
 // Enqueue returns once the broker has stored m.
 func (p Producer) Enqueue(ctx context.Context, m Message) (receipt Receipt, err error) {
-	r := p.request(&m)
-	if err = addMessage(r, &m); err == nil {
+	r, end, err := p.request(ctx, m)
+	if err == nil {
 		err = p.client.requests.call(ctx, r, &receipt)
 	}
+	end(receipt, err)
 	return receipt, err
 }
 
@@ -65,14 +48,21 @@ func (p Producer) Enqueue(ctx context.Context, m Message) (receipt Receipt, err 
 // requests are unanswered or there is no connection; ctx limits only that. Messages that one
 // goroutine sends to a queue keep their order, unless one is retried.
 func (p Producer) EnqueueAsync(ctx context.Context, m Message) (*PendingEnqueue, error) {
-	r := p.request(&m)
-	if err := addMessage(r, &m); err != nil {
+	r, end, err := p.request(ctx, m)
+	if err == nil {
+		err = p.client.requests.submit(ctx, r)
+	}
+	if err != nil {
+		end(Receipt{}, err)
 		return nil, err
 	}
-	if err := p.client.requests.submit(ctx, r); err != nil {
-		return nil, err
+	pending := (*PendingEnqueue)(r)
+	if pool := p.client.pool; pool.opts.Tracer != nil { // The application may never call Wait.
+		if await := func() { end(pending.Wait(context.Background())) }; !pool.tasks.Go(await) {
+			await()
+		}
 	}
-	return (*PendingEnqueue)(r), nil
+	return pending, nil
 }
 
 // EnqueueBatch enqueues messages, which may have different queues, and returns their results in
@@ -84,12 +74,12 @@ func (p Producer) EnqueueBatch(ctx context.Context, messages []Message) []Result
 		refused error
 	}
 	results := make([]Result, len(messages))
+	ends := make([]func(Receipt, error), len(messages))
 	var parts []*part
 	var last *part
-	for i := range messages {
-		m := &messages[i]
-		r := p.request(m)
-		if results[i].Err = addMessage(r, m); results[i].Err != nil {
+	for i, m := range messages {
+		var r *request
+		if r, ends[i], results[i].Err = p.request(ctx, m); results[i].Err != nil {
 			continue
 		}
 		if last == nil || last.repeatable != r.repeatable || last.items == batchItems ||
@@ -118,21 +108,25 @@ func (p Producer) EnqueueBatch(ctx context.Context, messages []Message) []Result
 			}
 		}
 	}
+	for i, end := range ends {
+		end(results[i].Receipt, results[i].Err)
+	}
 	return results
 }
 
-func (p Producer) request(m *Message) *request {
-	body := make([]byte, 0, len(m.Queue)+len(m.Payload)+16)
-	repeatable := p.client.resend && m.IdempotencyKey != ""
-	return &request{op: filawire.Enqueue, queue: m.Queue, body: body, repeatable: repeatable}
-}
-
-func addMessage(r *request, m *Message) error {
-	if len(m.Payload) > link.MaxMessage {
-		return fmt.Errorf("%w: the payload has %d bytes, above the limit of %d",
-			tanda.ErrInvalid, len(m.Payload), link.MaxMessage)
+// request encodes m and starts its span, which the caller must end even after an error.
+func (p Producer) request(ctx context.Context, m Message) (r *request, end func(Receipt, error), err error) {
+	headers, end := p.client.tracer.StartSend(ctx, m)
+	for name, value := range headers {
+		m.setHeader(name, value)
 	}
-	return r.add(*m)
+	opts := &p.client.pool.opts
+	if err := m.prepare(opts); err != nil {
+		return nil, end, err
+	}
+	body := make([]byte, 0, len(m.Queue)+len(m.Payload)+16)
+	r = &request{op: filawire.Enqueue, queue: m.Queue, body: body, repeatable: opts.Resend && m.IdempotencyKey != ""}
+	return r, end, r.add(m)
 }
 
 // PendingEnqueue is the future result of [Producer.EnqueueAsync].

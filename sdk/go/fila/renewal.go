@@ -8,29 +8,29 @@ import (
 	"tanda.invalid/tanda/internal/link"
 )
 
-// keepLease renews the lease after each third of its length until stop is called, and calls lost
-// if the lease ends. It uses only durations, because the broker's clock may differ.
-func keepLease(d *Delivery, lost context.CancelCauseFunc) (stop func()) {
+// keepLease renews the lease after each interval, or each third of its length if that is shorter,
+// until stop is called. It calls lost if the lease ends. It uses only durations, because the
+// broker's clock may differ.
+func keepLease(d *Delivery, interval time.Duration, lost context.CancelCauseFunc) (stop func()) {
 	length := max(d.LeaseExpiresAt.Sub(d.LeasedAt), 10*time.Millisecond)
+	interval = min(interval, length/3)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	timer := time.AfterFunc(time.Until(d.lease.received.Add(length/3)), func() {
+	timer := time.AfterFunc(time.Until(d.lease.received.Add(interval)), func() {
 		defer close(done)
-		for renewed := d.lease.received; ; {
+		for {
 			now := time.Now()
-			attempt, cancel := context.WithDeadline(ctx, renewed.Add(length))
-			_, err := d.Extend(attempt, length)
-			expired := attempt.Err() == context.DeadlineExceeded
+			requested := time.Duration(d.lease.requested.Load()) - now.Sub(d.lease.received)
+			attempt, cancel := context.WithDeadline(ctx, d.lease.deadline())
+			_, err := d.extend(attempt, max(length, requested))
 			cancel()
-			if err == nil {
-				renewed = now
-			} else if d.settled.Load() {
+			if err != nil && d.settled.Load() {
 				return
-			} else if expired || errors.Is(err, MessageNotFound) {
+			} else if err != nil && (!d.lease.held() || errors.Is(err, MessageNotFound)) {
 				lost(ErrLeaseLost)
 				return
 			}
-			if link.Sleep(ctx, time.Until(now.Add(length/3))) != nil {
+			if link.Sleep(ctx, time.Until(now.Add(interval))) != nil {
 				return
 			}
 		}

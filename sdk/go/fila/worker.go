@@ -4,22 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
 	"tanda.invalid/tanda/internal/link"
 )
 
-// The causes with which a worker cancels a handler's context. See [context.Cause].
-var (
-	// ErrLeaseLost means that another consumer may have the message.
-	ErrLeaseLost = errors.New("the lease has ended")
-	// ErrShutdown means that the handler has outlasted the shutdown timeout.
-	ErrShutdown = link.ErrShutdown
-)
-
 // Handler processes a delivery. It must return soon after ctx ends; the worker then ignores its
-// result. Middleware is a function from Handler to Handler.
+// result. Until it returns, it counts against the concurrency and delays a shutdown, and a retry
+// may run meanwhile. Middleware is a function from Handler to Handler.
 type Handler func(ctx context.Context, d *Delivery) error
 
 // WorkOptions configures a worker. The zero value is ready to use.
@@ -30,28 +24,17 @@ type WorkOptions struct {
 	// ends. The default is 30 s.
 	ShutdownTimeout time.Duration
 	Throttles       []Throttle
+	// Timeout limits each run of the handler. The worker then cancels the handler with [ErrTimeout],
+	// and nacks its message at once. The default is no limit.
+	Timeout time.Duration
+	// RenewInterval is the longest time between renewals of a lease, and so until a handler learns
+	// that its message was cancelled. The default is 5 s.
+	RenewInterval time.Duration
 }
-
-// RetryAfter wraps a handler's error, so that the next attempt comes after delay instead of the
-// queue's backoff.
-func RetryAfter(delay time.Duration, err error) error { return &retryError{delay, err} }
-
-type retryError struct {
-	delay time.Duration
-	err   error
-}
-
-func (e *retryError) Error() string {
-	if e.err == nil {
-		return "retry after " + e.delay.String()
-	}
-	return e.err.Error()
-}
-
-func (e *retryError) Unwrap() error { return e.err }
 
 // Work runs handler for each message of the queue, and renews the lease while the handler runs. A
-// nil result acks the message, and an error or a panic nacks it. opts may be nil.
+// nil result acks the message, and an error or a panic nacks it; see also [Permanent] and
+// [RetryAfter]. opts may be nil.
 //
 // When ctx ends, Work takes no more messages, waits for the running handlers and returns nil. It
 // cancels the handlers that outlast the shutdown timeout, and requeues their messages without
@@ -71,8 +54,9 @@ func (c Consumer) Work(ctx context.Context, queue string, opts *WorkOptions, han
 type Worker struct {
 	loop    *link.Worker
 	handler Handler
-	// slots bounds the handlers, because deliveries can exceed the prefetch after a reconnect, or
-	// while a handler that has lost its lease still runs.
+	opts    WorkOptions
+	tracer  Tracer
+	// slots bounds the handlers, because deliveries can exceed the prefetch after a reconnect.
 	slots chan struct{}
 	log   *slog.Logger
 }
@@ -83,12 +67,15 @@ func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptio
 		return nil, link.ErrNilHandler
 	}
 	opts = cmp.Or(opts, &WorkOptions{})
+	if opts.Timeout < 0 || opts.RenewInterval < 0 {
+		return nil, link.Invalid(fmt.Errorf("neither Timeout (%v) nor RenewInterval (%v) may be negative", opts.Timeout, opts.RenewInterval))
+	}
 	slots := make(chan struct{}, link.Default(opts.Concurrency, 10))
 	sub, err := c.Subscribe(ctx, queue, &SubscribeOptions{Prefetch: cap(slots), Throttles: opts.Throttles})
 	if err != nil {
 		return nil, err
 	}
-	w := &Worker{handler: handler, slots: slots, log: c.client.pool.Log.With("queue", queue)}
+	w := &Worker{handler: handler, opts: *opts, tracer: c.client.tracer, slots: slots, log: c.client.pool.Log.With("queue", queue)}
 	w.loop = link.StartWorker(ctx, w.log, sub, w.process)
 	return w, nil
 }
@@ -104,45 +91,97 @@ func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Deliv
 	defer d.release()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stopRenewing := keepLease(d, cancel)
-	started, err := w.run(ctx, stopping, d)
+	stopRenewing := keepLease(d, link.Default(w.opts.RenewInterval, 5*time.Second), cancel)
+	if !w.acquire(ctx, stopping, d) {
+		stopRenewing()
+		w.settle(ctx, d, requeue)
+		return
+	}
+	d.handling.Store(true)
+	returned, cancelled, err := w.run(ctx, d)
+	wait := func() {
+		<-returned
+		d.handling.Store(false)
+		<-w.slots
+	}
+	if cancelled && errors.Is(err, ErrTimeout) {
+		defer wait() // The retry must not depend on a handler that may be stuck.
+	} else {
+		wait()
+	}
 	stopRenewing()
-
-	settling, done := link.Bounded(context.WithoutCancel(ctx))
-	defer done()
-	var retry *retryError
 	switch {
-	case d.settled.Load(), started && err == ErrLeaseLost && ctx.Err() != nil:
-		return // The handler has settled the message, or its cancellation is logged.
-	case context.Cause(ctx) == ErrLeaseLost:
-		err = ErrLeaseLost
-	case !started || err == ErrShutdown && ctx.Err() != nil:
-		var p *PendingSettlement
-		if p, err = d.requeue(settling); err == nil {
-			err = p.Wait(settling)
-		}
-	case err == nil:
-		err = d.Ack(settling)
-	case errors.As(err, &retry):
-		err = d.Retry(settling, retry.delay, err.Error())
+	case d.settled.Load(), cancelled && err == ErrLeaseLost:
+		// The handler has settled the message, or its cancellation is logged.
+	case cancelled && err == ErrShutdown:
+		w.settle(ctx, d, requeue)
 	default:
-		err = d.Nack(settling, link.ErrorText(err))
+		w.settle(ctx, d, func(ctx context.Context, d *Delivery) error { return report(ctx, d, err) })
+	}
+}
+
+// acquire takes a slot, unless the handler must not start.
+func (w *Worker) acquire(ctx context.Context, stopping <-chan struct{}, d *Delivery) bool {
+	select {
+	case w.slots <- struct{}{}:
+		if ctx.Err() == nil && d.lease.held() {
+			return true
+		}
+		<-w.slots
+	case <-stopping:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// run returns the handler's result, or the cause of its cancellation while it may still be running.
+func (w *Worker) run(ctx context.Context, d *Delivery) (returned <-chan struct{}, cancelled bool, err error) {
+	if limit := w.opts.Timeout; limit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w of %v", ErrTimeout, limit))
+		defer cancel()
+	}
+	ctx, end := w.tracer.StartProcess(ctx, d)
+	handle := func() error { return w.handler(ctx, d) }
+	returned, err = link.RunHandler(ctx, w.log, handle, "id", d.ID, "attempt", d.Attempt)
+	end(err)
+	return returned, err != nil && err == context.Cause(ctx), err
+}
+
+func (w *Worker) settle(ctx context.Context, d *Delivery, send func(context.Context, *Delivery) error) {
+	err := context.Cause(ctx)
+	if err != ErrLeaseLost {
+		ctx, cancel := link.Bounded(context.WithoutCancel(ctx))
+		defer cancel()
+		err = send(ctx, d)
 	}
 	if err != nil {
 		w.log.Warn("cannot settle a message, so the broker may deliver it again", "id", d.ID, "error", err)
 	}
 }
 
-func (w *Worker) run(ctx context.Context, stopping <-chan struct{}, d *Delivery) (started bool, err error) {
-	select {
-	case w.slots <- struct{}{}:
-		defer func() { <-w.slots }()
-		if ctx.Err() == nil && d.lease.held() {
-			handle := func() error { return w.handler(ctx, d) }
-			return true, link.RunHandler(ctx, w.log, handle, "id", d.ID, "attempt", d.Attempt)
-		}
-	case <-stopping:
-	case <-ctx.Done():
+// report settles d by its handler's result.
+func report(ctx context.Context, d *Delivery, result error) error {
+	if result == nil {
+		return d.Ack(ctx)
 	}
-	return false, nil
+	var retry *retryError
+	switch reason := link.ErrorText(result); {
+	case errors.Is(result, ErrPermanent):
+		return d.Reject(ctx, reason)
+	case !errors.As(result, &retry):
+		return d.Nack(ctx, reason)
+	case reason == requeueReason: // A failure must use an attempt, whatever its text.
+		return d.Retry(ctx, retry.delay, " "+reason)
+	default:
+		return d.Retry(ctx, retry.delay, reason)
+	}
+}
+
+func requeue(ctx context.Context, d *Delivery) error {
+	pending, err := d.requeue(ctx)
+	if err != nil {
+		return err
+	}
+	return pending.Wait(ctx)
 }

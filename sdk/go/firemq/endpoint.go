@@ -44,6 +44,9 @@ func parseEndpoint(rawURL string, opts *Options) (*endpoint, error) {
 			Caps:      []string{"confirms", "credit", "mandatory", "exchange-bindings"},
 		},
 	}
+	if opts.Name != "" {
+		e.hello.Client["connection_name"] = opts.Name
+	}
 	if u.Scheme == "fires" || u.Scheme == "wss" {
 		e.tls = cmp.Or(opts.TLS, &tls.Config{})
 	} else if opts.TLS != nil {

@@ -54,7 +54,9 @@ func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, hand
 	process := func(ctx context.Context, _ <-chan struct{}, d *Delivery) {
 		defer func() { <-slots }()
 		settle := d.Ack
-		if err := link.RunHandler(ctx, log, func() error { return handler(ctx, d) }); errors.Is(err, ErrReject) {
+		returned, err := link.RunHandler(ctx, log, func() error { return handler(ctx, d) })
+		<-returned
+		if errors.Is(err, ErrReject) {
 			settle = d.Reject
 		} else if err != nil {
 			settle = d.Requeue

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs the module in both ways that the README describes, and runs the README's first example
-# against the broker in TANDA_ADDR.
+# against the broker in TANDA_ADDR and TANDA_HTTP_URL.
 set -euo pipefail
+: "${TANDA_ADDR:?}" "${TANDA_HTTP_URL:?}"
 sdk=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 work=$(mktemp -d)
 worker=
@@ -25,39 +26,21 @@ export GOPROXY GOMODCACHE="$work/modules"
 for source in "$sdk" "tanda.invalid/repo.git/sdk/go@$commit"; do
     cd "$(mktemp -d "$work/app.XXXX")"
     awk '/^```go$/ { inside = 1; next } inside && /^```$/ { exit } inside' "$sdk/README.md" >main.go
-    mkdir feed
-    cat >feed/main.go <<'GO'
-package main
-
-import (
-	"context"
-	"os"
-
-	"tanda.invalid/tanda/fila"
-)
-
-func main() {
-	ctx := context.Background()
-	client, err := fila.Dial(ctx, os.Getenv("TANDA_ADDR"), nil)
-	if err == nil {
-		client.Admin().CreateQueue(ctx, fila.QueueConfig{Name: "jobs"}) // It may exist.
-		_, err = client.Producer().Enqueue(ctx, fila.Message{Queue: "jobs", Payload: []byte(os.Args[1])})
-	}
-	if err != nil {
-		panic(err)
-	}
-}
-GO
     go mod init example.com/app 2>/dev/null
     go mod edit -replace "tanda.invalid/tanda=$source"
     go mod tidy
-    go build -ldflags='-s -w' -o bin/ . ./feed
-    bin/feed "job $PWD"
+    go build -ldflags='-s -w' -o bin/ .
+    module=$(go list -m -f '{{.Dir}}' tanda.invalid/tanda)
+    ls "$module"/LICENSE-{APACHE,MIT} >/dev/null
+    if grep opentelemetry go.*; then
+        echo "a program without tracing depends on OpenTelemetry"
+        exit 1
+    fi
     bin/app 2>log &
     worker=$!
-    for _ in $(seq 100); do grep -qF "processing job $PWD" log || sleep 0.1; done
-    grep -F "processing job $PWD" log || { cat log; exit 1; }
-    kill -INT "$worker"
+    for _ in $(seq 100); do grep -qF ada@example.com log || sleep 0.1; done
+    grep -F ada@example.com log || { cat log; exit 1; }
+    kill -TERM "$worker"
     wait "$worker"
     worker=
     echo "installed from $source"

@@ -15,7 +15,7 @@ import (
 //	map[string]string         16-bit count
 //	pointer                   presence byte; also a field with `wire:"optional"`, absent if zero
 //	time.Duration, time.Time  64-bit milliseconds; the zero time is 0
-//	struct                    the exported fields, in order
+//	struct                    the exported fields, in order, except those with `wire:"-"`
 type field struct {
 	index                 int
 	name                  string
@@ -42,7 +42,7 @@ func fieldsOf(t reflect.Type) []field {
 	}
 	var fields []field
 	for i := range t.NumField() {
-		if f := t.Field(i); f.IsExported() {
+		if f := t.Field(i); f.IsExported() && f.Tag.Get("wire") != "-" {
 			has := func(option string) bool { return strings.Contains(f.Tag.Get("wire"), option) }
 			fields = append(fields, field{i, f.Name, has("optional"), has("text"), has("short")})
 		}

@@ -81,30 +81,31 @@ func (w *Worker) Run(ctx context.Context, timeout time.Duration) error {
 }
 
 // RunHandler calls handler, and logs its failure with attrs. A panic and [runtime.Goexit] are
-// failures. So is any result after ctx has ended, because a cancelled handler may return nil
-// although its work is unfinished; the error is then the cause of ctx.
-func RunHandler(ctx context.Context, log *slog.Logger, handler func() error, attrs ...any) error {
+// failures. Once ctx ends, RunHandler returns its cause without waiting, because a cancelled
+// handler may return nil although its work is unfinished. returned is closed after the handler.
+func RunHandler(ctx context.Context, log *slog.Logger, handler func() error, attrs ...any) (returned <-chan struct{}, _ error) {
 	err := errGoexit
+	var stack []any
 	done := make(chan struct{})
 	go func() { // Goexit cannot be recovered, so the handler needs its own goroutine.
 		defer close(done)
 		defer func() {
 			if v := recover(); v != nil {
 				err = fmt.Errorf("panic: %v", v)
-				attrs = append(attrs, "stack", string(debug.Stack()))
+				stack = []any{"stack", string(debug.Stack())}
 			}
 		}()
 		err = handler()
 	}()
-	<-done
+	Await(ctx, done)
 	if cause := context.Cause(ctx); cause != nil {
 		log.With("error", cause).Warn("the handler was cancelled", attrs...)
-		return cause
+		return done, cause
 	}
 	if err != nil {
-		log.With("error", Truncate(ErrorText(err))).Error("the handler failed", attrs...)
+		log.With("error", Truncate(ErrorText(err))).Error("the handler failed", append(attrs, stack...)...)
 	}
-	return err
+	return done, err
 }
 
 var errGoexit = errors.New("the handler ended its goroutine without returning")

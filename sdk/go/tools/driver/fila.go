@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"tanda.invalid/tanda/fila"
@@ -13,9 +14,12 @@ var filaCommands = map[string]command{
 	"fila.connect": func(ctx context.Context, a object) (object, error) {
 		client, err := fila.Dial(ctx, strings.Join(a.strings("addresses"), ","), &fila.Options{
 			APIKey: fila.Secret(a.string("api_key")), TLS: a.tls(), Reconnect: a.reconnect(), Resend: a.bool("resend"),
+			Name: a.string("name"), PriorityHeader: a.string("priority_header"), TTLHeader: a.string("ttl_header"),
+			Tracer: tracer(a),
 		})
 		return keep(a, "client", client, err)
 	},
+	"trace.spans": spans,
 	"fila.subscribe": func(ctx context.Context, a object) (object, error) {
 		sub, err := filaClient(a).Consumer().Subscribe(ctx, a.string("queue"), &fila.SubscribeOptions{
 			Prefetch: a.int("prefetch"), Throttles: each(a.objects("throttles"), throttle),
@@ -23,6 +27,9 @@ var filaCommands = map[string]command{
 		return keep(a, "sub", sub, err)
 	},
 	"fila.send": func(ctx context.Context, a object) (object, error) {
+		if priority := a.object("message").int("priority"); priority != int(uint8(priority)) {
+			return nil, fmt.Errorf("the priority %d is not a uint8", priority)
+		}
 		return receipt(filaClient(a).Producer().Enqueue(ctx, filaMessage(a.object("message"))))
 	},
 	"fila.send_batch": func(ctx context.Context, a object) (object, error) {
@@ -50,6 +57,9 @@ var filaCommands = map[string]command{
 		}
 		return nil, d.Nack(ctx, a.string("error"))
 	},
+	"fila.reject": func(ctx context.Context, a object) (object, error) {
+		return nil, lookup[*fila.Delivery](a, "delivery").Reject(ctx, a.string("error"))
+	},
 	"fila.extend": func(ctx context.Context, a object) (object, error) {
 		expires, err := lookup[*fila.Delivery](a, "delivery").Extend(ctx, a.ms("by_ms"))
 		return object{"lease_expires_at_ms": unixMS(expires)}, err
@@ -59,15 +69,16 @@ var filaCommands = map[string]command{
 func filaClient(a object) *fila.Client { return lookup[*fila.Client](a, "client") }
 
 func filaMessage(a object) fila.Message {
-	headers := map[string]string{}
+	m := fila.Message{Queue: a.string("queue"), Payload: a.bytes("payload"), Headers: map[string]string{}}
+	if value, ok := a["json"]; ok {
+		m = must(fila.JSON(m.Queue, value))
+	}
 	for key, value := range a.object("headers") {
-		headers[key] = value.(string)
+		m.Headers[key] = value.(string)
 	}
-	return fila.Message{
-		Queue: a.string("queue"), Payload: a.bytes("payload"), Headers: headers,
-		FairnessKey: a.string("fairness_key"), Weight: a.uint32("weight"), Delay: a.ms("delay_ms"),
-		IdempotencyKey: a.string("idempotency_key"),
-	}
+	m.FairnessKey, m.Weight, m.Delay = a.string("fairness_key"), a.uint32("weight"), a.ms("delay_ms")
+	m.IdempotencyKey, m.Priority, m.TTL = a.string("idempotency_key"), uint8(a.int("priority")), a.ms("ttl_ms")
+	return m
 }
 
 func receipt(r fila.Receipt, err error) (object, error) {

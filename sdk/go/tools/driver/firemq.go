@@ -13,7 +13,7 @@ import (
 var fireCommands = map[string]command{
 	"fire.connect": func(ctx context.Context, a object) (object, error) {
 		client, err := firemq.Dial(ctx, a.string("url"), &firemq.Options{
-			TLS: a.tls(), Reconnect: a.reconnect(), Resend: a.bool("resend"),
+			Name: a.string("name"), TLS: a.tls(), Reconnect: a.reconnect(), Resend: a.bool("resend"),
 			Heartbeat: time.Duration(a.int("heartbeat_s")) * time.Second,
 		})
 		return keep(a, "client", client, err)

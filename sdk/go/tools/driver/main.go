@@ -18,6 +18,7 @@ import (
 	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/firemq"
+	"tanda.invalid/tanda/manage"
 )
 
 type command func(context.Context, object) (object, error)
@@ -79,7 +80,7 @@ func run(ctx context.Context, a object) (object, error) {
 		}
 		return delivery, err
 	default:
-		for _, commands := range []map[string]command{fireCommands, filaCommands, workerCommands} {
+		for _, commands := range []map[string]command{fireCommands, filaCommands, workerCommands, manageCommands} {
 			if run := commands[op]; run != nil {
 				return run(ctx, a)
 			}
@@ -125,7 +126,10 @@ func outcome(result object, err error) object {
 	}
 	var filaErr *fila.Error
 	var fireErr *firemq.Error
+	var httpErr *manage.Error
 	switch {
+	case errors.As(err, &httpErr):
+		failure["kind"], failure["code"], failure["status"] = "http", httpErr.Code, httpErr.Status
 	case errors.As(err, &filaErr):
 		failure["kind"], failure["code"], failure["metadata"] = "server", filaErr.Code, filaErr.Metadata
 	case errors.As(err, &fireErr):

@@ -4,19 +4,28 @@ import (
 	"context"
 	"errors"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"tanda.invalid/tanda/fila"
 )
 
+var causes = map[string]error{"timeout": fila.ErrTimeout, "lease_lost": fila.ErrLeaseLost, "shutdown": fila.ErrShutdown}
+
 var workerCommands = map[string]command{
 	"worker.start": func(ctx context.Context, a object) (object, error) {
-		opts := &fila.WorkOptions{Concurrency: a.int("concurrency")}
-		w, err := filaClient(a).Consumer().StartWorker(ctx, a.string("queue"), opts, handler(ctx, a["worker"]))
+		opts := &fila.WorkOptions{
+			Concurrency: a.int("concurrency"), Timeout: a.ms("timeout_ms"), RenewInterval: a.ms("renew_interval_ms"),
+		}
+		w, err := filaClient(a).Consumer().StartWorker(ctx, a.string("queue"), opts, handler(ctx, a))
 		return keep(a, "worker", w, err)
 	},
 	"worker.finish": func(_ context.Context, a object) (object, error) {
 		var err error
 		if a["error"] != nil {
 			err = errors.New(a.string("error"))
+		}
+		if a.bool("permanent") {
+			err = fila.Permanent(err)
 		}
 		lookup[chan error](a, "job") <- err
 		return nil, nil
@@ -28,19 +37,34 @@ var workerCommands = map[string]command{
 	},
 }
 
-func handler(process context.Context, worker any) fila.Handler {
+func handler(process context.Context, a object) fila.Handler {
 	return func(ctx context.Context, d *fila.Delivery) error {
+		var value any
+		if a.bool("json") {
+			if err := d.JSON(&value); err != nil {
+				return err
+			}
+		}
 		finished := make(chan error, 1)
 		job := number(finished)
-		emit(object{"event": "job", "worker": worker, "job": job, "message": filaDelivery(d)})
-		select {
-		case err := <-finished:
-			return err
-		case <-ctx.Done():
-			emit(object{"event": "cancelled", "worker": worker, "job": job})
-			return nil
-		case <-process.Done():
-			return process.Err()
+		emit(object{
+			"event": "job", "worker": a["worker"], "job": job, "message": filaDelivery(d), "json": value,
+			"span_id": trace.SpanContextFromContext(ctx).SpanID(),
+		})
+		for cancelled := ctx.Done(); cancelled != nil || a.bool("ignore_cancel"); cancelled = nil {
+			select {
+			case err := <-finished:
+				return err
+			case <-cancelled:
+				for name, cause := range causes {
+					if errors.Is(context.Cause(ctx), cause) {
+						emit(object{"event": "cancelled", "worker": a["worker"], "job": job, "cause": name})
+					}
+				}
+			case <-process.Done():
+				return process.Err()
+			}
 		}
+		return nil
 	}
 }

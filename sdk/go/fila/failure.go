@@ -1,0 +1,58 @@
+package fila
+
+import (
+	"errors"
+	"time"
+
+	"tanda.invalid/tanda/internal/link"
+)
+
+// The causes with which a worker cancels a handler's context. Test the result of [context.Cause]
+// with [errors.Is].
+var (
+	// ErrTimeout means that the handler has outlasted [WorkOptions.Timeout].
+	ErrTimeout = errors.New("the handler exceeded its time limit")
+	// ErrLeaseLost means that another consumer may have the message, or that it was cancelled.
+	ErrLeaseLost = errors.New("the lease has ended")
+	// ErrShutdown means that the handler has outlasted the shutdown timeout.
+	ErrShutdown = link.ErrShutdown
+)
+
+// ErrPermanent, as part of a handler's error, dead-letters the message without a retry. It takes
+// precedence over [RetryAfter].
+var ErrPermanent = errors.New("permanent failure")
+
+// Permanent wraps err so that it matches [ErrPermanent] and keeps its text. Permanent(nil) is nil.
+func Permanent(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &permanentError{link.ErrorText(err), err}
+}
+
+type permanentError struct {
+	text string
+	err  error
+}
+
+func (e *permanentError) Error() string        { return e.text }
+func (e *permanentError) Unwrap() error        { return e.err }
+func (e *permanentError) Is(target error) bool { return target == ErrPermanent }
+
+// RetryAfter wraps a handler's error, so that the next attempt comes after delay instead of the
+// queue's backoff.
+func RetryAfter(delay time.Duration, err error) error { return &retryError{delay, err} }
+
+type retryError struct {
+	delay time.Duration
+	err   error
+}
+
+func (e *retryError) Error() string {
+	if e.err == nil {
+		return "retry after " + e.delay.String()
+	}
+	return e.err.Error()
+}
+
+func (e *retryError) Unwrap() error { return e.err }

@@ -1,0 +1,208 @@
+// Package manage creates queues and controls their jobs through the broker's HTTP API.
+//
+// A refusal is an [*Error]. The other errors wrap those of package [tanda.invalid/tanda], or of the
+// context.
+package manage
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/link"
+)
+
+// Options configures a client. Set either APIKey, or Username and Password.
+type Options struct {
+	APIKey   fila.Secret
+	Username string
+	Password fila.Secret
+	// VHost defaults to the virtual host that a Fila client with the same API key uses.
+	VHost string
+	// TLS has the certificates for an https URL.
+	TLS *tls.Config
+	// Timeout limits each request. The default is 30 s.
+	Timeout time.Duration
+}
+
+// Client is safe for concurrent use. It keeps no connection open, and repeats no request.
+type Client struct {
+	api   *endpoint
+	vhost string
+}
+
+// New creates a client for an HTTP listener, such as "http://127.0.0.1:15672". opts may be nil.
+func New(baseURL string, opts *Options) (*Client, error) {
+	opts = cmp.Or(opts, &Options{})
+	api, err := newEndpoint(baseURL, opts)
+	if err != nil {
+		return nil, err
+	}
+	return &Client{api, opts.VHost}, nil
+}
+
+// EnsureQueue creates a queue unless it exists. If the queue has other values for these settings,
+// EnsureQueue changes nothing and fails with [SettingsDiffer]. The settings priority-header and
+// ttl-header default to [fila.PriorityHeader] and [fila.TTLHeader].
+func (c *Client) EnsureQueue(ctx context.Context, queue string, settings Settings) (created bool, err error) {
+	return c.ensure(ctx, queue, settings, false)
+}
+
+// ApplyQueue is EnsureQueue, but updates the settings that differ.
+func (c *Client) ApplyQueue(ctx context.Context, queue string, settings Settings) (created bool, err error) {
+	return c.ensure(ctx, queue, settings, true)
+}
+
+// Pause stops a queue's deliveries for d, or until Resume if d is 0.
+func (c *Client) Pause(ctx context.Context, queue string, d time.Duration) error {
+	return c.control(ctx, queue, "pause", pause{nil, link.Milliseconds(d)})
+}
+
+// PauseKey is Pause for one fairness key. Messages without one have the key "".
+func (c *Client) PauseKey(ctx context.Context, queue, fairnessKey string, d time.Duration) error {
+	return c.control(ctx, queue, "pause", pause{&fairnessKey, link.Milliseconds(d)})
+}
+
+// Resume ends a queue's pause, but not those of its fairness keys.
+func (c *Client) Resume(ctx context.Context, queue string) error {
+	return c.control(ctx, queue, "resume", pause{})
+}
+
+// ResumeKey ends the pause of one fairness key.
+func (c *Client) ResumeKey(ctx context.Context, queue, fairnessKey string) error {
+	return c.control(ctx, queue, "resume", pause{FairnessKey: &fairnessKey})
+}
+
+type pause struct {
+	FairnessKey *string `json:"fairness_key,omitempty"`
+	DurationMS  int64   `json:"duration_ms,omitempty"`
+}
+
+// KeyLimits has the overrides of one fairness key. 0 keeps a value, and [None] removes it.
+type KeyLimits struct {
+	// Limit is the most messages of the key that consumers may hold at once.
+	Limit, Weight int
+}
+
+// None removes a value of [KeyLimits].
+const None = -1
+
+// LimitKey gives one fairness key its own concurrency limit or weight.
+func (c *Client) LimitKey(ctx context.Context, queue, fairnessKey string, limits KeyLimits) error {
+	body := map[string]any{"fairness_key": fairnessKey}
+	for name, value := range map[string]int{"limit": limits.Limit, "weight": limits.Weight} {
+		if value == None {
+			body[name] = nil
+		} else if value != 0 {
+			body[name] = value
+		}
+	}
+	return c.control(ctx, queue, "limit", body)
+}
+
+// Show returns a message of the queue or its dead-letter queue, with its failed attempts.
+func (c *Client) Show(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
+	return c.message(ctx, c.lookup(http.MethodGet, queue, s))
+}
+
+// Cancel removes a message without dead-lettering it. It fails with [MessageLeased] while a consumer
+// holds the message.
+func (c *Client) Cancel(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
+	return c.message(ctx, c.lookup(http.MethodDelete, queue, s))
+}
+
+// ForceCancel is Cancel, but also ends a lease. The worker cancels the handler at its next renewal.
+func (c *Client) ForceCancel(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
+	r := c.lookup(http.MethodDelete, queue, s)
+	r.query.Set("force", "true")
+	return c.message(ctx, r)
+}
+
+// Release ends a message's delay or backoff.
+func (c *Client) Release(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
+	r := c.lookup(http.MethodPost, queue, s)
+	r.path = append(r.path, "release")
+	return c.message(ctx, r)
+}
+
+// Remove removes the matching messages, except leased ones, and waits for the result. The broker
+// continues the removal if ctx ends or the connection fails. opts may be nil.
+func (c *Client) Remove(ctx context.Context, queue string, filter Filter, opts *RemoveOptions) (Removal, error) {
+	var job removalJob
+	start := request{method: http.MethodPost, path: c.path(queue, "removals"), body: removalRequest{opts, filter}}
+	if err := c.api.call(ctx, start, &job); err != nil {
+		return Removal{}, err
+	}
+	for delay := 20 * time.Millisecond; job.State == "running"; delay = min(2*delay, time.Second) {
+		err := link.Sleep(ctx, delay)
+		if err == nil {
+			err = c.api.call(ctx, request{method: http.MethodGet, path: c.path(queue, "removals", job.ID)}, &job)
+		}
+		if err != nil {
+			return job.Removal, link.Unknown(err)
+		}
+	}
+	return job.Removal, job.err()
+}
+
+func (c *Client) ensure(ctx context.Context, queue string, named Settings, update bool) (created bool, err error) {
+	wanted, err := named.complete()
+	if err != nil {
+		return false, err
+	}
+	var current struct{ Settings map[string]setting }
+	call := func(method string, body any) error {
+		return c.api.call(ctx, request{method: method, path: c.path(queue, "settings"), body: body}, &current)
+	}
+	if err := call(http.MethodPost, wanted); !errors.Is(err, Code("queue_exists")) {
+		return err == nil, err
+	}
+	if err := call(http.MethodGet, nil); err != nil {
+		return false, err
+	}
+	switch changes, conflicts := wanted.compare(current.Settings, named); {
+	case len(conflicts) > 0 && !update:
+		return false, &Error{http.StatusConflict, SettingsDiffer, fmt.Sprintf(
+			"the queue %q has other settings: %s; call ApplyQueue to update them", queue, strings.Join(conflicts, "; "))}
+	case len(changes) > 0:
+		return false, call(http.MethodPatch, changes)
+	}
+	return false, nil
+}
+
+func (c *Client) control(ctx context.Context, queue, action string, body any) error {
+	scope := struct{ VHost string }{c.vhost}
+	if c.vhost == "" { // These routes have no form for the caller's default virtual host.
+		if err := c.api.call(ctx, request{method: http.MethodGet, path: c.path(queue, "controls")}, &scope); err != nil {
+			return err
+		}
+	}
+	path := []string{"api", "queues", scope.VHost, queue, action}
+	return c.api.call(ctx, request{method: http.MethodPut, path: path, body: body}, nil)
+}
+
+func (c *Client) lookup(method, queue string, s Selector) request {
+	return request{method: method, path: c.path(queue, "messages", s.value), query: url.Values{"by": {s.by}}}
+}
+
+func (c *Client) message(ctx context.Context, r request) (MessageInfo, error) {
+	var response messageResponse
+	if err := c.api.call(ctx, r, &response); err != nil {
+		return MessageInfo{}, err
+	}
+	return response.info()
+}
+
+func (c *Client) path(queue string, rest ...string) []string {
+	if c.vhost == "" {
+		return append([]string{"api", "tanda", "queues", queue}, rest...)
+	}
+	return append([]string{"api", "tanda", "vhosts", c.vhost, "queues", queue}, rest...)
+}

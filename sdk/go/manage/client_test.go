@@ -1,0 +1,93 @@
+package manage
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/testenv"
+)
+
+// serve answers requests in turn, each with "STATUS BODY". It cuts the connections of later ones.
+func serve(t *testing.T, answers ...string) (*Client, <-chan string) {
+	testenv.CheckGoroutines(t)
+	requests := make(chan string, 10)
+	addr := testenv.Listen(t, func(c net.Conn) {
+		r, err := http.ReadRequest(bufio.NewReader(c))
+		if err != nil {
+			return
+		}
+		body, _ := io.ReadAll(r.Body)
+		if requests <- fmt.Sprintf("%s %s %s", r.Method, r.RequestURI, body); len(requests) <= len(answers) {
+			status, text, _ := strings.Cut(answers[len(requests)-1], " ")
+			fmt.Fprintf(c, "HTTP/1.1 %s X\r\nLocation: /\r\n\r\n%s", status, text)
+		}
+	})
+	client, err := New("http://"+addr+"/mq/", &Options{VHost: "/", APIKey: "hunter2"})
+	if err != nil || strings.Contains(fmt.Sprintf("%+v", client), "hunter2") {
+		t.Fatal(client, err)
+	}
+	return client, requests
+}
+
+func TestDurationsAreSentAsMilliseconds(t *testing.T) {
+	client, requests := serve(t, "201 {}", "204")
+	settings := Settings{"expires": time.Hour, "throttles": []Settings{{"window_ms": time.Second}}, "ttl-header": nil}
+	_, err := client.EnsureQueue(t.Context(), "q", settings)
+	if err := errors.Join(err, client.PauseKey(t.Context(), "q", "", time.Nanosecond)); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		`{"expires":3600000,"priority-header":"tanda-priority","throttles":[{"window_ms":1000}],"ttl-header":null}`,
+		`PUT /mq/api/queues/%2F/q/pause {"fairness_key":"","duration_ms":1}`,
+	} {
+		if got := <-requests; !strings.HasSuffix(got, want) {
+			t.Errorf("sent %s, want %s", got, want)
+		}
+	}
+}
+
+func TestShowDecodesPayloadsAndTimes(t *testing.T) {
+	for encoding, payload := range map[string]string{"base64": "\xff", "string": "/w=="} {
+		client, _ := serve(t, `200 {"id":"i","queue":"q","history":{"since_ms":1,"events":[{"at_ms":2,"event":"nacked"}]},
+			"message":{"payload":"/w==","payload_encoding":"`+encoding+`","enqueued_at_ms":3,"due_at_ms":null}}`)
+		want := MessageInfo{
+			"i", "q", &Message{Payload: []byte(payload), EnqueuedAt: time.UnixMilli(3)},
+			History{Since: time.UnixMilli(1), Events: []Event{{At: time.UnixMilli(2), Kind: "nacked"}}},
+		}
+		if got, err := client.Show(t.Context(), "q", ByID("i")); !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v with %+v, error %v", got, got.Message, err)
+		}
+	}
+}
+
+func TestFailuresMatchTheirErrors(t *testing.T) {
+	const running = `201 {"id":"1","state":"running"}`
+	for i, test := range []struct {
+		want    error
+		answers []string
+	}{
+		{QueueNotFound, []string{`404 {"error":{"code":"queue_not_found"}}`}},
+		{Code("bad_request"), []string{`400 {"error":"bad_request","reason":"no"}`}},
+		{Code(""), []string{"200 <html>"}},
+		{Code(""), []string{"307"}},
+		{tanda.ErrDisconnected, []string{"200 " + strings.Repeat(" ", maxResponse+1)}},
+		{tanda.ErrOutcomeUnknown, nil},
+		{tanda.ErrOutcomeUnknown, []string{running}},
+		{tanda.ErrOutcomeUnknown, []string{`503 {"error":{"code":"outcome_unknown"}}`}},
+		{RemovalFailed, []string{running, `200 {"state":"failed"}`}},
+	} {
+		client, _ := serve(t, test.answers...)
+		if _, err := client.Remove(t.Context(), "q", Filter{State: "ready"}, nil); !errors.Is(err, test.want) {
+			t.Errorf("case %d: got %v, want %q", i, err, test.want)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package manage
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+
+	"tanda.invalid/tanda/internal/link"
+)
+
+const maxResponse = 16 << 20
+
+// endpoint exchanges JSON with one HTTP listener.
+type endpoint struct {
+	base    string
+	header  http.Header
+	timeout time.Duration
+	// Unlike an [http.Client], a transport follows no redirect.
+	transport *http.Transport
+}
+
+type request struct {
+	method string
+	path   []string // Not yet escaped.
+	query  url.Values
+	body   any
+}
+
+func newEndpoint(base string, opts *Options) (*endpoint, error) {
+	header := http.Header{"Content-Type": {"application/json"}}
+	switch u, err := url.Parse(base); {
+	case err != nil, u.Host == "", u.Scheme != "http" && u.Scheme != "https", strings.ContainsAny(base, "@?#"):
+		// The error omits the URL, which may contain a password.
+		return nil, invalid("expected a URL of the form http(s)://host:port, without a user or a query")
+	case opts.TLS != nil && u.Scheme != "https":
+		return nil, invalid("TLS has no effect on an http URL; use https")
+	case opts.Timeout < 0:
+		return nil, invalid("Timeout is %v, but must not be negative", opts.Timeout)
+	case opts.APIKey != "" && opts.Username != "", opts.Password != "" && opts.Username == "":
+		return nil, invalid("the credentials are ambiguous; set APIKey, or Username and Password")
+	case strings.ContainsFunc(string(opts.APIKey), unicode.IsControl):
+		return nil, invalid("APIKey has a control character; remove any line break")
+	case opts.APIKey != "":
+		header.Set("Authorization", "Bearer "+string(opts.APIKey))
+	case opts.Username != "":
+		login := opts.Username + ":" + string(opts.Password)
+		header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login)))
+	}
+	timeout := link.Default(opts.Timeout, 30*time.Second)
+	// With a connection per request, the client needs no Close, and net/http repeats nothing.
+	transport := &http.Transport{TLSClientConfig: opts.TLS, TLSHandshakeTimeout: timeout, DisableKeepAlives: true}
+	return &endpoint{strings.TrimSuffix(base, "/"), header, timeout, transport}, nil
+}
+
+// call decodes the response into result. A nil result expects a response without content.
+func (e *endpoint) call(ctx context.Context, r request, result any) error {
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	attempt, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, trace), e.timeout)
+	defer cancel()
+	encoded, err := e.encode(attempt, r)
+	if err != nil {
+		return link.Invalid(err)
+	}
+	status, body, err := e.exchange(encoded)
+	if err != nil {
+		if err = link.Disconnected(fmt.Errorf("%s: %w", e.base, err)); ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		if connected.Load() && r.method != http.MethodGet {
+			return link.Unknown(err)
+		}
+		return err
+	}
+	if status == http.StatusNoContent && result == nil || status < 300 && json.Unmarshal(body, result) == nil {
+		return nil
+	}
+	return decodeError(status, body)
+}
+
+func (e *endpoint) encode(ctx context.Context, r request) (encoded *http.Request, err error) {
+	target := e.base
+	for _, segment := range r.path {
+		// Proxies resolve these segments, so that the path would name another object.
+		if segment == "" || segment == "." || segment == ".." {
+			return nil, fmt.Errorf("a name or ID is %q, which a URL cannot contain", segment)
+		}
+		target += "/" + strings.ReplaceAll(url.QueryEscape(segment), "+", "%20")
+	}
+	var body []byte
+	if r.body != nil {
+		if body, err = json.Marshal(r.body); err != nil {
+			return nil, err
+		}
+	}
+	if encoded, err = http.NewRequestWithContext(ctx, r.method, target, bytes.NewReader(body)); err == nil {
+		encoded.Header, encoded.URL.RawQuery = e.header, r.query.Encode()
+	}
+	return encoded, err
+}
+
+func (e *endpoint) exchange(r *http.Request) (status int, body []byte, err error) {
+	response, err := e.transport.RoundTrip(r)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer response.Body.Close()
+	if body, err = io.ReadAll(io.LimitReader(response.Body, maxResponse+1)); len(body) > maxResponse {
+		err = fmt.Errorf("the response exceeds %d bytes; check the URL", maxResponse)
+	}
+	return response.StatusCode, body, err
+}

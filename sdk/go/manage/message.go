@@ -1,0 +1,116 @@
+package manage
+
+import (
+	"encoding/base64"
+	"time"
+)
+
+// Selector identifies a message of a queue.
+type Selector struct{ by, value string }
+
+// ByID selects a message by the broker's ID, such as receipt.ID.String().
+func ByID(id string) Selector { return Selector{"id", id} }
+
+// ByIdempotencyKey selects a message by the key with which it was sent.
+func ByIdempotencyKey(key string) Selector { return Selector{"idempotency_key", key} }
+
+// ByMessageID selects a message by the property of AMQP and FireMQ.
+func ByMessageID(id string) Selector { return Selector{"message_id", id} }
+
+// MessageInfo is a message and its history.
+type MessageInfo struct {
+	ID string
+	// Queue is where the message is, which may be the dead-letter queue.
+	Queue string
+	// Message is nil if only the history remains, as after a cancellation.
+	Message *Message
+	History History
+}
+
+// Message is a message in a queue.
+type Message struct {
+	// State is a name such as "ready", "delayed" or "leased".
+	State string
+	// Only [Client.Show] returns the Payload. Truncated means that these are only its first 4 KiB.
+	Payload     []byte
+	Truncated   bool
+	Headers     map[string]any
+	FairnessKey string `json:"fairness_key"`
+	Priority    uint8
+	// Attempts counts the failed deliveries.
+	Attempts uint32
+	// DueAt is zero unless the message is delayed.
+	EnqueuedAt, DueAt time.Time
+	DeadLetter        *DeadLetter `json:"dead_letter"`
+}
+
+// DeadLetter says why a message was last dead-lettered, and from which queue.
+type DeadLetter struct{ Reason, Error, Queue string }
+
+// History has a message's events, oldest first.
+type History struct {
+	// Events before Since may be missing. It is zero if the queue keeps no history.
+	Since time.Time
+	// Omitted counts the events that later ones have replaced.
+	Omitted uint32
+	Events  []Event
+}
+
+// Event is something that happened to a message. Fields that do not apply are empty.
+type Event struct {
+	At time.Time
+	// Kind is a name such as "nacked" or "dead_lettered".
+	Kind    string `json:"event"`
+	Attempt uint32
+	// Consumer is the consumer's tag, which for Fila is the client's name.
+	Consumer, Connection string
+	// Error is the consumer's, and Reason says why the message was dead-lettered or dropped.
+	Error, Reason string
+}
+
+// messageResponse adds the fields whose JSON form differs from that of [MessageInfo].
+type messageResponse struct {
+	ID, Queue string
+	Message   *struct {
+		Message
+		Payload    string
+		Encoding   string    `json:"payload_encoding"`
+		EnqueuedAt timestamp `json:"enqueued_at_ms"`
+		DueAt      timestamp `json:"due_at_ms"`
+	}
+	History struct {
+		Since   timestamp `json:"since_ms"`
+		Omitted uint32
+		Events  []struct {
+			Event
+			At timestamp `json:"at_ms"`
+		}
+	}
+}
+
+func (r *messageResponse) info() (info MessageInfo, err error) {
+	info.ID, info.Queue = r.ID, r.Queue
+	info.History = History{Since: r.History.Since.time(), Omitted: r.History.Omitted}
+	for _, e := range r.History.Events {
+		e.Event.At = e.At.time()
+		info.History.Events = append(info.History.Events, e.Event)
+	}
+	if m := r.Message; m != nil {
+		info.Message = &m.Message
+		info.Message.EnqueuedAt, info.Message.DueAt = m.EnqueuedAt.time(), m.DueAt.time()
+		if info.Message.Payload = []byte(m.Payload); m.Encoding == "base64" {
+			info.Message.Payload, err = base64.StdEncoding.DecodeString(m.Payload)
+		}
+	}
+	return info, err
+}
+
+// timestamp is in Unix milliseconds, or 0 if absent.
+type timestamp int64
+
+func (t timestamp) time() time.Time {
+	if t == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(t))
+}

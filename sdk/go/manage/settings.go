@@ -1,0 +1,89 @@
+package manage
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/link"
+)
+
+// Settings has any settings of a queue, by the broker's names:
+//
+//	manage.Settings{"max-attempts": 5, "fairness": "time", "message-ttl": time.Hour}
+//
+// A duration is a [time.Duration] or a number of milliseconds, and nil selects the default. The
+// broker validates names and values.
+type Settings map[string]any
+
+// setting is the broker's report of one setting.
+type setting struct {
+	Value      any
+	Source     string
+	QueueValue any `json:"queue_value"` // The queue's own value, if a policy overrides it.
+}
+
+// complete adds the default headers, and gives the values the types of decoded JSON.
+func (s Settings) complete() (Settings, error) {
+	all := Settings{"priority-header": fila.PriorityHeader, "ttl-header": fila.TTLHeader}
+	text, err := json.Marshal(withMilliseconds(s))
+	if err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	return all, link.Invalid(err)
+}
+
+// withMilliseconds converts the durations in maps and slices, which JSON would have in nanoseconds.
+func withMilliseconds(value any) any {
+	switch value := value.(type) {
+	case time.Duration:
+		return link.Milliseconds(value)
+	case json.Marshaler:
+		return value
+	}
+	switch v := reflect.ValueOf(value); {
+	case v.Kind() == reflect.Pointer && !v.IsNil():
+		return withMilliseconds(v.Elem().Interface())
+	case v.Kind() == reflect.Map:
+		fields := map[string]any{}
+		for name, field := range v.Seq2() {
+			fields[fmt.Sprint(name)] = withMilliseconds(field.Interface())
+		}
+		return fields
+	case v.Kind() == reflect.Slice && !v.IsNil():
+		items := make([]any, v.Len())
+		for i := range items {
+			items[i] = withMilliseconds(v.Index(i).Interface())
+		}
+		return items
+	}
+	return value
+}
+
+// compare returns the changes that a queue needs to have the completed settings s, and describes
+// those that would replace a value. named has the settings that the application gave.
+func (s Settings) compare(current map[string]setting, named Settings) (changes Settings, conflicts []string) {
+	changes = Settings{}
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		want, have := s[name], current[name]
+		if have.QueueValue == nil && have.Source == "queue" {
+			have.QueueValue = have.Value
+		}
+		if reflect.DeepEqual(want, have.Value) || reflect.DeepEqual(want, have.QueueValue) {
+			continue
+		}
+		changes[name] = want
+		if name == "on-enqueue" || name == "on-failure" { // A script may be long, or contain a secret.
+			conflicts = append(conflicts, name+" differs")
+		} else if _, isNamed := named[name]; isNamed || have.Value != nil {
+			haveText, _ := json.Marshal(have.Value)
+			wantText, _ := json.Marshal(want)
+			conflicts = append(conflicts, fmt.Sprintf("%s is %s, not %s", name, haveText, wantText))
+		}
+	}
+	return changes, conflicts
+}
