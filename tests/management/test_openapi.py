@@ -89,18 +89,24 @@ class Operations(unittest.TestCase):
             "component": "operator_policy",
             "properties_key": "~",
         }
-        # Keys and redrives are in the default virtual host.
+        # Keys, jobs and the shown message are in the default virtual host.
         created = call("post", "/api/tanda/keys", {"name": "k", "is_superadmin": True}).json()
         key, cls.values["key-limits"] = created["key"], created["key_id"]
         command = ["amaquet", "--amaquet", os.environ["AMAQUET"], "value.set", NAME, "x"]
         subprocess.run([os.environ["TANDA"], *command], env={"TANDA_API_KEY": key}, check=True)
         job = call("post", f"/api/tanda/queues/{SEGMENT}/redrives", {"dry_run": True})
         cls.values["redrives"] = job.json()["id"]
+        removal = {"filter": {"contains": "x"}, "dry_run": True}
+        job = call("post", f"/api/tanda/queues/{SEGMENT}/removals", removal)
+        cls.values["removals"] = job.json()["id"]
+        call("post", "/api/exchanges/%2F/amq.default/publish", {**message, "properties": {}})
+        [peeked] = call("get", f"/api/tanda/queues/{SEGMENT}/messages").json()["messages"]
+        cls.values["messages"] = peeked["id"]
 
     def existing(self, path):
         """The path of an object that exists."""
         values = dict(self.values)
-        if "/store" in path or "/redrives" in path:
+        if any(part in path for part in ["/store", "/redrives", "/removals", "/messages/"]):
             values["vhost"] = "/"
         return fill(path, lambda before, name: values.get(before, values.get(name, NAME)))
 

@@ -61,6 +61,7 @@ pub mod quota;
 pub mod rabbit_queue;
 pub mod rates;
 pub mod redrive;
+pub mod removal;
 pub mod routing;
 pub mod session;
 pub mod settings;

@@ -1,4 +1,4 @@
-//! Messages as the API shows them: peeking, and RabbitMQ's `get`.
+//! Messages as the API shows them: peeking, histories, and RabbitMQ's `get`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -74,6 +74,47 @@ pub struct DeadLetter {
     pub error: Option<String>,
     /// The queue that the message came from.
     pub queue: String,
+}
+
+/// The response of the routes at `.../queues/{name}/messages/{id}`, after any change.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct MessageDetails {
+    pub id: String,
+    /// The requested queue, or its dead-letter queue if the message is there.
+    pub queue: String,
+    /// Null if the message has left the queue.
+    pub message: Option<Message>,
+    pub history: MessageHistory,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct MessageHistory {
+    /// Events before this Unix time may be missing; null if the queue keeps no history.
+    pub since_ms: Option<u64>,
+    /// Events that made room for later ones of this message.
+    pub omitted: u32,
+    /// Oldest first.
+    pub events: Vec<MessageEvent>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct MessageEvent {
+    pub at_ms: u64,
+    /// A stable code, such as `nacked`.
+    pub event: String,
+    /// The message's deliveries until then.
+    pub attempt: u32,
+    /// The tag of the consumer that held the message.
+    pub consumer: Option<String>,
+    /// The name of its connection, while that is open and the caller may see it.
+    pub connection: Option<String>,
+    /// The start of the consumer's error.
+    pub error: Option<String>,
+    /// The dead-letter reason of `dead_lettered` and `dropped`.
+    pub reason: Option<String>,
 }
 
 /// Selects messages; a message must match every field that is given.

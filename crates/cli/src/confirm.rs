@@ -13,6 +13,11 @@ pub(crate) struct ConfirmArgs {
 }
 
 impl ConfirmArgs {
+    /// Whether [`Self::ask`] shows its question.
+    pub(crate) fn is_interactive(self) -> bool {
+        !self.yes && io::stdin().is_terminal()
+    }
+
     /// Asks `question` unless `--yes` was given. `action` completes "will not ...".
     ///
     /// # Errors

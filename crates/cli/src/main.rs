@@ -23,11 +23,13 @@ mod exchange;
 mod failure;
 mod health;
 mod http_client;
+mod jobs;
 mod key;
 mod key_parts;
 mod listing;
 mod login;
 mod man_pages;
+mod message;
 mod note;
 mod output;
 mod password;
@@ -94,6 +96,9 @@ enum Command {
     /// Manage queues and their settings, and look at their messages.
     #[command(subcommand)]
     Queue(queue::QueueCommand),
+    /// Show one message with its history, cancel it, or end its delay.
+    #[command(subcommand)]
+    Message(message::MessageCommand),
     /// Send messages from arguments, files or lines of standard input.
     Send(Box<send::SendArgs>),
     /// Receive messages: peek at them, acknowledge them, or run a command for each.
@@ -205,6 +210,7 @@ fn main() -> ExitCode {
             return repair::run(&command, cli.target.json);
         }
         Command::Queue(command) => block_on(queue::run(command, cli.target)),
+        Command::Message(command) => block_on(message::run(command, cli.target)),
         Command::Send(args) => block_on(send::run(*args, cli.target)),
         Command::Consume(args) => block_on(consume::run(*args, cli.target)),
         Command::Exchange(command) => block_on(exchange::run(command, cli.target)),

@@ -8,8 +8,9 @@ use std::{
 use clap::Args;
 use serde_json::{Value, json};
 use tanda_api::{
+    controls::ControlSummary,
     queue::{self, Details, List, Summary},
-    rabbit_queue::{DOWN, Queue},
+    rabbit_queue::{DOWN, PAUSED, Queue},
 };
 use tanda_text::parse_duration;
 use tokio::time::sleep;
@@ -20,14 +21,15 @@ use crate::{
     http_client::{HttpClient, decode, queue_path},
     output::Output,
     signals::StopSignals,
-    table::{Table, grouped},
+    table::{Table, counted, grouped},
     target::TargetArgs,
     timestamps,
 };
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-CHANGE is the change in waiting messages per second. SIGINT or SIGTERM stops the command.
+CHANGE is the change in waiting messages per second. PAUSED appears while a queue or a fairness
+key is paused. SIGINT or SIGTERM stops the command.
 If standard output is not a terminal, the tables are printed one after another.")]
 pub(crate) struct TopArgs {
     /// Refresh interval
@@ -99,16 +101,21 @@ async fn read_queues(api: &HttpClient, vhost: Option<&str>) -> Result<List, Fail
     }
     let listed = api.read(&list_path("queues", vhost)).await?;
     let mut queues = Vec::new();
-    let mut add = |name, counts: Option<queue::Counts>| {
+    let mut add = |name, counts: Option<queue::Counts>, controls| {
         let unavailable = counts.is_none();
         queues.push(Summary {
-            controls: None,
+            controls: Some(controls),
             name,
             counts,
             unavailable,
         });
     };
     for queue in decode::<Vec<Queue>>(&listed)? {
+        let controls = ControlSummary {
+            paused: queue.state == PAUSED,
+            paused_fairness_keys: queue.paused_fairness_keys,
+            messages_held: queue.messages_held,
+        };
         let name = queue.name;
         let (ready, leased) = (queue.messages_ready, queue.messages_unacknowledged);
         if queue.messages == ready + leased {
@@ -119,14 +126,14 @@ async fn read_queues(api: &HttpClient, vhost: Option<&str>) -> Result<List, Fail
                 active_consumers: queue.consumers,
                 ..queue::Counts::default()
             };
-            add(name, (queue.state != DOWN).then_some(counts));
+            add(name, (queue.state != DOWN).then_some(counts), controls);
             continue;
         }
         // The list does not break down the remaining messages by state.
         match api.read(&queue_path(vhost, &name)).await {
             Ok(details) => {
                 let Details { name, counts, .. } = decode(&details)?;
-                add(name, Some(counts));
+                add(name, Some(counts), controls);
             }
             Err(Failure::NotFound(_)) => {}
             Err(failure) => return Err(failure),
@@ -153,10 +160,12 @@ struct QueueSample {
     behind: u64,
     parked: u64,
     consumers: u64,
+    is_paused: bool,
+    paused_keys: u64,
 }
 
 impl QueueSample {
-    fn of(counts: &queue::Counts) -> Self {
+    fn of(counts: &queue::Counts, controls: ControlSummary) -> Self {
         Self {
             waiting: counts.depth,
             leased: counts.in_flight,
@@ -166,6 +175,16 @@ impl QueueSample {
             behind: counts.behind,
             parked: counts.unclassified + counts.stopped,
             consumers: counts.active_consumers.into(),
+            is_paused: controls.paused,
+            paused_keys: controls.paused_fairness_keys,
+        }
+    }
+
+    fn pause(self) -> Option<String> {
+        match (self.is_paused, self.paused_keys) {
+            (true, _) => Some("queue".to_owned()),
+            (false, 0) => None,
+            (false, keys) => Some(counted(keys, "key")),
         }
     }
 
@@ -199,9 +218,13 @@ const HEADINGS: [&str; 9] = [
 impl Sample {
     fn new(response: &List, at: Instant) -> Self {
         let entry = |queue: &Summary| {
+            let controls = queue.controls.unwrap_or_default();
             (
                 queue.name.clone(),
-                queue.counts.as_ref().map(QueueSample::of),
+                queue
+                    .counts
+                    .as_ref()
+                    .map(|it| QueueSample::of(it, controls)),
             )
         };
         let queues = response.queues.iter().map(entry);
@@ -229,8 +252,16 @@ impl Sample {
         queues.sort_by_key(|(_, counts)| {
             std::cmp::Reverse(counts.map_or(u64::MAX, |it| it.waiting + it.leased))
         });
-        let mut table = Table::new(&["QUEUE"], &HEADINGS);
-        for (name, counts) in queues.into_iter().take(rows) {
+        queues.truncate(rows);
+        let mut headings = HEADINGS.to_vec();
+        if queues
+            .iter()
+            .any(|it| it.1.and_then(QueueSample::pause).is_some())
+        {
+            headings.push("PAUSED");
+        }
+        let mut table = Table::new(&["QUEUE"], &headings);
+        for (name, counts) in queues {
             let Some(counts) = counts else {
                 table.unavailable_row([name.clone()]);
                 continue;
@@ -239,6 +270,7 @@ impl Sample {
             let mut row = vec![name.clone()];
             row.extend(counts.columns().map(grouped));
             row.push(change.map_or_else(String::new, signed));
+            row.extend(counts.pause());
             table.row(row);
         }
         table
@@ -259,6 +291,8 @@ impl Sample {
                 "parked": counts.parked,
                 "in_flight": counts.leased,
                 "active_consumers": counts.consumers,
+                "paused": counts.is_paused,
+                "paused_fairness_keys": counts.paused_keys,
                 "change_per_second": self.change(name, last),
             })
         };

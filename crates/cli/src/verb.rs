@@ -112,13 +112,15 @@ mod tests {
     use crate::{Cli, command_line::definition};
 
     /// The standard verbs that do not apply to a noun.
-    const EXEMPT: [(&str, &str); 9] = [
+    const EXEMPT: [(&str, &str); 10] = [
         // The properties are fixed.
         ("exchange", "update"),
         // Clients create these. A consumer has no unique name.
         ("connection", "create update"),
         ("consumer", "create show update delete"),
         ("throttle", "create update delete"),
+        // `send`, `queue peek` and `message cancel` do that.
+        ("message", "create list update delete"),
         // These exist as long as their owner.
         ("quota", "create"),
         ("acl", "create list delete"),

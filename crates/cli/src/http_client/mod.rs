@@ -134,6 +134,24 @@ impl HttpClient {
         self.call(Method::DELETE, path, None).await
     }
 
+    /// Calls a route that release 0.1.1 lacks, whose 404 must not read as a missing object.
+    pub(crate) async fn call_recent(
+        &self,
+        method: Method,
+        path: &str,
+        request_body: Option<&Value>,
+    ) -> Result<Value, Failure> {
+        let response = self.response(method, path, request_body).await?;
+        if response.status() == StatusCode::NOT_FOUND
+            && let Ok(ErrorResponse { error, .. }) = serde_json::from_slice(response.body())
+            && error.is_some_and(|it| it.code == "not_found")
+        {
+            let text = "this broker does not support the command; upgrade it to 0.1.2 or later";
+            return Err(Failure::Refused(text.to_owned()));
+        }
+        self.parse(path, &response)
+    }
+
     /// Whether a resource exists at `path`.
     pub(crate) async fn exists(&self, path: &str) -> Result<bool, Failure> {
         match self.read(path).await {

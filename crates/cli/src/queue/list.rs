@@ -52,9 +52,8 @@ struct Row {
 pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     if let Some(vhost) = target.take_vhost() {
-        return of_vhost(&vhost, &target)
-            .await?
-            .print(&args.selection, target.json);
+        let listing = of_vhost(&vhost, &target).await?;
+        return print(&listing, &args.selection, target.json);
     }
     let mut queues = if target.is_user() {
         over_http(&target).await?
@@ -66,9 +65,6 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
     queues.sort_by(|a, b| a.name.cmp(&b.name));
     let mut listing = Listing::new(&["QUEUE"], &["WAITING", "IN FLIGHT", "CONSUMERS"]);
     for it in queues {
-        if let Some(controls) = it.controls.filter(|_| !target.json) {
-            note_pauses(&it.name, controls.paused, controls.paused_fairness_keys);
-        }
         let counts = [it.depth, it.in_flight, it.active_consumers.map(u64::from)];
         if it.unavailable {
             listing.add(json!(it), [it.name, "unavailable".to_owned()]);
@@ -76,7 +72,29 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
             listing.add(json!(it), cells([it.name], counts));
         }
     }
-    listing.print(&args.selection, target.json)
+    print(&listing, &args.selection, target.json)
+}
+
+fn print(listing: &Listing, selection: &Selection, is_json: bool) -> Result<(), Failure> {
+    if !is_json {
+        for row in decode::<Vec<Value>>(&listing.json(selection)?)? {
+            // A row is a `Row`, or with `--vhost` a `Queue`.
+            let queue: Queue = decode(&row)?;
+            match row
+                .get("controls")
+                .map(decode::<ControlSummary>)
+                .transpose()?
+            {
+                Some(it) => note_pauses(&queue.name, it.paused, it.paused_fairness_keys),
+                None => note_pauses(
+                    &queue.name,
+                    queue.state == PAUSED,
+                    queue.paused_fairness_keys,
+                ),
+            }
+        }
+    }
+    listing.print(selection, is_json)
 }
 
 /// On standard error, so that the table keeps its columns.
@@ -157,9 +175,7 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<Listing, Failure> {
     let mut listing = Listing::new(&["QUEUE", "FLAGS"], numbers);
     for object in decode::<Vec<Value>>(&queues)? {
         let it: Queue = decode(&object)?;
-        if !target.json {
-            note_pauses(&it.name, it.state == PAUSED, it.paused_fairness_keys);
-        }
+
         let flags = flags(
             it.durable,
             it.auto_delete,

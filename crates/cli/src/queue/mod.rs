@@ -11,6 +11,7 @@ mod fila_settings;
 mod list;
 pub(crate) mod peek;
 mod purge;
+mod remove;
 mod route;
 mod show;
 mod update;
@@ -39,6 +40,8 @@ pub(crate) enum QueueCommand {
     Delete(delete::DeleteArgs),
     /// Remove all waiting messages from a queue; those in flight are kept.
     Purge(purge::PurgeArgs),
+    /// Remove the messages of one fairness key, or those that match a filter; the queue stays.
+    Remove(remove::RemoveArgs),
     /// Stop the deliveries of a queue or one fairness key; publishing continues.
     Pause(controls::PauseArgs),
     /// End the pause of a queue or one fairness key.
@@ -59,6 +62,7 @@ pub(crate) async fn run(command: QueueCommand, before: TargetArgs) -> Result<(),
         QueueCommand::Peek(args) => peek::run(args, before).await,
         QueueCommand::Delete(args) => delete::run(args, before).await,
         QueueCommand::Purge(args) => purge::run(args, before).await,
+        QueueCommand::Remove(args) => remove::run(args, before).await,
         QueueCommand::Pause(args) => controls::pause(args, before).await,
         QueueCommand::Resume(args) => controls::resume(args, before).await,
         QueueCommand::Limit(args) => controls::limit(args, before).await,

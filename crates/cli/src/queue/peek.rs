@@ -165,7 +165,7 @@ pub(crate) fn plain(value: &Value) -> String {
         .map_or_else(|| value.to_string(), str::to_owned)
 }
 
-fn lines(it: &Message) -> Vec<String> {
+pub(crate) fn lines(it: &Message) -> Vec<String> {
     let state = it.state.to_string();
     let state = STATES
         .iter()

@@ -1,17 +1,22 @@
 //! `tanda redrive`.
 
 mod fila;
-mod job;
 mod list;
 
 use clap::{Args, ValueEnum};
+use hyper::StatusCode;
 use serde_json::{Value, json};
 use tanda_api::redrive::{self, Job, Start, State};
 use tanda_client::admin::Reclassify;
 
-use self::job::Redrives;
 use crate::{
-    failure::Failure, listing::Selection, output::Output, queue::peek::FilterArgs, table::counted,
+    failure::Failure,
+    http_client::{HttpClient, decode, queue_path},
+    jobs::Jobs,
+    listing::Selection,
+    output::Output,
+    queue::peek::FilterArgs,
+    table::counted,
     target::TargetArgs,
 };
 
@@ -133,7 +138,7 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
     };
     // Fila's redrive needs a key's admin grant instead of the grants to consume and produce.
     let may_use_fila = !needs_http && (vhost.is_none() || target.has_url()) && !target.is_user();
-    let redrives = match Redrives::of(api, vhost.as_deref(), &dlq, &name).await? {
+    let redrives = match redrives_of(api, vhost.as_deref(), &dlq, &name).await? {
         Some(redrives) => redrives,
         None if may_use_fila => return over_fila().await,
         None => {
@@ -147,7 +152,11 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
         return list::print(redrives.list().await?, &args.selection, target.json);
     }
     if flags.cancel {
-        return report(&redrives.cancel_running().await?, None, target.json);
+        return report(
+            &decode(&redrives.cancel_running().await?)?,
+            None,
+            target.json,
+        );
     }
     let start = Start {
         filter: flags.filter.into_api(),
@@ -157,17 +166,30 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
         to: flags.to,
         reclassify: Some(args.reclassify.to_api()),
     };
-    let job = redrives.run(&start).await?;
+    let job: Job = decode(&redrives.run(&start).await?)?;
     let is_forbidden = skipped(&job, "destination_forbidden") > 0 && job.state == State::Done;
     if is_forbidden && job.moved == 0 && may_use_fila && over_fila().await.is_ok() {
         return Ok(());
     }
     report(&job, start.to.as_deref(), target.json)?;
-    match job.error {
-        Some(error) => Err(Failure::Refused(format!("the redrive stopped: {error}"))),
-        None if job.state == State::Done => Ok(()),
-        None => Err(Failure::Refused(format!("the redrive was {}", job.state))),
-    }
+    redrives.check(job)
+}
+
+/// Uses the queue `preferred` if that exists. `None` if the caller may not consume from it.
+async fn redrives_of(
+    api: HttpClient,
+    vhost: Option<&str>,
+    preferred: &str,
+    otherwise: &str,
+) -> Result<Option<Jobs>, Failure> {
+    let path_of = |name: &str| queue_path(vhost, name);
+    let probe = format!("{}/messages?limit=1&payload_bytes=0", path_of(preferred));
+    let name = match api.status(&probe).await? {
+        StatusCode::FORBIDDEN => return Ok(None),
+        StatusCode::NOT_FOUND => otherwise,
+        _ => preferred,
+    };
+    Ok(Some(Jobs::new(api, &path_of(name), "redrive")))
 }
 
 fn skipped(job: &Job, reason: &str) -> u64 {

@@ -3,12 +3,32 @@
 use std::fs::{self, File};
 
 use serde_json::{Value, json};
-use tanda_test_support::{http, temp_path, wait_until};
+use tanda_test_support::{TempDir, http, temp_path, wait_until};
 
 use super::{
     broker::{Broker, serve},
     url::KEY,
 };
+
+/// The log of a broker whose bootstrap key is [`KEY`].
+pub(super) struct AuditLog(TempDir);
+
+impl AuditLog {
+    pub(super) fn start_broker() -> (Broker, Self) {
+        let (data_dir, directory) = (temp_path(), TempDir::new());
+        let mut command = serve(&data_dir);
+        command.args(["--auth-bootstrap-apikey", KEY]);
+        command.stderr(File::create(directory.join("log")).unwrap());
+        (Broker::spawn(command, data_dir), Self(directory))
+    }
+
+    /// Waits for a line with all of `parts`.
+    pub(super) fn wait_for(&self, parts: &[&str]) {
+        let is_entry = |line: &str| parts.iter().all(|it| line.contains(it));
+        let read = || fs::read_to_string(self.0.join("log")).unwrap();
+        wait_until(|| read().lines().any(is_entry));
+    }
+}
 
 #[test]
 fn a_paused_key_waits_while_others_are_served() {
@@ -17,7 +37,19 @@ fn a_paused_key_waits_while_others_are_served() {
     broker.ok("send q --fairness-key a first");
     broker.ok("send q --fairness-key b second");
     broker.ok("queue pause q --fairness-key a");
+    assert!(broker.ok("top --count 1").contains("1 key\n"));
     broker.ok("queue pause q");
+    for vhost in ["", "--vhost /"] {
+        assert!(
+            broker
+                .ok(&format!("top --count 1 {vhost}"))
+                .contains(" queue\n")
+        );
+        assert_eq!(
+            broker.run(&format!("queue list --filter dlq {vhost}")).err,
+            ""
+        );
+    }
     assert!(broker.run("queue list").err.contains("\"q\" is paused"));
     assert!(
         broker
@@ -101,13 +133,7 @@ fn a_wrong_request_is_named_and_changes_nothing() {
 
 #[test]
 fn a_change_needs_the_configure_permission_and_is_audited() {
-    let (data_dir, log) = (temp_path(), temp_path());
-    let mut command = serve(&data_dir);
-    command
-        .args(["--auth-bootstrap-apikey", KEY])
-        .env("TANDA_LOG_LEVEL", "info");
-    command.stderr(File::create(&log).unwrap());
-    let broker = Broker::spawn(command, data_dir);
+    let (broker, log) = AuditLog::start_broker();
     let admin = |line: &str| broker.ok(&format!("{line} --api-key {KEY}"));
     admin("queue create q");
     admin("vhost create shop");
@@ -121,12 +147,13 @@ fn a_change_needs_the_configure_permission_and_is_audited() {
     ];
     for (verb, body, action, object) in [
         ("pause", "", "PauseQueue", "\"q\""),
+        ("pause", r#"{"duration_ms":9}"#, "PauseQueue", "q, for 9 ms"),
         ("resume", "", "ResumeQueue", "\"q\""),
         (
             "limit",
-            r#"{"fairness_key":"a","limit":1}"#,
+            r#"{"fairness_key":"a","limit":1,"weight":null}"#,
             "LimitFairnessKey",
-            "q, fairness key a",
+            "q, limit 1, weight none, fairness key a",
         ),
     ] {
         for (key, status) in &keys {
@@ -148,12 +175,6 @@ fn a_change_needs_the_configure_permission_and_is_audited() {
                 *status == 204
             );
         }
-        let is_entry = |line: &str| {
-            [action, object, "owner", "done"]
-                .iter()
-                .all(|it| line.contains(it))
-        };
-        wait_until(|| fs::read_to_string(&log).unwrap().lines().any(is_entry));
+        log.wait_for(&[action, object, "owner", "done"]);
     }
-    fs::remove_file(log).unwrap();
 }

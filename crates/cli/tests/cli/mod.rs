@@ -23,6 +23,7 @@ mod format_2;
 mod format_3;
 mod keys;
 mod logins;
+mod messages;
 pub(crate) mod other_broker;
 mod pages;
 mod policies;

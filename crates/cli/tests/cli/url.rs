@@ -30,6 +30,11 @@ const IN_VHOST: &str = "\
     queue resume q => not paused
     queue limit q --fairness-key a 2 --weight 3 => updated
     queue peek q => second
+    send q later --delay 1h --idempotency-key k
+    message show q --idempotency-key k => later
+    message release q --idempotency-key k => released
+    message cancel q --idempotency-key k => cancelled
+    queue remove q --contains first --dry-run => would remove 1 message
     consume q --count 1 => first
     consume q --ack --count 1 => first
     consume q --exec false --count 1 => 1 failed

@@ -1,4 +1,4 @@
-//! Pauses and the limits of fairness keys on three nodes.
+//! Pauses, the limits of fairness keys and cancellations on three nodes.
 
 use serde_json::{Value, json};
 use tanda_test_support::{wait_for, wait_until};
@@ -24,6 +24,7 @@ fn assert_controls(node: &Broker) {
     ] {
         let shown = json!([it["state"], it["paused_fairness_keys"], it["messages_held"]]);
         assert_eq!(shown, json!(["paused", 1, 4]));
+        assert_eq!(it["messages"], 4);
     }
     assert_eq!(
         read(node, "/api/tanda/queues")["queues"][0]["controls"]["paused"],
@@ -33,6 +34,26 @@ fn assert_controls(node: &Broker) {
         read(node, "/api/tanda/queues/q/explain")["findings"][0]["code"],
         "paused"
     );
+}
+
+/// Leaves the queue as it was. A message that returns changes the counts of [`assert_controls`].
+fn send_and_cancel(cluster: &Cluster, index: usize) {
+    let node = cluster.node(index);
+    let id = cluster.retry(index, "send q --fairness-key gone --delay 1h x");
+    cluster.retry(index, "send q --fairness-key gone y z");
+    node.ok(&format!("message release q {id}"));
+    node.ok(&format!("message cancel q {id}"));
+    let job = node.json("queue remove q --fairness-key gone --yes");
+    assert_eq!(job["removed"], 2);
+    for node in cluster.running().map(|it| cluster.node(it)) {
+        let path = format!(
+            "/api/tanda/queues/q/removals/{}",
+            job["id"].as_str().unwrap()
+        );
+        assert_eq!(read(node, &path), job);
+        let shown = read(node, &format!("/api/tanda/queues/q/messages/{}", id.trim()));
+        assert_eq!(shown["history"]["events"][1]["event"], "cancelled");
+    }
 }
 
 /// After a resume, a consumer gets one message of the limited key and none of the paused one.
@@ -63,6 +84,7 @@ fn controls_survive_a_move_a_killed_leader_and_a_backup() {
     let first = cluster.leader_of("q");
     // The move back must not revive the pause of `c`.
     for target in [(first + 1) % 3, first] {
+        send_and_cancel(&cluster, target);
         let before = group();
         cluster.retry(0, &format!("cluster move q {}", cluster.id(target)));
         assert_ne!(group(), before);
@@ -77,6 +99,7 @@ fn controls_survive_a_move_a_killed_leader_and_a_backup() {
     assert_controls(&restored);
     assert_enforced(&restored);
 
+    send_and_cancel(&cluster, first);
     cluster.kill(first);
     let next = cluster.leader_of("q");
     cluster
@@ -95,6 +118,7 @@ fn controls_survive_a_move_a_killed_leader_and_a_backup() {
             ))
         })
     });
+    send_and_cancel(&cluster, next);
     assert_enforced(cluster.node(next));
     cluster.assert_no_bug_logged();
 }

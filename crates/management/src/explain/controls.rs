@@ -45,6 +45,11 @@ pub(super) fn of_message(facts: &Facts<'_>, key: &str) -> Vec<Finding> {
     of_queue(facts).into_iter().chain(own).collect()
 }
 
+pub(super) fn key_pause(facts: &Facts<'_>, key: &str) -> Option<Finding> {
+    let key = facts.controls.keys.iter().find(|it| it.key == key)?;
+    Some(paused(facts, key.pause?, Some(key)))
+}
+
 /// Whether more or faster consumers would receive nothing.
 pub(super) fn stops_delivery(facts: &Facts<'_>) -> bool {
     let (report, counts) = (facts.controls, &facts.queue.counts);

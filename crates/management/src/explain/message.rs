@@ -1,14 +1,24 @@
 //! Findings about one message.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{MessageId, MessageStatus, Millis, manage::consumers::ConsumerStatus};
+use tanda_engine::{
+    MessageId, MessageStatus, Millis,
+    manage::{browse::MessageState, consumers::ConsumerStatus},
+};
 use tanda_text::{counted, grouped};
 
-use super::{Draft, Facts, arrivals, consumers, controls, dead_letters, text::quoted, waiting};
+use super::{
+    Draft, Facts, arrivals, consumers, controls, dead_letters, history, text::quoted, waiting,
+};
 
 /// Any pause or limit, then the message's state, followed by what that state depends on.
 pub(super) fn findings(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) -> Vec<Finding> {
     let mut findings = holds(facts, status);
+    if let Some(pause) = key_pause(facts)
+        && findings.iter().all(|it| it.cause != pause.cause)
+    {
+        findings.push(pause);
+    }
     let is_held = !findings.is_empty();
     findings.push(state(facts, id, status));
     if let MessageStatus::Ready {
@@ -23,10 +33,11 @@ pub(super) fn findings(facts: &Facts<'_>, id: MessageId, status: &MessageStatus)
     if !matches!(status, MessageStatus::DeadLettered { .. }) {
         findings.extend(dead_letters::own(facts));
     }
+    findings.extend(history::last_failure(facts, id));
     findings
 }
 
-/// The pauses and limits that a message waits for. Only a ready message's key is known.
+/// The pauses and limits that a message waits for. Only the status of a ready one has its key.
 fn holds(facts: &Facts<'_>, status: &MessageStatus) -> Vec<Finding> {
     if let MessageStatus::Ready { fairness_key, .. } = status {
         controls::of_message(facts, fairness_key)
@@ -39,6 +50,19 @@ fn holds(facts: &Facts<'_>, status: &MessageStatus) -> Vec<Finding> {
     }
 }
 
+/// The pause of the key of a message that waits for a delivery.
+fn key_pause(facts: &Facts<'_>) -> Option<Finding> {
+    let message = facts.message?.message.as_ref()?;
+    let waits = matches!(
+        message.state,
+        MessageState::Delayed
+            | MessageState::Throttled
+            | MessageState::Behind
+            | MessageState::Stopped
+    );
+    controls::key_pause(facts, &message.fairness_key).filter(|_| waits)
+}
+
 /// Where a message is.
 pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) -> Finding {
     let draft = |code: &str, state: &str| {
@@ -46,8 +70,9 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
         Draft::new(code, Severity::Info, cause).object(ObjectKind::Message, id)
     };
     match status {
-        MessageStatus::Unknown => draft("message_not_found", "is not in this queue")
-            .ends("It was acknowledged, expired, purged or moved, or was never in this queue."),
+        MessageStatus::Unknown => {
+            draft("message_not_found", "is not in this queue").ends(history::departure(facts))
+        }
         MessageStatus::Ready {
             is_oversized: true, ..
         } => waiting::oversized(format!("Message {id} exceeds"), Some(id)),

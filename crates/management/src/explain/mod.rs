@@ -7,6 +7,7 @@ mod arrivals;
 mod consumers;
 mod controls;
 mod dead_letters;
+mod history;
 pub(crate) mod memory;
 mod message;
 mod pending;
@@ -18,7 +19,7 @@ use tanda_api::explain::{Finding, Object, ObjectKind, Severity};
 use tanda_api::redrive::Job;
 use tanda_engine::{
     ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation,
-    manage::{controls::ControlReport, settings::SettingsReport},
+    manage::{controls::ControlReport, messages::MessageReport, settings::SettingsReport},
     settings::{Setting, SettingValue, Source},
 };
 use tanda_runtime::alarms::Alarms;
@@ -40,6 +41,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) queue: &'a QueueExplanation,
     pub(crate) settings: &'a SettingsReport,
     pub(crate) controls: &'a ControlReport,
+    /// The message to explain, with its history.
+    pub(crate) message: Option<&'a MessageReport>,
     pub(crate) vhost: &'a str,
     /// Whether the CLI's queue commands select the virtual host without `--vhost`.
     pub(crate) is_default_vhost: bool,

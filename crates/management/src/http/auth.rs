@@ -339,6 +339,22 @@ impl AuthContext {
         }
     }
 
+    /// Runs a change and audits its outcome, even if the client disconnects before the response.
+    pub(super) async fn audited<T>(
+        &self,
+        action: &str,
+        object: &str,
+        change: impl Future<Output = Result<T, Problem>>,
+    ) -> Result<T, Problem> {
+        let mut attempt = self.audit_attempt(action, object);
+        let outcome = change.await;
+        attempt.event.outcome = match &outcome {
+            Ok(_) => AuditOutcome::Done,
+            Err(problem) => AuditOutcome::Refused(problem.code),
+        };
+        outcome
+    }
+
     /// Whether the credentials still have full access. Checked repeatedly while a response is
     /// streamed.
     pub(super) fn is_still_superadmin(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use axum::{
     body::Bytes,
+    extract::RawQuery,
     http::StatusCode,
     response::{IntoResponse, Response},
 };
@@ -48,6 +49,16 @@ pub(super) fn fields<T: DeserializeOwned + Default>(body: Value) -> T {
         return T::default();
     }
     serde_json::from_value(body).unwrap_or_default()
+}
+
+/// For a route where an ignored parameter, such as `dry_run`, would cause an unwanted change.
+pub(super) fn no_query(query: RawQuery) -> Result<(), Problem> {
+    if query.0.is_some_and(|it| !it.is_empty()) {
+        return Err(bad(
+            "this route takes no query; send its fields as a JSON body",
+        ));
+    }
+    Ok(())
 }
 
 /// A required string field.

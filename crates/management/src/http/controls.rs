@@ -23,7 +23,7 @@ use tanda_session::login::Permission;
 use super::{
     Answer, Api, ApiState,
     auth::AuthContext,
-    body::{Json, bad, object, refused, text},
+    body::{Json, bad, no_query, object, refused, text},
     problem::Problem,
     queue_settings::QueuePath,
     routes::Routes,
@@ -76,7 +76,7 @@ pub(super) async fn report(
 
 /// `None` if nothing is paused or held.
 pub(super) fn summary_json(it: ControlSummary) -> Option<api::ControlSummary> {
-    (it != ControlSummary::default()).then_some(api::ControlSummary {
+    (it.is_paused || it.paused_keys > 0 || it.held > 0).then_some(api::ControlSummary {
         paused: it.is_paused,
         paused_fairness_keys: it.paused_keys,
         messages_held: it.held,
@@ -167,11 +167,7 @@ async fn limit(
 
 /// Ignores nothing, since a misplaced fairness key would select the whole queue.
 fn parse<T: DeserializeOwned>(query: RawQuery, body: &Bytes) -> Result<T, Problem> {
-    if query.0.is_some_and(|it| !it.is_empty()) {
-        return Err(bad(
-            "this route takes no query; send its fields as a JSON body",
-        ));
-    }
+    no_query(query)?;
     serde_json::from_value(Value::Object(object(body)?)).map_err(|it| bad(it.to_string()))
 }
 
@@ -187,7 +183,6 @@ fn optional<T>(field: Field<T>, name: &str, expected: &str) -> Result<Option<T>,
 struct ControlEdit<'a> {
     state: &'a ApiState,
     scope: Scope,
-    action: &'static str,
     vhost: VhostId,
     name: String,
 }
@@ -207,18 +202,13 @@ impl<'a> ControlEdit<'a> {
             })
             .await?;
         if state.client.cluster_version() < SETTINGS_VERSION {
-            return Err(Problem::new(
-                StatusCode::CONFLICT,
-                "needs_finalize",
-                "pauses and the limits of fairness keys need cluster version 2; upgrade every \
-                 node and run `tanda cluster finalize`",
-                "",
+            return Err(Problem::needs_finalize(
+                "a pause, or a limit of one fairness key,",
             ));
         }
         Ok(Self {
             state,
             scope,
-            action,
             vhost,
             name,
         })
@@ -230,18 +220,30 @@ impl<'a> ControlEdit<'a> {
         changes: Vec<ControlChange>,
     ) -> Result<StatusCode, Problem> {
         let (key, name) = (optional(key, "fairness_key", "a string")?, &self.name);
-        let object = key
-            .as_ref()
-            .map_or_else(|| name.clone(), |key| format!("{name}, fairness key {key}"));
+        // The key comes last, because the audit log truncates long text.
+        let mut details: String = changes.iter().copied().map(audit_value).collect();
+        details.extend(key.as_ref().map(|key| format!(", fairness key {key}")));
         let request = SetControl {
             vhost: self.vhost,
             name: name.clone(),
             key,
             changes,
         };
-        let outcome = self.state.client.ask(request).await?;
-        outcome.map_err(|error| refused(error, || Problem::queue_not_found(name)))?;
-        self.scope.audit_other(self.action, &object);
+        let change = async {
+            let outcome = self.state.client.ask(request).await?;
+            outcome.map_err(|error| refused(error, || Problem::queue_not_found(name)))
+        };
+        self.scope.audited(&details, change).await?;
         Ok(StatusCode::NO_CONTENT)
+    }
+}
+
+fn audit_value(change: ControlChange) -> String {
+    let text = |it: Option<u32>| it.map_or_else(|| "none".to_owned(), |it| it.to_string());
+    match change {
+        ControlChange::Pause(None) | ControlChange::Resume => String::new(),
+        ControlChange::Pause(Some(ms)) => format!(", for {ms} ms"),
+        ControlChange::Limit(limit) => format!(", limit {}", text(limit)),
+        ControlChange::Weight(weight) => format!(", weight {}", text(weight)),
     }
 }

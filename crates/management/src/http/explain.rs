@@ -4,13 +4,15 @@ use tanda_api::explain::Explanation;
 use tanda_engine::{
     ConnId, MessageId, Millis, Permission, QueueExplanation, QuotaExceeded, Resource, Subject,
     VhostId,
+    manage::messages::{Action, MessageReport, OnMessage, Selector},
+    settings::SETTINGS_VERSION,
 };
 
 use super::{
     ApiState,
     connections::Clients,
     json,
-    messages::ListRedrives,
+    messages::{JobKind, ListJobs},
     peers::{Missing, Nodes},
     principal::Principal,
     problem::Problem,
@@ -36,18 +38,20 @@ impl Viewer<'_> {
     ) -> Result<(Missing, Explanation), Problem> {
         let ((clients, mut missing), (redrives, also_missing)) = tokio::try_join!(
             Clients::of(self.state, &queue.details.consumers),
-            ListRedrives::Moving(self.vhost_id).on(self.state, Nodes::All),
+            ListJobs::Active(JobKind::Redrive, self.vhost_id).on(self.state, Nodes::All),
         )?;
         missing.extend(also_missing);
         let (client, defaults) = (&mut self.state.client.clone(), self.state.queue_defaults());
         let settings = settings::report(client, self.vhost_id, &queue.name, &defaults).await?;
         let settings = settings.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
         let controls = super::controls::report(self.state, self.vhost_id, &queue.name).await?;
+        let report = self.report(&queue.name, message).await?;
         let now = self.state.clock.wall_now();
         let facts = Facts {
             queue,
             settings: &settings,
             controls: &controls,
+            message: report.as_ref(),
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
             alarms: self.state.node.alarms(),
@@ -66,6 +70,27 @@ impl Viewer<'_> {
             ..json::explanation(queue)
         };
         Ok((missing, explanation))
+    }
+
+    /// `None` at cluster version 1, and if the queue cannot be searched.
+    async fn report(
+        &self,
+        queue: &str,
+        id: Option<MessageId>,
+    ) -> Result<Option<MessageReport>, Problem> {
+        let client = &self.state.client;
+        let Some(id) = id.filter(|_| client.cluster_version() >= SETTINGS_VERSION) else {
+            return Ok(None);
+        };
+        let request = OnMessage {
+            vhost: self.vhost_id,
+            name: queue.to_owned(),
+            selector: Selector::Id(id),
+            action: Action::Show {
+                payload_bytes_max: 0,
+            },
+        };
+        Ok(client.ask(request).await?.ok())
     }
 
     fn reached_rate(&self, now: Millis) -> Option<QuotaExceeded> {

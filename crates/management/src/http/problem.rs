@@ -22,7 +22,9 @@ use super::{
 #[derive(Clone, Debug)]
 pub struct Problem {
     status: StatusCode,
-    error: Error,
+    pub(super) code: &'static str,
+    message: String,
+    hint: String,
 }
 
 impl Problem {
@@ -35,11 +37,9 @@ impl Problem {
     ) -> Self {
         Self {
             status,
-            error: Error {
-                code: code.to_owned(),
-                message: message.into(),
-                hint: hint.into(),
-            },
+            code,
+            message: message.into(),
+            hint: hint.into(),
         }
     }
 
@@ -50,19 +50,20 @@ impl Problem {
     }
 
     fn into_rabbitmq(self, method: &Method) -> RabbitError {
-        let Error {
+        let Self {
+            status,
             code,
             message,
             hint,
-        } = self.error;
+        } = self;
         let is_write = method == Method::PUT || method == Method::POST;
-        let (error, reason) = match self.status {
+        let (error, reason) = match status {
             // RabbitMQ's tools recognize a missing object only by these exact texts.
             StatusCode::NOT_FOUND if !is_write => ("Object Not Found", "Not Found".to_owned()),
             StatusCode::NOT_FOUND => ("not_found", message),
             StatusCode::UNAUTHORIZED => ("not_authorized", format!("{message}; {hint}")),
             StatusCode::BAD_REQUEST => ("bad_request", message),
-            _ => (code.as_str(), format!("{message}; {hint}")),
+            _ => (code, format!("{message}; {hint}")),
         };
         RabbitError {
             error: error.to_owned(),
@@ -76,6 +77,16 @@ impl Problem {
             "queue_not_found",
             format!("there is no queue named {name:?}"),
             "GET /api/tanda/queues lists the queues",
+        )
+    }
+
+    /// `feature` is the subject of the message.
+    pub(super) fn needs_finalize(feature: &str) -> Self {
+        Self::new(
+            StatusCode::CONFLICT,
+            "needs_finalize",
+            format!("{feature} needs cluster version 2"),
+            "upgrade every node and run `tanda cluster finalize`",
         )
     }
 
@@ -124,7 +135,7 @@ impl Problem {
 
     /// Whether [`Self::unavailable`] created this error.
     pub(super) fn is_unavailable(&self) -> bool {
-        matches!(self.error.code.as_str(), "no_leader" | "outcome_unknown")
+        matches!(self.code, "no_leader" | "outcome_unknown")
     }
 
     /// For errors that do not carry their cause.
@@ -153,7 +164,7 @@ impl Problem {
 
 impl std::fmt::Display for Problem {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}; {}", self.error.message, self.error.hint)
+        write!(f, "{}; {}", self.message, self.hint)
     }
 }
 
@@ -171,8 +182,12 @@ impl From<ClientError> for Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let body = ErrorResponse {
-            reason: self.error.message.clone(),
-            error: Some(self.error.clone()),
+            reason: self.message.clone(),
+            error: Some(Error {
+                code: self.code.to_owned(),
+                message: self.message.clone(),
+                hint: self.hint.clone(),
+            }),
         };
         let mut response = (self.status, Json(body)).into_response();
         response.extensions_mut().insert(self);

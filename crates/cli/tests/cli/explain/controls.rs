@@ -37,6 +37,28 @@ fn a_pause_is_the_only_finding_and_its_advice_ends_it() {
 }
 
 #[test]
+fn a_message_that_is_not_ready_names_the_pause_of_its_own_key_once() {
+    let broker = Broker::start();
+    broker.ok("queue create q --ordering-key header:group");
+    broker.ok("queue pause q --fairness-key a");
+    for (flags, pauses) in [
+        ("a --header group=1 --delay 1h", 1),
+        ("b --header group=2 --delay 1h", 0),
+        ("a --header group=2", 1),
+        ("a --header group=3", 1),
+        ("a --header group=3", 1),
+    ] {
+        let id = broker.ok(&format!("send q x --fairness-key {flags}"));
+        let codes = codes(&broker, &format!("q {id}"));
+        assert_eq!(
+            codes.iter().filter(|it| *it == "paused").count(),
+            pauses,
+            "{flags}: {codes:?}"
+        );
+    }
+}
+
+#[test]
 fn each_limit_is_named_instead_of_the_consumers() {
     let (broker, long) = (Broker::start(), "k".repeat(256));
     let mut peer = peer(&broker);

@@ -16,7 +16,11 @@ const OLD: [(&str, &str); 2] = [
     ),
 ];
 
-const NEW: [(&str, &str); 7] = [
+const NEW: [(&str, &str); 8] = [
+    (
+        "POST /api/tanda/queues/old-created/removals",
+        r#"{"filter":{"contains":"x"}}"#,
+    ),
     ("PUT /api/queues/%2F/old-created/pause", "{}"),
     (
         "POST /api/tanda/queues/new/settings",
@@ -61,7 +65,8 @@ pub(super) fn assert_old_ones_work(cluster: &Cluster, index: usize) {
 
 /// `node` runs this build. A leader of the previous release refuses the binding in its own words.
 pub(super) fn assert_new_ones_are_refused(node: &Broker) {
-    for (request, body) in NEW {
+    let cancel = "DELETE /api/tanda/queues/old-created/messages/k?by=idempotency_key";
+    for (request, body) in NEW.into_iter().chain([(cancel, "")]) {
         let response = send(node, request, body);
         let has_advice = response.text.contains("cluster finalize") || request.contains("bindings");
         assert!(

@@ -51,6 +51,7 @@ impl Client {
 }
 
 /// The IDs of each process start with a random prefix, so they differ between nodes.
+#[derive(Default)]
 pub(in crate::http) struct Clients(pub(super) BTreeMap<ConnId, Arc<Client>>);
 
 impl Clients {
@@ -58,7 +59,13 @@ impl Clients {
         state: &ApiState,
         consumers: &[ConsumerInfo],
     ) -> Result<(Self, Missing), Problem> {
-        let conns: BTreeSet<_> = consumers.iter().map(|it| it.conn).collect();
+        Self::find(state, consumers.iter().map(|it| it.conn).collect()).await
+    }
+
+    pub(in crate::http) async fn find(
+        state: &ApiState,
+        conns: BTreeSet<ConnId>,
+    ) -> Result<(Self, Missing), Problem> {
         let conns = Some(conns).filter(|it| it.len() <= IDS_MAX);
         let replies = Nodes::All.ask(state, DescribeClients { conns }).await?;
         let (clients, missing) = replies.into_parts();

@@ -1,4 +1,4 @@
-//! Validates the filter of a peek or a redrive.
+//! Validates the filter of a peek or a job.
 
 use tanda_api::message::{Filter, State};
 use tanda_engine::manage::browse::{self, MessageState};

@@ -2,22 +2,24 @@
 
 mod filter;
 mod get;
+mod jobs;
 mod peek;
 mod redrive;
+mod removal;
+mod single;
 mod view;
 
 use std::sync::Arc;
 
 use axum::{extract::Path, http::StatusCode};
 use serde::Deserialize;
-use tanda_api::{
-    message::{Get, Got},
-    redrive::Start,
+use tanda_api::message::{Get, Got};
+use tanda_engine::{
+    AdminCall, Permission, PurgeQueueError, VhostId, admin_call, manage::browse::BrowseError,
 };
-use tanda_engine::{Permission, PurgeQueueError, VhostId, admin_call, manage::browse::BrowseError};
 use tokio::sync::Semaphore;
 
-pub(super) use self::redrive::{FindRedrive, ListRedrives};
+pub(super) use self::jobs::{FindJob, JobKind, ListJobs};
 use super::{
     Api, ApiState, EmptyAnswer, auth::AuthContext, problem::Problem, routes::Routes, vhosts,
 };
@@ -36,36 +38,49 @@ pub(super) fn routes(routes: &mut Routes) {
         routes
             .get(&format!("{queue}/messages"), "Peek at messages", peek::peek)
             .query(peek::PARAMETERS);
-        let (jobs, job) = (
-            format!("{queue}/redrives"),
-            format!("{queue}/redrives/{{id}}"),
-        );
-        routes
-            .post(&jobs, "Start a redrive", redrive::start)
-            .body::<Start>();
-        routes.get(&jobs, "List redrives", redrive::list);
-        routes.get(&job, "Show a redrive", redrive::show);
-        routes.delete(&job, "Cancel a redrive", redrive::cancel);
+        redrive::routes(routes, queue);
+        removal::routes(routes, queue);
+        single::routes(routes, queue);
     }
 }
 
 /// Peeks that run at once. Others wait, so that peeks do not crowd out other admin requests.
 const PEEKS_MAX: usize = 8;
 
-/// The peeks and redrives in progress.
+/// The peeks and jobs in progress.
 #[derive(Debug)]
 pub(super) struct Browsing {
     peeks: Arc<Semaphore>,
-    redrives: redrive::Jobs,
+    redrives: jobs::Jobs,
+    removals: jobs::Jobs,
 }
 
 impl Default for Browsing {
     fn default() -> Self {
         Self {
             peeks: Arc::new(Semaphore::new(PEEKS_MAX)),
-            redrives: redrive::Jobs::default(),
+            redrives: jobs::Jobs::new(JobKind::Redrive),
+            removals: jobs::Jobs::new(JobKind::Removal),
         }
     }
+}
+
+/// Sends a request that counts against [`PEEKS_MAX`].
+async fn browse<C>(state: &ApiState, request: C) -> Result<C::Reply, Problem>
+where
+    C: AdminCall<Reply: Send> + Send + 'static,
+{
+    let permit = Arc::clone(&state.browsing.peeks).acquire_owned().await;
+    let client = state.client.clone();
+    // The request runs to its end even if the client disconnects, so its permit does too.
+    let task = tokio::spawn(async move { (client.ask(request).await, drop(permit)).0 });
+    Ok(task.await.map_err(|_cancelled| Problem::stopped())??)
+}
+
+/// The path of a job or a message.
+#[derive(Deserialize)]
+struct IdPath {
+    id: String,
 }
 
 type QueuePath = Path<QueuePathSegments>;

@@ -1,6 +1,6 @@
 //! `GET .../queues/{name}/messages`.
 
-use std::{ops::RangeInclusive, sync::Arc};
+use std::ops::RangeInclusive;
 
 use axum::extract::{Query, rejection::QueryRejection};
 use serde_json::{Map, Value};
@@ -10,7 +10,7 @@ use tanda_engine::{
     manage::browse::{MessageState, Peek, Peeked},
 };
 
-use super::{QueuePath, ReadableQueue, filter, view};
+use super::{QueuePath, ReadableQueue, browse, filter, view};
 use crate::http::{
     Answer, Api,
     auth::AuthContext,
@@ -36,12 +36,15 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     ),
     ("contains", "Only messages with this text in the payload"),
     ("reason", "Only dead letters with this reason"),
-    (
-        "payload_bytes",
-        "The most bytes to return of each payload, by default 4096",
-    ),
-    ("encoding", "`auto` for text where possible, or `base64`"),
+    PAYLOAD_BYTES,
+    ENCODING,
 ];
+pub(super) const PAYLOAD_BYTES: Parameter = (
+    "payload_bytes",
+    "The most bytes to return of each payload, by default 4096",
+);
+pub(super) const ENCODING: Parameter = ("encoding", "`auto` for text where possible, or `base64`");
+pub(super) const PAYLOAD_BYTES_DEFAULT: usize = 4096;
 
 struct Options {
     from: u64,
@@ -68,12 +71,7 @@ pub(super) async fn peek(
         filter: filter::read(options.filter)?,
         payload_bytes_max: options.payload_bytes,
     };
-    // The request runs to its end even if the client disconnects, so its permit does too.
-    let peeking = tokio::spawn({
-        let permit = Arc::clone(&state.browsing.peeks).acquire_owned().await;
-        async move { (state.client.ask(request).await, drop(permit)).0 }
-    });
-    let page = peeking.await.map_err(|_cancelled| Problem::stopped())??;
+    let page = browse(&state, request).await?;
     let page = page.map_err(|error| queue.problem(error))?;
     let messages = page.messages.into_iter();
     Ok(Json(Page {
@@ -87,7 +85,7 @@ impl Options {
         let mut it = Self {
             from: 0,
             limit: 20,
-            payload_bytes: 4096,
+            payload_bytes: PAYLOAD_BYTES_DEFAULT,
             encoding: Encoding::String,
             filter: Filter::default(),
         };
@@ -98,22 +96,30 @@ impl Options {
                     it.from = value.parse().map_err(invalid)?;
                 }
                 "limit" => it.limit = number(&name, &value, 1..=1000)?,
-                "payload_bytes" => it.payload_bytes = number(&name, &value, 0..=1 << 31)?,
+                "payload_bytes" => it.payload_bytes = payload_bytes(&value)?,
                 "encoding" => it.encoding = view::encoding(&value)?,
                 "state" => it.filter.state = Some(message::State::Other(value)),
                 "fairness_key" => it.filter.fairness_key = Some(value),
                 "header" => it.filter.header.push(value),
                 "contains" => it.filter.contains = Some(value),
                 "reason" => it.filter.reason = Some(value),
-                _ => {
-                    let known: Vec<_> = PARAMETERS.iter().map(|(name, _)| *name).collect();
-                    let known = known.join(", ");
-                    return Err(bad(format!("{name:?} is not a parameter; use {known}")));
-                }
+                _ => return Err(unknown_parameter(&name, PARAMETERS)),
             }
         }
         Ok(it)
     }
+}
+
+pub(super) fn unknown_parameter(name: &str, known: &[Parameter]) -> Problem {
+    let known: Vec<_> = known.iter().map(|(name, _)| *name).collect();
+    bad(format!(
+        "{name:?} is not a parameter; use {}",
+        known.join(", ")
+    ))
+}
+
+pub(super) fn payload_bytes(text: &str) -> Result<usize, Problem> {
+    number(PAYLOAD_BYTES.0, text, 0..=1 << 31)
 }
 
 fn number(name: &str, text: &str, range: RangeInclusive<usize>) -> Result<usize, Problem> {
@@ -126,7 +132,7 @@ fn number(name: &str, text: &str, range: RangeInclusive<usize>) -> Result<usize,
     })
 }
 
-fn message(it: Peeked, encoding: &Encoding) -> Message {
+pub(super) fn message(it: Peeked, encoding: &Encoding) -> Message {
     let content = Content::new(it.form, it.content.as_deref().unwrap_or_default());
     let shown = content.payload().unwrap_or_default();
     let truncated = (shown.len() as u64) < it.payload_bytes;

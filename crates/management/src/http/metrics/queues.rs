@@ -252,6 +252,11 @@ impl TopQueues {
                 );
             }
         }
+        let help = "Messages that were cancelled, or removed by a filter";
+        let family = out.family("tanda_queue_messages_cancelled_total", help);
+        for it in all() {
+            history.add(family, it.labels(None), it.reading(it.controls.cancelled));
+        }
         let help = "Messages moved to a dead-letter queue or exchange";
         let family = out.family("tanda_queue_messages_dead_lettered_total", help);
         for it in all() {

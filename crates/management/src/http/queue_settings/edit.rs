@@ -45,11 +45,8 @@ impl<'a> Edit<'a> {
             })
             .await?;
         if state.client.cluster_version() < SETTINGS_VERSION {
-            return Err(Problem::new(
-                StatusCode::CONFLICT,
-                "needs_finalize",
-                "creating or changing a queue by its settings needs cluster version 2",
-                "upgrade every node and run `tanda cluster finalize`",
+            return Err(Problem::needs_finalize(
+                "creating or changing a queue by its settings",
             ));
         }
         Ok(Self {

@@ -80,6 +80,16 @@ impl Scope {
         self.auth.audit_success(self.action, &self.object);
     }
 
+    /// See [`AuthContext::audited`]. `details` follows the object's name.
+    pub(in crate::http) async fn audited<T>(
+        &self,
+        details: &str,
+        change: impl Future<Output = Result<T, Problem>>,
+    ) -> Result<T, Problem> {
+        let object = format!("{}{details}", self.object);
+        self.auth.audited(self.action, &object, change).await
+    }
+
     /// Audits what the request has done to another object of the virtual host.
     pub(in crate::http) fn audit_other(&self, action: &str, object: &str) {
         self.auth

@@ -59,7 +59,7 @@ impl<'a> QueueScan<'a> {
             .await
     }
 
-    /// The available queues that have a pause or held messages.
+    /// The available queues that have a pause, or held or cancelled messages.
     pub(in crate::http) async fn controls(
         &mut self,
         vhost: Option<VhostId>,

@@ -1,110 +1,65 @@
-//! `.../queues/{name}/redrives`: starts, shows and cancels redrive jobs.
+//! `.../queues/{name}/redrives`: jobs that move dead letters back to a queue.
 
-mod calls;
-mod jobs;
-mod runner;
 mod tally;
 
-pub(in crate::http) use calls::{FindRedrive, ListRedrives};
-pub(super) use jobs::Jobs;
+use std::collections::{BTreeMap, BTreeSet};
 
-use std::collections::BTreeMap;
-
-use axum::{
-    body::Bytes,
-    extract::{Path, State},
-    http::StatusCode,
-};
-use serde::Deserialize;
-use serde_json::{Map, Value};
+use axum::body::Bytes;
 use tanda_api::redrive::{self, Job, List, Start};
 use tanda_engine::{
     Permission, Reclassify,
-    manage::browse::{OpenRedrive, RedriveStep},
+    manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveStep},
 };
 
-use self::{calls::Action, runner::Runner};
-use super::{QueuePath, ReadableQueue, filter};
+use self::tally::Tally;
+use super::{
+    QueuePath, ReadableQueue, filter,
+    jobs::{self, JobKind, Plan, Started, Steps, Window},
+};
 use crate::http::{
-    Answer, Api, ApiState,
+    Api,
     auth::AuthContext,
-    body::{Json, bad, object},
-    cluster,
-    peers::{Missing, Nodes},
+    body::{Json, bad},
+    peers::Missing,
+    principal::Principal,
     problem::Problem,
+    routes::Routes,
 };
 
-#[derive(Deserialize)]
-pub(super) struct JobPath {
-    id: String,
+/// Publishers can name any number of destinations.
+const CHECKED_DESTINATIONS_MAX: usize = 256;
+
+pub(super) fn routes(routes: &mut Routes, queue: &str) {
+    let all = format!("{queue}/redrives");
+    let one = format!("{all}/{{id}}");
+    routes.post(&all, "Start a redrive", start).body::<Start>();
+    routes.get(&all, "List redrives", list);
+    routes.get(&one, "Show a redrive", jobs::show::<RedriveSteps>);
+    routes.delete(&one, "Cancel a redrive", jobs::cancel::<RedriveSteps>);
 }
 
-pub(super) async fn start(
-    State(state): Api,
-    auth: AuthContext,
-    path: QueuePath,
-    body: Bytes,
-) -> Result<(StatusCode, (Missing, Json<Job>)), Problem> {
+async fn start(state: Api, auth: AuthContext, path: QueuePath, body: Bytes) -> Started<Job> {
     let queue = ReadableQueue::open(&state, &auth, path, "redrive").await?;
-    let start = read(&body)?;
+    let start: Start = jobs::read(JobKind::Redrive, &body)?;
     if let Some(to) = &start.to {
         auth.require_on_queue(Permission::Produce, &queue.vhost_name, to, "redrive")?;
     }
-    let (filter, reclassify) = (filter::read(start.filter)?, reclassify(start.reclassify)?);
-    let request = OpenRedrive {
-        vhost: queue.vhost,
-        name: queue.name.clone(),
-    };
-    let source = state.client.ask(request).await?;
-    let source = source.map_err(|error| queue.problem(error))?;
-    let job = Job {
-        queue: queue.name.clone(),
-        node: cluster::own_name(&state),
-        state: redrive::State::Running,
-        dry_run: start.dry_run,
-        total: source.messages,
-        started_at_ms: state.clock.wall_now().0,
-        ..Job::default()
-    };
-    let (entry, missing) = calls::register(&state, queue.vhost, job).await?;
-    if !start.dry_run {
-        auth.audit_success("redrive", &queue.audit_name());
-    }
-    let job = entry.job();
-    let runner = Runner {
-        step: RedriveStep {
-            queue: source.queue,
-            positions: 0..source.end,
-            filter,
+    let plan = Plan {
+        steps: RedriveSteps {
+            vhost: queue.vhost_name.clone(),
+            filter: filter::read(start.filter)?,
             to: start.to,
-            count: start.count.unwrap_or(u64::MAX),
-            permitted: BTreeMap::new(),
-            reclassify,
+            reclassify: reclassify(start.reclassify)?,
+            destinations: BTreeSet::new(),
             dry_run: start.dry_run.then(BTreeMap::new),
+            tally: Tally::default(),
         },
-        rate: start.rate.filter(|_| !start.dry_run),
-        principal: auth.principal,
-        state,
-        queue,
-        entry,
+        count: start.count,
+        rate: start.rate,
+        dry_run: start.dry_run,
+        audit_object: queue.audit_name(),
     };
-    tokio::spawn(runner.run());
-    Ok((StatusCode::CREATED, (missing, Json(job))))
-}
-
-/// Unknown fields are errors, because a misspelt filter or `dry_run` would move every message.
-fn read(body: &Bytes) -> Result<Start, Problem> {
-    // `serde` alone would read `[]` as a request with all the defaults.
-    let fields: Map<String, Value> = object(body)?;
-    if fields.get("filter").is_some_and(|it| !it.is_object()) {
-        return Err(bad("\"filter\" must be an object"));
-    }
-    let start: Start = serde_json::from_value(fields.into())
-        .map_err(|error| bad(format!("cannot read the redrive request: {error}")))?;
-    if start.count == Some(0) || start.rate == Some(0) {
-        return Err(bad("count or rate is 0; use at least 1, or omit it"));
-    }
-    Ok(start)
+    plan.start(state.0, auth, queue).await
 }
 
 fn reclassify(mode: Option<redrive::Reclassify>) -> Result<Reclassify, Problem> {
@@ -118,69 +73,75 @@ fn reclassify(mode: Option<redrive::Reclassify>) -> Result<Reclassify, Problem> 
     }
 }
 
-pub(super) async fn list(
+async fn list(
     state: Api,
     auth: AuthContext,
     path: QueuePath,
 ) -> Result<(Missing, Json<List>), Problem> {
-    let queue = ReadableQueue::open(&state, &auth, path, "redrives").await?;
-    let call = ListRedrives::OfQueue(queue.vhost, queue.name);
-    let (redrives, missing) = call.on(&state, Nodes::All).await?;
-    let missing_nodes = missing.nodes();
+    let (redrives, missing) = jobs::list(JobKind::Redrive, &state, &auth, path).await?;
     let list = List {
         redrives,
-        missing_nodes,
+        missing_nodes: missing.nodes(),
     };
     Ok((missing, Json(list)))
 }
 
-pub(super) async fn show(
-    state: Api,
-    auth: AuthContext,
-    path: QueuePath,
-    Path(job): Path<JobPath>,
-) -> Answer<Job> {
-    let queue = ReadableQueue::open(&state, &auth, path, "redrives").await?;
-    Ok(Json(find(&state, &queue, &job.id, Action::Show).await?))
+struct RedriveSteps {
+    vhost: String,
+    filter: Filter,
+    to: Option<String>,
+    reclassify: Reclassify,
+    /// Each step states whether the caller may write to these.
+    destinations: BTreeSet<String>,
+    /// For a dry run, what its steps would have moved.
+    dry_run: Option<BTreeMap<String, Load>>,
+    tally: Tally,
 }
 
-/// Responds once the job has stopped, so that its counts are final.
-pub(super) async fn cancel(
-    state: Api,
-    auth: AuthContext,
-    path: QueuePath,
-    Path(job): Path<JobPath>,
-) -> Answer<Job> {
-    let queue = ReadableQueue::open(&state, &auth, path, "cancel redrive").await?;
-    find(&state, &queue, &job.id, Action::Show).await?;
-    let audit = auth.audit_attempt("cancel redrive", &queue.audit_name());
-    let job = find(&state, &queue, &job.id, Action::Cancel).await?;
-    audit.succeed();
-    Ok(Json(job))
-}
+impl Steps for RedriveSteps {
+    const KIND: JobKind = JobKind::Redrive;
+    type Response = Job;
+    type Request = RedriveStep;
+    type Progress = RedriveProgress;
 
-async fn find(
-    state: &ApiState,
-    queue: &ReadableQueue,
-    id: &str,
-    action: Action,
-) -> Result<Job, Problem> {
-    let call = FindRedrive {
-        vhost: queue.vhost,
-        queue: queue.name.clone(),
-        id: id.to_owned(),
-        action,
-    };
-    let nodes = jobs::node_of(id).map_or(Nodes::All, Nodes::One);
-    let replies = nodes.ask(state, call).await?;
-    let found = replies.found(&format!("the redrive {id:?}"))?;
-    found.ok_or_else(|| {
-        Problem::new(
-            StatusCode::NOT_FOUND,
-            "redrive_not_found",
-            format!("the queue {:?} has no redrive {id:?}", queue.name),
-            "a job is forgotten 10 minutes after it ends, and a restart of its node stops it; \
-             start another to move the remaining messages",
-        )
-    })
+    fn request(&self, window: Window, principal: &Principal) -> RedriveStep {
+        let may_write = |it: &str| principal.has_permission(Permission::Produce, &self.vhost, it);
+        let permitted = self
+            .destinations
+            .iter()
+            .map(|it| (it.clone(), may_write(it)));
+        RedriveStep {
+            queue: window.queue,
+            positions: window.positions,
+            filter: self.filter.clone(),
+            to: self.to.clone(),
+            count: window.count,
+            permitted: permitted.collect(),
+            reclassify: self.reclassify,
+            dry_run: self.dry_run.clone(),
+        }
+    }
+
+    fn add(
+        &mut self,
+        step: RedriveProgress,
+        principal: &Principal,
+        job: &mut Job,
+    ) -> Result<u64, BrowseError> {
+        let may_write = |it: &str| principal.has_permission(Permission::Produce, &self.vhost, it);
+        self.tally.add(&step, may_write);
+        self.tally.write(job);
+        if let Some(planned) = &mut self.dry_run {
+            for (queue, load) in step.moved {
+                planned.entry(queue).or_default().add(load);
+            }
+        }
+        if let Some(queue) = step.unchecked {
+            if self.destinations.len() >= CHECKED_DESTINATIONS_MAX {
+                self.destinations.clear();
+            }
+            self.destinations.insert(queue);
+        }
+        step.failure.map_or(Ok(step.next), Err)
+    }
 }

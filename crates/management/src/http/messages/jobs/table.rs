@@ -1,4 +1,4 @@
-//! This node's running and recently ended redrive jobs. They are kept in memory only.
+//! This node's running and recently ended jobs of one kind. They are kept in memory only.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use tanda_api::redrive::{Job, State};
 use tanda_engine::{Millis, NodeId, UsageByVhost, VhostId};
 use tokio::sync::{Notify, watch};
 
+use super::JobKind;
 use crate::http::{peers, problem::Problem};
 
 const RUNNING_MAX: usize = 16;
@@ -18,8 +19,11 @@ const ENDED_MAX: usize = 100;
 const KEPT_MS: u64 = 10 * 60 * 1000;
 const NODE_SEPARATOR: &str = "-n";
 
-#[derive(Debug, Default)]
-pub(in crate::http::messages) struct Jobs(Mutex<JobTable>);
+#[derive(Debug)]
+pub(in crate::http::messages) struct Jobs {
+    kind: JobKind,
+    table: Mutex<JobTable>,
+}
 
 #[derive(Debug, Default)]
 struct JobTable {
@@ -47,25 +51,36 @@ pub(super) fn node_of(id: &str) -> Option<NodeId> {
     id.split_once(NODE_SEPARATOR)?.1.parse().ok().map(NodeId)
 }
 
-/// Fails if one of the `running` jobs moves the messages that `new` would move.
-pub(super) fn check_conflict(running: &[Job], new: &Job) -> Result<(), Problem> {
+/// Fails if one of the `running` jobs changes the queue that `new` would change.
+pub(super) fn check_conflict(kind: JobKind, running: &[Job], new: &Job) -> Result<(), Problem> {
     let conflicts = |it: &&Job| it.queue == new.queue && !it.dry_run && !new.dry_run;
     let Some(other) = running.iter().find(conflicts) else {
         return Ok(());
     };
+    let terms = kind.terms();
     Err(Problem::new(
         StatusCode::CONFLICT,
-        "redrive_running",
-        format!("the redrive {} of {:?} is running", other.id, other.queue),
-        "wait for it, or cancel it with `tanda redrive QUEUE --cancel`",
+        terms.running,
+        format!("the {kind} {} of {:?} is running", other.id, other.queue),
+        format!(
+            "wait for it, or cancel it with `tanda {} QUEUE --cancel`",
+            terms.command
+        ),
     ))
 }
 
 impl Jobs {
+    pub(in crate::http::messages) fn new(kind: JobKind) -> Self {
+        Self {
+            kind,
+            table: Mutex::default(),
+        }
+    }
+
     /// Registers a job and gives it an ID.
     pub(super) fn reserve(&self, vhost: VhostId, mut job: Job) -> Result<ReservedJob<'_>, Problem> {
         let mut table = self.table(Millis(job.started_at_ms));
-        table.check_room(vhost, &job)?;
+        table.check_room(self.kind, vhost, &job)?;
         table.started += 1;
         // With the time, an ID from before a restart names no new job.
         job.id = format!("{:x}-{}", job.started_at_ms, table.started);
@@ -92,8 +107,8 @@ impl Jobs {
         table.entries.iter().filter(is_of_queue).cloned().collect()
     }
 
-    /// The jobs that are moving messages in a virtual host.
-    pub(super) fn moving(&self, vhost: VhostId, now: Millis) -> Vec<Job> {
+    /// The running jobs of a virtual host, except dry runs.
+    pub(super) fn active(&self, vhost: VhostId, now: Millis) -> Vec<Job> {
         let table = self.table(now);
         let running = table
             .entries
@@ -107,7 +122,7 @@ impl Jobs {
 
     /// The table, without the jobs that are no longer kept.
     fn table(&self, now: Millis) -> MutexGuard<'_, JobTable> {
-        let mut table = self.0.lock();
+        let mut table = self.table.lock();
         let mut ended = UsageByVhost::default();
         for it in &table.entries {
             ended.add(it.vhost, usize::from(!it.is_running()));
@@ -125,19 +140,19 @@ impl Jobs {
 }
 
 impl JobTable {
-    fn check_room(&self, vhost: VhostId, new: &Job) -> Result<(), Problem> {
+    fn check_room(&self, kind: JobKind, vhost: VhostId, new: &Job) -> Result<(), Problem> {
         let running = self.entries.iter().filter(|it| it.is_running());
         let in_vhost = running.clone().filter(|it| it.vhost == vhost);
         let in_vhost: Vec<_> = in_vhost.map(|it| it.job()).collect();
-        check_conflict(&in_vhost, new)?;
+        check_conflict(kind, &in_vhost, new)?;
         // Every virtual host can run one job.
         let is_full = running.count() >= RUNNING_MAX && !in_vhost.is_empty();
         if is_full || in_vhost.len() >= RUNNING_PER_VHOST_MAX {
             return Err(Problem::new(
                 StatusCode::TOO_MANY_REQUESTS,
-                "too_many_redrives",
+                kind.terms().too_many,
                 format!(
-                    "at most {RUNNING_PER_VHOST_MAX} redrives run in a virtual host, and \
+                    "at most {RUNNING_PER_VHOST_MAX} {kind}s run in a virtual host, and \
                      {RUNNING_MAX} in all, on each node"
                 ),
                 "wait for one to end, or cancel one",
@@ -157,7 +172,7 @@ impl ReservedJob<'_> {
 impl Drop for ReservedJob<'_> {
     fn drop(&mut self) {
         if !self.is_kept {
-            let mut table = self.jobs.0.lock();
+            let mut table = self.jobs.table.lock();
             table.entries.retain(|it| !Arc::ptr_eq(it, &self.entry));
             // A cancellation may already wait for the job.
             (self.entry.status).send_modify(|it| it.state = State::Cancelled);
@@ -199,7 +214,7 @@ mod tests {
 
     #[test]
     fn an_id_names_its_node_and_a_withdrawn_job_frees_its_queue() {
-        let jobs = Jobs::default();
+        let jobs = Jobs::new(JobKind::Redrive);
         for (node, id) in [("tanda", None), ("tanda@12", Some(NodeId(12)))] {
             let job = Job {
                 node: node.to_owned(),
@@ -213,7 +228,7 @@ mod tests {
 
     #[test]
     fn running_jobs_are_limited_per_queue_virtual_host_and_broker() {
-        let jobs = Jobs::default();
+        let jobs = Jobs::new(JobKind::Redrive);
         let accepted = |vhost| {
             let queues = ["a", "a", "b", "c", "d", "e"];
             queues.map(|queue| add(&jobs, vhost, queue).is_some())
@@ -226,7 +241,7 @@ mod tests {
 
     #[test]
     fn ended_jobs_are_kept_briefly() {
-        let jobs = Jobs::default();
+        let jobs = Jobs::new(JobKind::Redrive);
         for n in 0..2 * ENDED_MAX {
             let entry = add(&jobs, u32::from(n == 0), "a").unwrap();
             (entry.status).send_modify(|it| (it.state, it.ended_at_ms) = (State::Done, Some(0)));

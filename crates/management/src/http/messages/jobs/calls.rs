@@ -1,4 +1,4 @@
-//! Reaches the redrive jobs of all nodes. A job runs on the node that received its request.
+//! Reaches the jobs of all nodes. A job runs on the node that received its request.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,7 +8,10 @@ use tanda_engine::VhostId;
 use tanda_runtime::random;
 use tokio::time::sleep;
 
-use super::jobs::{JobEntry, check_conflict};
+use super::{
+    JobKind,
+    table::{JobEntry, check_conflict},
+};
 use crate::http::{
     ApiState,
     peers::{Call, Missing, Nodes},
@@ -19,13 +22,13 @@ const ATTEMPTS_MAX: u32 = 4;
 const BACKOFF_MS_MAX: u64 = 200;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::http) enum ListRedrives {
-    OfQueue(VhostId, String),
-    /// The jobs that are moving messages.
-    Moving(VhostId),
+pub(in crate::http) enum ListJobs {
+    OfQueue(JobKind, VhostId, String),
+    /// The running jobs, except dry runs.
+    Active(JobKind, VhostId),
 }
 
-impl ListRedrives {
+impl ListJobs {
     /// The oldest first.
     pub(in crate::http) async fn on(
         self,
@@ -39,24 +42,25 @@ impl ListRedrives {
     }
 }
 
-impl Call for ListRedrives {
-    const METHOD: &str = "redrives.list";
+impl Call for ListJobs {
+    const METHOD: &str = "jobs.list";
     type Reply = Vec<Job>;
 
     async fn answer(self, state: &ApiState) -> Result<Vec<Job>, Problem> {
-        let (jobs, now) = (&state.browsing.redrives, state.clock.wall_now());
+        let now = state.clock.wall_now();
         Ok(match self {
-            Self::OfQueue(vhost, queue) => {
-                let entries = jobs.of(vhost, &queue, now);
+            Self::OfQueue(kind, vhost, queue) => {
+                let entries = kind.jobs(state).of(vhost, &queue, now);
                 entries.iter().map(|it| it.job()).collect()
             }
-            Self::Moving(vhost) => jobs.moving(vhost, now),
+            Self::Active(kind, vhost) => kind.jobs(state).active(vhost, now),
         })
     }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::http) struct FindRedrive {
+pub(in crate::http) struct FindJob {
+    pub(super) kind: JobKind,
     pub(super) vhost: VhostId,
     pub(super) queue: String,
     pub(super) id: String,
@@ -69,13 +73,13 @@ pub(super) enum Action {
     Cancel,
 }
 
-impl Call for FindRedrive {
-    const METHOD: &str = "redrives.find";
+impl Call for FindJob {
+    const METHOD: &str = "jobs.find";
     type Reply = Option<Job>;
 
     async fn answer(self, state: &ApiState) -> Result<Option<Job>, Problem> {
         let now = state.clock.wall_now();
-        let entries = state.browsing.redrives.of(self.vhost, &self.queue, now);
+        let entries = self.kind.jobs(state).of(self.vhost, &self.queue, now);
         let found = entries.into_iter().find(|it| it.job().id == self.id);
         if let (Some(entry), Action::Cancel) = (&found, self.action) {
             entry.cancel().await;
@@ -84,20 +88,21 @@ impl Call for FindRedrive {
     }
 }
 
-/// Registers a job, unless a node that answers is already moving the queue's messages.
+/// Registers a job, unless a node that answers runs one of its kind on the queue.
 ///
 /// The node asks the others again after it has registered the job, so at least one of two nodes
 /// that start together sees the other's job. It then withdraws its own, and retries.
 pub(super) async fn register(
     state: &ApiState,
+    kind: JobKind,
     vhost: VhostId,
     job: Job,
 ) -> Result<(Arc<JobEntry>, Missing), Problem> {
     let mut attempts = 1;
     loop {
-        check_others(state, vhost, &job).await?;
-        let reservation = state.browsing.redrives.reserve(vhost, job.clone())?;
-        match check_others(state, vhost, &job).await {
+        check_others(state, kind, vhost, &job).await?;
+        let reservation = kind.jobs(state).reserve(vhost, job.clone())?;
+        match check_others(state, kind, vhost, &job).await {
             Ok(missing) => return Ok((reservation.keep(), missing)),
             Err(conflict) if attempts == ATTEMPTS_MAX => return Err(conflict),
             Err(_) => drop(reservation),
@@ -108,10 +113,17 @@ pub(super) async fn register(
     }
 }
 
-async fn check_others(state: &ApiState, vhost: VhostId, job: &Job) -> Result<Missing, Problem> {
+async fn check_others(
+    state: &ApiState,
+    kind: JobKind,
+    vhost: VhostId,
+    job: &Job,
+) -> Result<Missing, Problem> {
     if job.dry_run {
         return Ok(Missing::default());
     }
-    let (others, missing) = ListRedrives::Moving(vhost).on(state, Nodes::Others).await?;
-    check_conflict(&others, job).map(|()| missing)
+    let (others, missing) = ListJobs::Active(kind, vhost)
+        .on(state, Nodes::Others)
+        .await?;
+    check_conflict(kind, &others, job).map(|()| missing)
 }

@@ -1,0 +1,80 @@
+//! Removal jobs, which discard the messages that match a filter.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    message::Filter,
+    partial::MissingNode,
+    redrive::{Job, Skipped, State},
+};
+
+/// The body of `POST .../queues/{name}/removals`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct StartRemoval {
+    /// Must not be empty.
+    pub filter: Filter,
+    /// The most messages to remove.
+    pub count: Option<u64>,
+    /// The most messages to remove per second.
+    pub rate: Option<u32>,
+    /// Counts what would be removed, and removes nothing.
+    pub dry_run: bool,
+}
+
+/// `GET .../queues/{name}/removals`: running and recently ended jobs, oldest first.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct RemovalList {
+    pub removals: Vec<Removal>,
+    /// The nodes that this answer does not cover; absent if it covers all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<MissingNode>,
+}
+
+/// A job and its progress. In a dry run, `removed` counts what would be removed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Removal {
+    pub id: String,
+    /// The node that runs the job.
+    pub node: String,
+    pub queue: String,
+    pub state: State,
+    pub dry_run: bool,
+    /// The messages in the queue when the job started.
+    pub total: u64,
+    /// The messages compared with the filter so far.
+    pub examined: u64,
+    pub matched: u64,
+    pub removed: u64,
+    /// Matching messages that stay in the queue.
+    pub skipped: u64,
+    pub skipped_reasons: Vec<Skipped>,
+    pub started_at_ms: u64,
+    pub ended_at_ms: Option<u64>,
+    /// Why the job failed.
+    pub error: Option<String>,
+}
+
+impl From<Job> for Removal {
+    fn from(job: Job) -> Self {
+        Self {
+            id: job.id,
+            node: job.node,
+            queue: job.queue,
+            state: job.state,
+            dry_run: job.dry_run,
+            total: job.total,
+            examined: job.examined,
+            matched: job.matched,
+            removed: job.moved,
+            skipped: job.skipped,
+            skipped_reasons: job.skipped_reasons,
+            started_at_ms: job.started_at_ms,
+            ended_at_ms: job.ended_at_ms,
+            error: job.error,
+        }
+    }
+}

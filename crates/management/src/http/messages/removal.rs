@@ -1,0 +1,165 @@
+//! `.../queues/{name}/removals`: jobs that discard the messages that match a filter.
+
+use axum::{body::Bytes, extract::RawQuery};
+use tanda_api::{
+    redrive::{Job, Skipped},
+    removal::{Removal, RemovalList, StartRemoval},
+};
+use tanda_engine::{
+    manage::{
+        browse::{BrowseError, Filter},
+        messages::{RemovalProgress, RemovalStep},
+    },
+    settings::SETTINGS_VERSION,
+};
+
+use super::{
+    QueuePath, ReadableQueue, filter,
+    jobs::{self, JobKind, Plan, Started, Steps, Window},
+};
+use crate::http::{
+    Api,
+    auth::AuthContext,
+    body::{Json, bad, no_query},
+    peers::Missing,
+    principal::Principal,
+    problem::Problem,
+    routes::Routes,
+};
+
+pub(super) fn routes(routes: &mut Routes, queue: &str) {
+    let all = format!("{queue}/removals");
+    let one = format!("{all}/{{id}}");
+    routes
+        .post(&all, "Start a removal of messages", start)
+        .body::<StartRemoval>();
+    routes.get(&all, "List removals", list);
+    routes.get(&one, "Show a removal", jobs::show::<RemovalSteps>);
+    routes.delete(&one, "Cancel a removal", jobs::cancel::<RemovalSteps>);
+}
+
+async fn start(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    query: RawQuery,
+    body: Bytes,
+) -> Started<Removal> {
+    let queue = ReadableQueue::open(&state, &auth, path, "removal").await?;
+    if state.client.cluster_version() < SETTINGS_VERSION {
+        return Err(Problem::needs_finalize("removing messages by a filter"));
+    }
+    no_query(query)?;
+    let start: StartRemoval = jobs::read(JobKind::Removal, &body)?;
+    let filter = filter::read(start.filter)?;
+    if filter == Filter::default() {
+        return Err(bad(
+            "the filter is empty; set state, fairness_key, header, contains or reason, or purge \
+             the queue to remove all messages",
+        ));
+    }
+    if filter.contains.as_deref() == Some("") {
+        return Err(bad(
+            "contains is empty, so it matches every message; give it a text",
+        ));
+    }
+    let plan = Plan {
+        audit_object: audit_object(&queue, start.count, &filter),
+        steps: RemovalSteps {
+            filter,
+            dry_run: start.dry_run,
+            in_use: 0,
+            unreadable: 0,
+        },
+        count: start.count,
+        rate: start.rate,
+        dry_run: start.dry_run,
+    };
+    plan.start(state.0, auth, queue).await
+}
+
+/// Omits the values of headers and the payload's text, which may be secrets.
+fn audit_object(queue: &ReadableQueue, count: Option<u64>, filter: &Filter) -> String {
+    let mut parts = vec![queue.audit_name()];
+    parts.extend(count.map(|it| format!("count {it}")));
+    parts.extend(
+        filter
+            .state
+            .map(|it| format!("state {}", filter::api_state(it))),
+    );
+    parts.extend(filter.contains.as_ref().map(|_| "payload text".to_owned()));
+    parts.extend(filter.reason.as_ref().map(|it| format!("reason {it}")));
+    parts.extend(filter.headers.iter().map(|it| format!("header {}", it.0)));
+    parts.extend(
+        filter
+            .fairness_key
+            .as_ref()
+            .map(|it| format!("fairness key {it}")),
+    );
+    parts.join(", ")
+}
+
+async fn list(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+) -> Result<(Missing, Json<RemovalList>), Problem> {
+    let (jobs, missing) = jobs::list(JobKind::Removal, &state, &auth, path).await?;
+    let list = RemovalList {
+        removals: jobs.into_iter().map(Removal::from).collect(),
+        missing_nodes: missing.nodes(),
+    };
+    Ok((missing, Json(list)))
+}
+
+struct RemovalSteps {
+    filter: Filter,
+    dry_run: bool,
+    in_use: u64,
+    unreadable: u64,
+}
+
+impl Steps for RemovalSteps {
+    const KIND: JobKind = JobKind::Removal;
+    type Response = Removal;
+    type Request = RemovalStep;
+    type Progress = RemovalProgress;
+
+    fn request(&self, window: Window, _: &Principal) -> RemovalStep {
+        RemovalStep {
+            queue: window.queue,
+            positions: window.positions,
+            filter: self.filter.clone(),
+            count: window.count,
+            dry_run: self.dry_run,
+        }
+    }
+
+    fn add(
+        &mut self,
+        step: RemovalProgress,
+        _: &Principal,
+        job: &mut Job,
+    ) -> Result<u64, BrowseError> {
+        const IN_USE: &str = "a consumer, script or another request holds them; try again later";
+        const UNREADABLE: &str = "the broker cannot read them from the disk; see `tanda health`";
+        self.in_use += step.in_use;
+        self.unreadable += step.unreadable;
+        job.examined += step.examined;
+        job.moved += step.removed;
+        job.skipped = self.in_use + self.unreadable;
+        job.matched = job.moved + job.skipped;
+        let reasons = [
+            ("in_use", self.in_use, IN_USE),
+            ("unreadable", self.unreadable, UNREADABLE),
+        ];
+        let reasons = reasons.map(|(reason, count, message)| Skipped {
+            reason: reason.to_owned(),
+            queue: None,
+            count,
+            message: message.to_owned(),
+        });
+        job.skipped_reasons = reasons.into_iter().filter(|it| it.count > 0).collect();
+        Ok(step.next)
+    }
+}
