@@ -22,6 +22,12 @@ use crate::{
 
 /// First line of the identity file.
 const HEADER: &str = "tanda data directory, version 1";
+/// The first line once the node's cluster has left version 1.
+const FINALIZED_HEADER: &str = "tanda data directory, version 5";
+const _: () = assert!(
+    HEADER.len() == FINALIZED_HEADER.len(),
+    "one overwrites the other"
+);
 const IDENTITY: &str = "identity";
 const NODE_KEY: &str = "node-key";
 const SHARD: &str = "shard-0";
@@ -272,6 +278,16 @@ pub(crate) fn replace_file(path: &Path, name: &str, text: &str) -> io::Result<()
     File::open(path)?.sync_all()
 }
 
+/// Makes release 0.1.1 refuse the directory. It would take a newer snapshot for damage, and move
+/// the log aside. One byte changes in place, because a new file would lack the lock.
+pub(crate) fn mark_finalized(path: &Path) -> io::Result<()> {
+    let file = open_identity(&path.join(IDENTITY))?;
+    if io::read_to_string(&file)?.starts_with(HEADER) {
+        file.write_all_at(FINALIZED_HEADER.as_bytes(), 0)?;
+    }
+    file.sync_all()
+}
+
 fn identity_text(log_id: u128) -> String {
     format!("{HEADER}\nlog {log_id:032x}\n")
 }
@@ -353,7 +369,7 @@ fn write_new(path: &Path, disk: &RealDisk, name: &str, text: &str) -> io::Result
 fn parse(text: &str) -> Result<u128, String> {
     let mut lines = text.lines();
     let header = lines.next().unwrap_or_default();
-    if header != HEADER {
+    if header != HEADER && header != FINALIZED_HEADER {
         return Err(format!(
             "its first line is {header:?}, expected {HEADER:?}: not a data directory, or of \
              another version"

@@ -216,10 +216,9 @@ impl Upgrade {
         let output = tokio::runtime::Runtime::new().unwrap().block_on(exit);
         let output = output.expect("the previous release runs").unwrap();
         let error = String::from_utf8_lossy(&output.stderr);
-        // The release may find a record that it does not know before it reads the version.
-        let reasons = ["the cluster runs version", "start the build that wrote"];
+
         assert!(
-            !output.status.success() && reasons.iter().any(|it| error.contains(it)),
+            !output.status.success() && error.contains("of another version"),
             "{error}"
         );
     }
