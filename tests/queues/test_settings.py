@@ -34,6 +34,7 @@ EVERY_SETTING = {
     "delayed-retry-type": "failed",
     "delayed-retry-min": 13,
     "delayed-retry-max": 14,
+    "history": "all",
     "dead-letter-queue": False,
     "dead-letter-exchange": "amq.direct",
     "dead-letter-routing-key": "dead",

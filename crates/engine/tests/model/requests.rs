@@ -250,7 +250,10 @@ impl Model {
                 }
                 return Ok(end);
             }
-            Settlement::Nack { .. } | Settlement::RejectAndRequeue | Settlement::Release => {
+            Settlement::Nack { .. }
+            | Settlement::RejectAndRequeue
+            | Settlement::Abandon { .. }
+            | Settlement::Release => {
                 panic!("the model nacks nothing")
             }
             Settlement::Oversized { .. } => panic!("the model passes nothing over"),

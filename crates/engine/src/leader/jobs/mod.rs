@@ -112,7 +112,10 @@ impl JobRunner<'_> {
         };
         let reply = match &mut job.work {
             Work::Redrive(work) => {
-                return Redriver::new(self.store, self.throttles).redrive_slice(cx, index, work);
+                let result =
+                    Redriver::new(self.store, self.throttles).redrive_slice(cx, index, work);
+                self.store.touch(index);
+                return result;
             }
             Work::RedriveStep(step) => return step.slice(&mut self.transfers(), cx),
             Work::Peek(peek) => peek.slice(

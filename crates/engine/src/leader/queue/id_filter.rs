@@ -9,7 +9,7 @@ use crate::storage::page_ref::PageRef;
 /// These give about 6 % of false matches.
 const BITS_PER_ID: usize = 6;
 const PROBES: u32 = 4;
-/// The range of times suffices for a page that holds one in this many of the messages that it spans.
+/// A page needs no filter if it holds one in this many of the messages that it spans.
 const SPREAD_MAX: u64 = 128;
 
 /// A Bloom filter of the message ids in one page.
@@ -22,7 +22,11 @@ impl IdFilter {
         if page.last - page.first < u64::from(page.count) * SPREAD_MAX {
             return None;
         }
-        let len = (page.count as usize * BITS_PER_ID).div_ceil(8);
+        Self::new(page.count, ids)
+    }
+
+    fn new(count: u32, ids: impl Iterator<Item = MessageId>) -> Option<Self> {
+        let len = (count as usize * BITS_PER_ID).div_ceil(8);
         let mut bytes = vec![0; len];
         for (at, mask) in ids.flat_map(|id| probes(id, len)) {
             *bytes.get_mut(at)? |= mask;
@@ -47,4 +51,17 @@ fn probes(id: MessageId, len: usize) -> impl Iterator<Item = (usize, u8)> {
         let bit = (usize::from((hash >> (16 * n)) as u16) * len * 8) >> 16;
         (bit / 8, 1 << (bit % 8))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_holds_its_ids_and_few_of_their_neighbours() {
+        let ids = |first| (first..).step_by(1000).take(512).map(MessageId);
+        let filter = IdFilter::new(512, ids(0)).unwrap();
+        assert!(ids(0).all(|it| filter.may_hold(it)));
+        assert!(ids(1).filter(|it| filter.may_hold(*it)).count() < 50);
+    }
 }

@@ -166,6 +166,12 @@ pub(super) const CASES: &[Case] = &[
         failures,
     ),
     (
+        S::History,
+        "",
+        [("all", "published delivered nacked"), ("off", "")],
+        history,
+    ),
+    (
         S::DeadLetterQueue,
         "max-attempts=1",
         [("dead", "a"), ("false", "")],
@@ -480,4 +486,10 @@ fn repeated(b: &mut Broker) -> String {
     b.take_all("jobs");
     b.advance(200);
     b.offer(job("b").idempotency("k"))
+}
+
+fn history(b: &mut Broker) -> String {
+    b.offer(job("a"));
+    b.take("jobs", NACK);
+    b.events("a")
 }

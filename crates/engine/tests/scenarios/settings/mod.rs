@@ -4,6 +4,8 @@ mod changes;
 mod controls;
 mod dead_letter_queues;
 mod each;
+mod history;
+mod messages;
 mod random;
 
 use bytes::Bytes;
@@ -95,7 +97,7 @@ impl Broker {
             .map_err(|it| it.text)
     }
 
-    fn change(&mut self, name: &str, pairs: &str) -> Result<(), String> {
+    pub(super) fn change(&mut self, name: &str, pairs: &str) -> Result<(), String> {
         let (name, changes) = (name.to_owned(), Changes::parse(&table("", pairs))?);
         self.call_scripted(ChangeSettings {
             vhost: VHOST,

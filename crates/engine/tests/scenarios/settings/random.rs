@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 
 use rand_xoshiro::rand_core::SeedableRng;
+use tanda_engine::manage::browse::Filter;
 use tanda_engine::manage::controls::ControlChange::{Limit, Pause, Resume, Weight};
+use tanda_engine::manage::messages::Action;
 use tanda_engine::settings::Setting as S;
 use tanda_engine::{EngineConfig, LeaseMode, Reclassify, Request};
 
 use super::each::CASES;
+use super::messages::{CANCEL, FORCE, SHOW};
 use crate::harness::random::Random;
 use crate::harness::replica::saving_memory;
 use crate::harness::{Harness, build};
@@ -73,8 +76,9 @@ fn no_sequence_of_updates_loses_a_message() {
 
 fn step(b: &mut Broker, random: &mut Random, held: &mut BTreeSet<String>, n: u32) {
     let queue = random.pick(&["jobs", "jobs", "jobs.dlq"]);
-    match random.below(110) {
-        100.. => control(b, random, queue),
+    match random.below(125) {
+        110.. => act_on_one(b, random, held),
+        100..110 => control(b, random, queue),
         0..40 => {
             let name = n.to_string();
             let mut message = job(&name)
@@ -152,4 +156,28 @@ fn control(b: &mut Broker, random: &mut Random, queue: &str) {
         random.pick(&[None, Some(""), Some("x"), Some("p")]),
         change,
     ));
+}
+
+fn act_on_one(b: &mut Broker, random: &mut Random, held: &mut BTreeSet<String>) {
+    let Some(name) = held.iter().nth(random.index(held.len() + 1)).cloned() else {
+        return;
+    };
+    let is_gone = match random.pick(&[CANCEL, FORCE, Action::Release, SHOW]) {
+        // Three digits are in no other name.
+        SHOW if name.len() == 3 => {
+            b.remove_matching(
+                &Filter {
+                    contains: Some(name.clone()),
+                    ..Filter::default()
+                },
+                false,
+            )
+            .0 > 0
+        }
+        action => b.act(&name, action).is_ok() && [CANCEL, FORCE].contains(&action),
+    };
+    if is_gone {
+        assert_eq!(b.act(&name, SHOW), Ok(None));
+        held.remove(&name);
+    }
 }
