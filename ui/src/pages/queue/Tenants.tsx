@@ -53,7 +53,7 @@ export function Tenants({ queue }: { queue: QueueId }) {
             empty={
               <Empty icon="user" title="No tenant has messages here">
                 Messages with a fairness key, such as the header <code>x-fairness-key</code>, take
-                turns, so that one tenant cannot delay the others.
+                turns, whatever their backlogs.
               </Empty>
             }
           />
