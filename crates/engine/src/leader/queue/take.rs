@@ -31,7 +31,7 @@ impl Queue {
     pub(crate) fn end_lease(&mut self, id: MessageId) -> Option<Lease> {
         let lease = self.leases.remove(id)?;
         if let Some(it) = &mut self.tenants {
-            it.on_lease_end(self.state.key_of(lease.slot), lease);
+            it.on_lease_end(&self.state, lease);
         }
         Some(lease)
     }

@@ -3,58 +3,71 @@
 //! A key is checked when its lane's turn comes, so a new limit visits no backlog. A lane that may
 //! not deliver is *held*: it leaves its ring, and stays paged.
 
+mod active;
 mod ranking;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ahash::RandomState;
-use tanda_base::collections::IncrementalMap;
 
+use self::active::ActiveKeys;
 use self::ranking::Ranking;
 use super::Queue;
 use super::leases::Lease;
-use crate::state::queue::entries::Slot;
+use crate::state::queue::QueueState;
+use crate::state::queue::entries::{NIL, Slot};
 use crate::{FrameLimit, Millis};
 
-/// Approximate memory of an entry in a table by key, without its text.
+/// Approximate memory of a key with held lanes, without its text.
 const KEY_BYTES: usize = 96;
 
 /// Exists only in a queue with a limit on leases, a control or time fairness.
 #[derive(Debug)]
 pub(crate) struct Tenants {
-    leases: IncrementalMap<Arc<str>, u32>,
+    keys: ActiveKeys,
     /// The held lanes of each key. A lane that has become empty may still be listed.
     held: BTreeMap<Arc<str>, Vec<u32>>,
-    /// The text of the keys in both.
+    /// The text of those keys.
     key_bytes: usize,
-    /// Leases that have ended since the last step, with their start if a consumer held them.
-    ended: Vec<(Arc<str>, Option<Millis>)>,
+    /// The key of each lease that has ended since the last step, and its start if a consumer
+    /// held it.
+    ended: Vec<(u32, Option<Millis>)>,
     ranking: Option<Ranking>,
 }
 
 impl Tenants {
     pub(crate) fn leases_of(&self, key: &str) -> u32 {
-        self.leases.get(key).copied().unwrap_or(0)
+        self.keys
+            .find(key, NIL)
+            .map_or(0, |it| self.keys.at(it).leases)
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        let keys = (self.leases.len() + self.held.len()) * KEY_BYTES + self.key_bytes;
+        let keys = self.keys.memory_bytes() + self.held.len() * KEY_BYTES + self.key_bytes;
         size_of::<Self>() + keys + self.ranking.as_ref().map_or(0, Ranking::memory_bytes)
     }
 
     pub(super) fn on_lease(&mut self, key: &str) {
-        if let Some(count) = self.leases.get_mut(key) {
-            *count += 1;
-        } else {
-            self.leases.insert(key.into(), 1);
-            self.key_bytes += key.len();
+        let key = self.keys.find_or_add(key, NIL);
+        let key = self.keys.at_mut(key);
+        match &mut self.ranking {
+            Some(ranking) => ranking.change(key, |it| it.leases += 1),
+            None => key.leases += 1,
         }
     }
 
-    pub(super) fn on_lease_end(&mut self, key: &str, lease: Lease) {
-        self.ended
-            .push((key.into(), (!lease.is_reclaim()).then_some(lease.since)));
+    pub(super) fn on_lease_end(&mut self, queue: &QueueState, lease: Lease) {
+        if let Some(key) = self.key_of(queue, lease.slot) {
+            self.ended
+                .push((key, (!lease.is_reclaim()).then_some(lease.since)));
+        }
+    }
+
+    fn key_of(&self, queue: &QueueState, slot: Slot) -> Option<u32> {
+        let lane = queue.entries.at(slot).lane;
+        let guess = self.ranking.as_ref().map_or(NIL, |it| it.last_key_of(lane));
+        self.keys.find(queue.key_of(slot), guess)
     }
 
     fn take_held(&mut self, key: &str) -> Vec<u32> {
@@ -80,7 +93,13 @@ impl TenantGate<'_> {
     /// Call after a change of the settings, or of the control of `key`.
     pub(crate) fn follow_changes(&mut self, key: Option<&str>, hasher: RandomState) {
         let queue = &mut *self.0;
-        if let Some(it) = &mut queue.tenants {
+        let shares_time = queue.settings().shares_time;
+        // The keys carry their ranks, so a change of the fairness counts the leases again.
+        let mut outdated = queue
+            .tenants
+            .take_if(|it| it.ranking.is_some() != shares_time);
+        let key = key.filter(|_| outdated.is_none());
+        if let Some(it) = queue.tenants.as_mut().or(outdated.as_mut()) {
             let keys: Vec<Arc<str>> =
                 key.map_or_else(|| it.held.keys().cloned().collect(), |key| vec![key.into()]);
             for lane in keys.iter().flat_map(|key| it.take_held(key)) {
@@ -88,10 +107,7 @@ impl TenantGate<'_> {
             }
         }
         let settings = queue.settings();
-        let (shares_time, limit) = (
-            settings.shares_time,
-            settings.max_in_flight.or(settings.max_key_in_flight),
-        );
+        let limit = settings.max_in_flight.or(settings.max_key_in_flight);
         if !shares_time && let Some(lanes) = queue.lanes.allocated_mut() {
             lanes.unranked = None;
         }
@@ -100,20 +116,19 @@ impl TenantGate<'_> {
             return;
         }
         let (state, leases) = (&queue.state, &queue.leases);
-        let it = queue.tenants.get_or_insert_with(|| {
+        queue.tenants.get_or_insert_with(|| {
             let mut new = Tenants {
-                leases: IncrementalMap::new(hasher.clone()),
+                keys: ActiveKeys::new(hasher),
                 held: BTreeMap::new(),
                 key_bytes: 0,
                 ended: Vec::new(),
-                ranking: None,
+                ranking: shares_time.then(Ranking::default),
             };
             for (_, lease) in leases.iter() {
                 new.on_lease(state.key_of(lease.slot));
             }
             Box::new(new)
         });
-        it.ranking = shares_time.then(|| it.ranking.take().unwrap_or_else(|| Ranking::new(hasher)));
     }
 
     /// Takes account of the leases that have ended, and of the lanes that have changed.
@@ -123,24 +138,21 @@ impl TenantGate<'_> {
             return;
         };
         while let Some((key, since)) = it.ended.pop() {
-            let left = it.leases.get_mut(&*key).map_or(0, |count| {
-                *count -= 1;
-                *count
-            });
-            if left == 0 && it.leases.remove(&*key).is_some() {
-                it.key_bytes -= key.len();
-            }
-            for lane in it.take_held(&key) {
-                queue.lanes.end_hold(lane);
+            if let Some((name, held)) = it.held.remove_entry(&*it.keys.at(key).name) {
+                it.key_bytes -= name.len();
+                held.into_iter().for_each(|lane| queue.lanes.end_hold(lane));
             }
             if let Some(ranking) = &mut it.ranking {
                 // First, so that a key whose lane is back keeps its total.
-                ranking.follow(&mut queue.lanes, &queue.state, &it.leases);
-                ranking.charge(&key, left, since.map_or(0, |it| it.until(now)));
+                ranking.follow(&mut queue.lanes, &queue.state, &mut it.keys);
+                ranking.charge(&mut it.keys, key, since.map_or(0, |it| it.until(now)));
+            } else {
+                it.keys.at_mut(key).leases -= 1;
+                it.keys.remove_if_idle(key);
             }
         }
         if let Some((ranking, lanes)) = it.ranking.as_mut().zip(queue.lanes.allocated_mut()) {
-            ranking.follow(lanes, &queue.state, &it.leases);
+            ranking.follow(lanes, &queue.state, &mut it.keys);
         }
     }
 
@@ -178,23 +190,17 @@ impl TenantGate<'_> {
     /// Call after a message was taken for a consumer.
     pub(crate) fn on_delivery(&mut self, slot: Slot) {
         let queue = &mut *self.0;
-        let (entry, key) = (queue.state.entries.at(slot), queue.state.key_of(slot));
         let Some(it) = queue.tenants.as_deref_mut() else {
             return;
         };
-        if entry.location == super::Location::Leased {
-            it.on_lease(key);
-        }
-        let leases = it.leases_of(key);
-        if let Some(ranking) = &mut it.ranking {
-            ranking.on_delivery(
-                key,
-                leases,
-                queue
-                    .state
-                    .weight_of(entry.lane)
-                    .min(queue.lanes.weight_max),
-            );
+        let (state, entry) = (&queue.state, queue.state.entries.at(slot));
+        if it.ranking.is_some()
+            && let Some(key) = it.key_of(state, slot)
+            && let Some(ranking) = &mut it.ranking
+        {
+            ranking.on_delivery(it.keys.at_mut(key), entry, &queue.lanes, state);
+        } else if entry.location == super::Location::Leased {
+            it.on_lease(state.key_of(slot));
         }
     }
 }
@@ -254,16 +260,18 @@ impl Queue {
         for (_, lease) in self.leases.iter() {
             *leases.entry(self.key_of(lease.slot)).or_insert(0) += 1;
         }
+        let keys = it
+            .keys
+            .iter()
+            .inspect(|(_, key)| assert!(!key.is_idle(), "{key:?} was not removed"));
+        let counted = keys.map(|(_, key)| (&*key.name, key.leases));
         assert_eq!(
             leases,
-            it.leases
-                .iter()
-                .map(|(key, count)| (&**key, *count))
-                .collect(),
+            counted.filter(|it| it.1 > 0).collect(),
             "leases by key"
         );
         if let Some(ranking) = &it.ranking {
-            ranking.assert_invariants(&self.lanes, self);
+            ranking.assert_invariants(&self.lanes, self, &it.keys);
         }
     }
 }

@@ -2,14 +2,14 @@
 //! their total lease time per weight.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use ahash::RandomState;
-use tanda_base::collections::{Chunks, IncrementalMap};
+use tanda_base::collections::Chunks;
 
+use super::active::{ActiveKey, ActiveKeys};
 use crate::leader::queue::lanes::Lanes;
 use crate::leader::queue::rings::Ring;
 use crate::state::queue::QueueState;
+use crate::state::queue::entries::{Entry, Location, NIL};
 
 /// The units of one millisecond at weight 1.
 const SCALE: u128 = 1 << 20;
@@ -17,17 +17,17 @@ const SCALE: u128 = 1 << 20;
 const CREDIT_MAX: u128 = 60_000 * SCALE;
 /// Lanes that one step ranks after time fairness was turned on.
 const STEP_LANES: u32 = 64;
-/// Approximate memory of a key with one lane, without its text.
-const KEY_BYTES: usize = 256;
+/// Approximate memory of a ranked lane.
+const LANE_BYTES: usize = 112;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Ranking {
-    /// The keys with a lease or a lane on a ring.
-    keys: IncrementalMap<Arc<str>, Usage>,
-    key_bytes: usize,
-    /// The key under which each lane is ranked. The lane may have been reused since.
-    lane_keys: Chunks<Option<Arc<str>>>,
-    order: BTreeSet<Rank>,
+    /// The key under which each lane was last ranked. Both numbers may have been reused since.
+    lane_keys: Chunks<u32>,
+    /// The lanes of keys without a lease, which go first.
+    unleased: BTreeSet<Rank>,
+    /// The other lanes. Their own set is small, so a delivery need not search the large one.
+    leased: BTreeSet<Rank>,
     /// The total of a key that has had exactly its share. A key that becomes active starts here, so
     /// idleness earns nothing, and a stream of new keys cannot starve an old one.
     fair_total: u128,
@@ -36,75 +36,45 @@ pub(super) struct Ranking {
     backlog: Option<u32>,
 }
 
-#[derive(Debug)]
-struct Usage {
-    leases: u32,
-    weight: u32,
-    total: u128,
-    lanes: Vec<Place>,
-}
-
-/// A ring's priority and size class, and a lane on it.
-type Place = ((u8, u8), u32);
-
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    ring: (u8, u8),
+    ring: u16,
     leases: u64,
     total: u128,
     lane: u32,
 }
 
-impl Usage {
-    fn ranks(&self) -> impl Iterator<Item = Rank> {
-        let (leases, total) = (
-            (u64::from(self.leases) << 32) / u64::from(self.weight),
-            self.total,
-        );
-        self.lanes.iter().map(move |&(ring, lane)| Rank {
-            ring,
-            leases,
-            total,
-            lane,
-        })
-    }
-}
-
 impl Ranking {
-    pub(super) fn new(hasher: RandomState) -> Self {
-        Self {
-            keys: IncrementalMap::new(hasher),
-            key_bytes: 0,
-            lane_keys: Chunks::new(),
-            order: BTreeSet::new(),
-            fair_total: 0,
-            weights: 0,
-            backlog: None,
-        }
-    }
-
     /// The lane that goes next; `None` while older lanes are still being ranked.
     pub(super) fn first_of(&self, ring: &Ring) -> Option<u32> {
-        let ring = (ring.priority, ring.size_class);
-        let first = self
-            .order
-            .range(
-                Rank {
-                    ring,
-                    ..Rank::default()
-                }..,
-            )
-            .next()?;
-        (first.ring == ring && self.backlog.is_none()).then_some(first.lane)
+        let ring = ring_number(ring.priority, ring.size_class);
+        let first_in = |ranks: &BTreeSet<Rank>| {
+            let first = ranks.first().filter(|it| it.ring >= ring);
+            let first = first.or_else(|| {
+                ranks
+                    .range(
+                        Rank {
+                            ring,
+                            ..Rank::default()
+                        }..,
+                    )
+                    .next()
+            })?;
+            (first.ring == ring && self.backlog.is_none()).then_some(first.lane)
+        };
+        first_in(&self.unleased).or_else(|| first_in(&self.leased))
+    }
+
+    /// The key under which a lane was last ranked, or [`NIL`].
+    pub(super) fn last_key_of(&self, lane: u32) -> u32 {
+        self.lane_keys.get(lane as usize).copied().unwrap_or(NIL)
     }
 
     /// Ranks the lanes that have joined a ring, and forgets those that have left.
-    pub(super) fn follow(
-        &mut self,
-        lanes: &mut Lanes,
-        queue: &QueueState,
-        leases: &IncrementalMap<Arc<str>, u32>,
-    ) {
+    pub(super) fn follow(&mut self, lanes: &mut Lanes, queue: &QueueState, keys: &mut ActiveKeys) {
+        if self.backlog.is_none() && lanes.unranked.as_ref().is_some_and(Vec::is_empty) {
+            return;
+        }
         let mut changed = lanes.unranked.take().unwrap_or_else(|| {
             self.backlog = Some(0);
             Vec::new()
@@ -115,129 +85,146 @@ impl Ranking {
             self.backlog = next;
         }
         for lane in changed.drain(..) {
-            while self.lane_keys.len() <= lane as usize {
-                self.lane_keys.push(None);
-            }
-            let old = self.lane_keys.get_mut(lane as usize).and_then(Option::take);
-            if let Some(key) = &old {
-                self.change(key, |it| it.lanes.retain(|place| place.1 != lane));
+            let old = self.last_key_of(lane);
+            let was_ranked = keys
+                .get(old)
+                .is_some_and(|it| it.lanes.iter().any(|it| it.1 == lane));
+            if was_ranked {
+                self.change(keys.at_mut(old), |it| it.lanes.retain(|it| it.1 != lane));
             }
             if let Some(it) = lanes.lane(lane).filter(|it| it.is_on_ring()) {
-                let (key, weight) = (
-                    &*queue.keys.at(lane).name,
-                    queue.weight_of(lane).min(lanes.weight_max),
-                );
-                self.add(
-                    key.into(),
-                    ((it.priority, it.size_class), lane),
-                    (leases.get(key).copied().unwrap_or(0), weight),
-                );
+                let key = keys.find_or_add(&queue.keys.at(lane).name, old);
+                let (ring, fair) = (ring_number(it.priority, it.size_class), self.fair_total);
+                self.change(keys.at_mut(key), |it| {
+                    (it.weight, it.total) = (weight_of(lane, lanes, queue), it.total.max(fair));
+                    it.lanes.push((ring, lane));
+                });
+                self.set_key_of(lane, key);
             }
-            if let Some(key) = old {
-                self.forget_if_idle(&key);
+            if was_ranked {
+                self.forget_if_idle(keys, old);
             }
         }
         lanes.unranked = Some(changed);
     }
 
     /// A delivery counts as a millisecond, so that the fastest and unleased ones take turns too.
-    pub(super) fn on_delivery(&mut self, key: &str, leases: u32, weight: u32) {
-        let fair = self.fair_total;
-        let total = self.change(key, |it| {
-            (it.leases, it.weight) = (leases, weight.max(1));
-            let total = it.total.max(fair.saturating_sub(CREDIT_MAX));
+    pub(super) fn on_delivery(
+        &mut self,
+        key: &mut ActiveKey,
+        entry: &Entry,
+        lanes: &Lanes,
+        queue: &QueueState,
+    ) {
+        let (fair, lane) = (self.fair_total, entry.lane);
+        let total = key.total.max(fair.saturating_sub(CREDIT_MAX));
+        self.change(key, |it| {
+            it.leases += u32::from(entry.location == Location::Leased);
+            it.weight = weight_of(lane, lanes, queue);
             it.total = total.saturating_add(SCALE / u128::from(it.weight));
-            total
+            // Saves a rank that `follow` would remove at once.
+            if it.leases > 0 && !lanes.lane(lane).is_some_and(|it| it.is_on_ring()) {
+                it.lanes.retain(|it| it.1 != lane);
+            }
         });
-        self.fair_total = fair
-            .max(total.unwrap_or(0))
-            .saturating_add(SCALE / self.weights.max(1));
+        self.fair_total = fair.max(total).saturating_add(SCALE / self.weights.max(1));
     }
 
-    /// Adds the time of a lease that has ended.
-    pub(super) fn charge(&mut self, key: &str, leases: u32, ms: u64) {
+    /// Ends a lease, and adds its time.
+    pub(super) fn charge(&mut self, keys: &mut ActiveKeys, key: u32, ms: u64) {
         let time = u128::from(ms) * SCALE;
-        self.change(key, |it| {
-            (it.leases, it.total) = (
-                leases,
-                it.total.saturating_add(time / u128::from(it.weight)),
-            )
+        self.change(keys.at_mut(key), |it| {
+            it.leases -= 1;
+            let share = time.checked_div(it.weight.into()).unwrap_or(0);
+            it.total = it.total.saturating_add(share);
         });
         self.fair_total = self.fair_total.saturating_add(time / self.weights.max(1));
-        self.forget_if_idle(key);
+        self.forget_if_idle(keys, key);
+    }
+
+    /// Changes a key, and ranks its lanes again.
+    pub(super) fn change(&mut self, key: &mut ActiveKey, change: impl FnOnce(&mut ActiveKey)) {
+        let set = self.set_of(key);
+        for rank in ranks(key) {
+            if set.first() == Some(&rank) {
+                set.pop_first();
+            } else {
+                set.remove(&rank);
+            }
+        }
+        self.weights -= u128::from(key.weight);
+        change(key);
+        self.weights += u128::from(key.weight);
+        self.set_of(key).extend(ranks(key));
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.keys.len() * KEY_BYTES + self.key_bytes
+        (self.unleased.len() + self.leased.len()) * LANE_BYTES
     }
 
-    pub(super) fn assert_invariants(&self, lanes: &Lanes, queue: &QueueState) {
-        let ranks = self.keys.iter().flat_map(|(key, it)| {
-            it.ranks().inspect(move |rank| {
+    pub(super) fn assert_invariants(&self, lanes: &Lanes, queue: &QueueState, keys: &ActiveKeys) {
+        let mut expected = Self::default();
+        for (number, key) in keys.iter() {
+            expected.weights += u128::from(key.weight);
+            expected.set_of(key).extend(ranks(key));
+            for &(_, lane) in &key.lanes {
                 assert!(
-                    lanes.at(rank.lane).is_on_ring(),
+                    lanes.at(lane).is_on_ring(),
                     "{key:?} is ranked without a turn"
                 );
-                assert_eq!(
-                    *queue.keys.at(rank.lane).name,
-                    **key,
-                    "key of a ranked lane"
-                );
-            })
-        });
-        assert_eq!(self.order, ranks.collect(), "ranks");
+                assert_eq!(queue.keys.at(lane).name, key.name, "key of a ranked lane");
+                assert_eq!(self.last_key_of(lane), number, "number of {key:?}");
+            }
+        }
+        assert_eq!(self.unleased, expected.unleased, "ranks without leases");
+        assert_eq!(self.leased, expected.leased, "ranks with leases");
+        assert_eq!(self.weights, expected.weights, "weights");
+        let ranked = self.unleased.len() + self.leased.len();
         assert!(
-            self.backlog.is_some() || self.order.len() == lanes.on_rings as usize,
+            self.backlog.is_some() || ranked == lanes.on_rings as usize,
             "a lane has no rank"
         );
     }
 
-    fn add(&mut self, key: Arc<str>, place: Place, (leases, weight): (u32, u32)) {
-        if self.keys.get(&*key).is_none() {
-            self.keys.insert(
-                Arc::clone(&key),
-                Usage {
-                    leases,
-                    weight: 1,
-                    total: 0,
-                    lanes: Vec::new(),
-                },
-            );
-            self.weights += 1;
-            self.key_bytes += key.len();
-        }
-        let fair = self.fair_total;
-        self.change(&key, |it| {
-            (it.weight, it.total) = (weight.max(1), it.total.max(fair));
-            it.lanes.push(place);
-        });
-        if let Some(known) = self.lane_keys.get_mut(place.1 as usize) {
-            *known = Some(key);
+    const fn set_of(&mut self, key: &ActiveKey) -> &mut BTreeSet<Rank> {
+        if key.leases == 0 {
+            &mut self.unleased
+        } else {
+            &mut self.leased
         }
     }
 
-    fn change<T>(&mut self, key: &str, change: impl FnOnce(&mut Usage) -> T) -> Option<T> {
-        let it = self.keys.get_mut(key)?;
-        it.ranks().for_each(|rank| _ = self.order.remove(&rank));
-        self.weights -= u128::from(it.weight);
-        let result = change(it);
-        self.weights += u128::from(it.weight);
-        self.order.extend(it.ranks());
-        Some(result)
-    }
-
-    fn forget_if_idle(&mut self, key: &str) {
-        if self
-            .keys
-            .get(key)
-            .is_some_and(|it| it.leases == 0 && it.lanes.is_empty())
-            && let Some(it) = self.keys.remove(key)
-        {
-            self.weights -= u128::from(it.weight);
-            self.key_bytes -= key.len();
-            if self.weights == 0 {
-                (self.lane_keys, self.fair_total) = (Chunks::new(), 0);
-            }
+    fn set_key_of(&mut self, lane: u32, key: u32) {
+        while self.lane_keys.len() <= lane as usize {
+            self.lane_keys.push(NIL);
+        }
+        if let Some(known) = self.lane_keys.get_mut(lane as usize) {
+            *known = key;
         }
     }
+
+    fn forget_if_idle(&mut self, keys: &mut ActiveKeys, key: u32) {
+        self.weights -= u128::from(keys.remove_if_idle(key));
+        if self.weights == 0 {
+            (self.lane_keys, self.fair_total) = (Chunks::new(), 0);
+        }
+    }
+}
+
+fn ranks(key: &ActiveKey) -> impl Iterator<Item = Rank> {
+    key.lanes.iter().map(|&(ring, lane)| Rank {
+        ring,
+        leases: (u64::from(key.leases) << 32) / u64::from(key.weight),
+        total: key.total,
+        lane,
+    })
+}
+
+/// The highest priority sorts first, so the next lane is usually the first of its set.
+const fn ring_number(priority: u8, size_class: u8) -> u16 {
+    u16::from_be_bytes([!priority, size_class])
+}
+
+fn weight_of(lane: u32, lanes: &Lanes, queue: &QueueState) -> u32 {
+    queue.weight_of(lane).min(lanes.weight_max).max(1)
 }
