@@ -6,7 +6,7 @@ CARGO ?= cargo
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks fuzz soak test-upgrade
+.PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks bench-workers fuzz soak test-upgrade
 .PHONY: test-build test-crates test-processes test-clients lint lint-broker lint-sdks lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
@@ -133,13 +133,15 @@ fuzz: ## one fuzz target for some time: make fuzz TARGET=frame_decode SECONDS=36
 bench: ## the workloads against a server started for the run
 	$(CARGO) run --release -p tanda-bench
 
+PROFILE ?= release
+BUILT := $(or $(CARGO_TARGET_DIR),target)/$(PROFILE)
 PEERS := target/peers
 ARGS ?= --json $(PEERS)/results.json --docs docs
 
 bench-peers: $(PEERS)/installed ## the same workloads on RabbitMQ, NATS and Redis; rewrites docs/comparison.md
-	$(CARGO) build --release -p tanda-cli -p tanda-bench
+	$(CARGO) build --profile $(PROFILE) -p tanda-cli -p tanda-bench
 	env -u CARGO PATH="$(abspath $(PEERS))/bin:$(abspath $(PEERS))/conda/bin:$$PATH" \
-		$(or $(CARGO_TARGET_DIR),target)/release/tanda-bench peers $(ARGS)
+		$(BUILT)/tanda-bench peers $(ARGS)
 
 $(PEERS)/installed: crates/bench/peers/install.sh crates/bench/peers/pom.xml
 	crates/bench/peers/install.sh $(PEERS)
@@ -149,6 +151,13 @@ bench-sdks: ## each SDK beside its language's usual AMQP client
 	$(CARGO) build --release
 	TANDA=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/tanda $(MAKE) -C sdk/conformance bench
 
+WORKERS := crates/bench/workers
+
+bench-workers: $(CLIENTS)/installed ## two tenants' shares of worker time, with pika, Celery and the Python SDK
+	$(CARGO) build --profile $(PROFILE)
+	TANDA=$(BUILT)/tanda PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet:$(CURDIR)/sdk/python/src" \
+		$(CLIENTS)/bin/python $(WORKERS)/measure.py $(OPTIONS)
+
 SCRIPTS := .ci/run sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
 	tests/build-release.sh crates/cli/tests/cluster/upgrade/workload.sh
@@ -157,12 +166,13 @@ lint: lint-broker lint-sdks ## format, linters and documentation, warnings are e
 
 lint-sdks:
 	$(call in_each,$(SDKS) conformance,lint)
+	cd $(WORKERS) && "$(CURDIR)/target/sdk/python/venv/bin/mypy"
 
 lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
-	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues
-	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues
+	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues $(WORKERS)
+	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues $(WORKERS)
 	npm run --silent --prefix ui check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
@@ -177,7 +187,7 @@ lint-containers: ## the Helm chart and the Compose files; needs helm and Docker 
 verify: lint test ## what CI runs
 
 fix: clients ## format, and apply the fixes that the linters are sure of
-	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues
+	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues $(WORKERS)
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(CARGO) fmt --all
