@@ -49,7 +49,8 @@ impl Jobs {
             .api
             .call_recent(Method::POST, &self.path, Some(&json!(start)))
             .await?;
-        // A job does not examine the messages of other fairness keys, so a removal shows its result.
+        // A job does not examine the messages of other fairness keys, so a removal shows its
+        // result.
         let is_dry_run = decode::<Job>(&response)?.dry_run;
         let removed = |it: &Value| it.get("removed")?.as_u64().filter(|_| !is_dry_run);
         let mut progress = Progress::new(removed(&response).map_or("examined", |_| "removed"));

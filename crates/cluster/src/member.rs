@@ -119,6 +119,15 @@ impl<D: Disk> Member<D> {
         self.forwarding.has_requests = true;
     }
 
+    /// Reports that the node at `address` has closed its connection and refuses a new one. Call it
+    /// on the member of each group. A wrong report is safe.
+    pub fn on_peer_closed(&mut self, now: Millis, address: &str) {
+        let (mut cx, stage, _) = self.parts(now);
+        if let Some(it) = stage.membership_mut() {
+            it.on_peer_closed(&mut cx, address);
+        }
+    }
+
     /// Handles a message from another member of this node.
     pub fn on_handoff(&mut self, now: Millis, handoff: Handoff) {
         self.now = self.now.max(now);

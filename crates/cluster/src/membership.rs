@@ -1,5 +1,6 @@
 //! A node that belongs to a cluster: elections, changes of role, and catching up.
 
+mod candidacy;
 mod context;
 mod report;
 mod retention;
@@ -11,6 +12,7 @@ use tanda_forward::Gateway;
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
+use self::candidacy::Candidacy;
 pub(crate) use self::context::Cx;
 use self::report::{StatusReporter, next_tick};
 use crate::configuration::ClusterConfiguration;
@@ -28,11 +30,6 @@ use crate::{MemberConfig, view};
 
 /// A follower drops new entries while its unsynced bytes exceed this.
 const UNDURABLE_BYTES_MAX: usize = 64 << 20;
-/// A node that should not lead starts an election only if no other has won one within this time.
-const DRAINED_WAIT_MS: u64 = 1_500;
-/// The longest that a follower postpones elections while a leader starts its engine.
-const BUSY_MS_MAX: u32 = 120_000;
-
 /// The error with which a removed member stops.
 pub const REMOVED: &str =
     "this node was removed from its cluster; to add it again, delete its data directory first";
@@ -51,10 +48,7 @@ pub(crate) struct GroupMembership<D: Disk> {
     pub(crate) catch_up: CatchUp,
     pub(crate) sender: SnapshotSender<D>,
     tick_at: Millis,
-    /// This node starts no election before this time.
-    quiet_until: Millis,
-    /// The last time at which a leader was known.
-    led_at: Millis,
+    candidacy: Candidacy,
     pub(crate) disk: DiskHealth,
     pub(crate) reachability: Reachability,
     /// A term, and the remaining grace periods that its leader handed over to this node.
@@ -93,8 +87,8 @@ impl<D: Disk> GroupMembership<D> {
             catch_up: CatchUp::new(id, config.seed),
             sender: SnapshotSender::new(config.transfer_bytes_per_second),
             tick_at: now,
-            quiet_until: now,
-            led_at: now,
+            candidacy: Candidacy::new(now),
+
             disk: DiskHealth::default(),
             reachability: Reachability::default(),
             graces: None,
@@ -190,6 +184,15 @@ impl<D: Disk> GroupMembership<D> {
         self.catch_up.on_step(step);
     }
 
+    pub(crate) fn on_peer_closed(&mut self, cx: &mut Cx<'_, D>, address: &str) {
+        let leader = NodeId(self.group().leader().unwrap_or(0));
+        if self.peers.has_address(leader, address) {
+            self.with_group(cx, Group::suspect_leader);
+            let others = self.configuration.voters().filter(|it| *it != leader);
+            self.candidacy.begin_turns(cx.now, self.id, others);
+        }
+    }
+
     pub(crate) fn on_status(&mut self, now: Millis, from: NodeId, status: Status) {
         let (wants_reply, busy_ms, term) = (status.wants_reply, status.busy_ms, status.term);
         self.engine_clock.on_status(now, &status);
@@ -203,7 +206,7 @@ impl<D: Disk> GroupMembership<D> {
             self.reporter.report_soon();
         }
         if term >= self.group().term() && (busy_ms > 0 || self.group().leader() == Some(from.0)) {
-            self.quiet_until = now.after_ms(busy_ms.min(BUSY_MS_MAX).into());
+            self.candidacy.postpone(now, busy_ms);
         }
     }
 
@@ -297,6 +300,10 @@ impl<D: Disk> GroupMembership<D> {
         if is_tick {
             self.tick(cx);
         }
+        // A follower's state may have changed since the tick that allowed it to campaign.
+        if self.candidacy.take_turn(cx.now, &self.replication.group) && self.may_campaign(cx) {
+            self.with_group(cx, Group::campaign);
+        }
         self.synchronize(cx)?;
         let mut has_work = match cx.role {
             Role::Leader(it) => it.is_running() && it.node.run(cx.now),
@@ -326,19 +333,12 @@ impl<D: Disk> GroupMembership<D> {
         let host = Some(cx.config.info.host).filter(|_| !cx.config.group().is_meta());
         self.tick_at = next_tick(cx.now, host.unwrap_or(self.id));
         self.reporter.on_tick(self.tick_at);
-        if self.group().leader().is_some() {
-            self.led_at = cx.now;
-        }
+        self.candidacy.on_tick(cx.now, &self.replication.group);
         cx.check_disk(&mut self.disk);
         if host.is_none() && self.configuration.version >= 2 {
             self.reachability.on_tick(cx.now, &self.peers, cx.out);
         }
-        let is_last_resort =
-            self.configuration.is_draining(self.id) || cx.published.is_unfit_to_lead();
-        let drained_ms = u64::from(is_last_resort) * DRAINED_WAIT_MS;
-        let may_campaign = self.quiet_until.max(self.led_at.after_ms(drained_ms)) <= cx.now
-            && cx.role.follower().is_some_and(|it| it.replica().is_some())
-            && !self.is_leaving;
+        let may_campaign = self.may_campaign(cx);
         self.with_group(cx, |group| {
             group.set_may_campaign(may_campaign);
             group.tick();
@@ -349,6 +349,11 @@ impl<D: Disk> GroupMembership<D> {
             let base = retention::compact(cx.now, store, &self.peers, limit, pinned, cx.out);
             self.replication.group.compact(base);
         }
+    }
+
+    fn may_campaign(&self, cx: &Cx<'_, D>) -> bool {
+        let is_drained = self.configuration.is_draining(self.id);
+        !self.is_leaving && self.candidacy.is_allowed(cx, is_drained)
     }
 
     /// Fetches a snapshot if one is needed, and starts the engine after an election. Returns
@@ -445,7 +450,10 @@ impl<D: Disk> GroupMembership<D> {
     }
 
     pub(crate) fn next_deadline(&self) -> Millis {
-        let next = self.tick_at.min(self.reporter.next_deadline());
+        let next = self
+            .tick_at
+            .min(self.reporter.next_deadline())
+            .min(self.candidacy.next_deadline());
         self.sender.next_deadline().map_or(next, |at| at.min(next))
     }
 }

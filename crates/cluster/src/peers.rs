@@ -151,6 +151,10 @@ impl Peers {
         self.all.get(&id)
     }
 
+    pub(crate) fn has_address(&self, id: NodeId, address: &str) -> bool {
+        self.get(id).is_some_and(|it| *it.address == *address)
+    }
+
     pub(crate) fn status(&self, id: NodeId) -> Option<&Status> {
         self.all.get(&id)?.status.as_ref()
     }

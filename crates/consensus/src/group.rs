@@ -4,24 +4,15 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use raft::eraftpb::{self, MessageType};
-use raft::{Config, RawNode, SnapshotStatus, StateRole};
+use raft::{RawNode, SnapshotStatus, StateRole};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
+use crate::config::{ELECTION_TICKS, TIMEOUT_TICKS, raft_config};
 use crate::index::{BATCH_BYTES, ENTRY_BYTES, Index};
 use crate::message::{narrow, read_id};
-use crate::state::raft_state;
+use crate::state::{Suspect, raft_state};
 use crate::{Body, EntryHead, Members, Message, Position, ReadId, Recovered, Vote, Writes};
-
-/// The interval of [`Group::tick`].
-pub const TICK_MS: u64 = 100;
-const HEARTBEAT_TICKS: usize = 2;
-/// A member that has heard its leader within this time votes for no other.
-const ELECTION_TICKS: usize = 10;
-/// An election starts after this time. It is longer, since members do not tick at the same moment.
-const TIMEOUT_TICKS: Range<usize> = 11..18;
-/// Unanswered appends to one member.
-const INFLIGHT_MAX: usize = 32;
 
 /// What a message showed about this member's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +44,8 @@ pub struct Group {
     messages: VecDeque<(u64, Message)>,
     reads: VecDeque<(ReadId, u64)>,
     elections: u64,
+    /// See [`Self::suspect_leader`].
+    suspect: Option<Suspect>,
 }
 
 impl Group {
@@ -77,22 +70,7 @@ impl Group {
             };
         }
         let initial = raft_state(vote, applied, members);
-        let config = Config {
-            id,
-            applied,
-            election_tick: ELECTION_TICKS,
-            heartbeat_tick: HEARTBEAT_TICKS,
-            min_election_tick: TIMEOUT_TICKS.start,
-            max_election_tick: TIMEOUT_TICKS.end,
-            max_size_per_msg: BATCH_BYTES as u64,
-            max_inflight_msgs: INFLIGHT_MAX,
-            check_quorum: true,
-            pre_vote: true,
-            // Followers learn the commit index with the next append or heartbeat.
-            skip_bcast_commit: true,
-            ..Config::default()
-        };
-        config.validate().map_err(|error| error.to_string())?;
+        let config = raft_config(id, applied)?;
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let index = Index {
             initial,
@@ -118,6 +96,7 @@ impl Group {
             messages: VecDeque::new(),
             reads: VecDeque::new(),
             elections: 0,
+            suspect: None,
         };
         group.draw_timeout();
         Ok(group)
@@ -133,8 +112,9 @@ impl Group {
         self.may_campaign = may_campaign;
     }
 
-    /// Call every [`TICK_MS`]. After a pause, call it once and not for each missed interval.
+    /// Call every [`crate::TICK_MS`]. After a pause, call it once and not for each missed interval.
     pub fn tick(&mut self) {
+        self.suspect.iter_mut().for_each(|it| it.ticks += 1);
         let (is_leader, can_campaign) = (self.is_leader(), self.can_campaign());
         let raft = &mut self.raw.raft;
         if is_leader {
@@ -151,6 +131,38 @@ impl Group {
             raft.election_elapsed = ELECTION_TICKS.min(raft.election_elapsed + 1);
         }
         self.settle(0, &[]);
+    }
+
+    /// Lets this follower vote for another member, until it hears its leader again.
+    /// [`Self::leader`] does not change, so a wrong suspicion has no effect unless a majority
+    /// shares it.
+    pub fn suspect_leader(&mut self) {
+        let raft = &mut self.raw.raft;
+        if raft.state == StateRole::Follower && raft.leader_id != 0 {
+            self.suspect = Some(Suspect {
+                leader: core::mem::take(&mut raft.leader_id),
+                term: self.vote.term,
+                ticks: raft.election_elapsed,
+            });
+            self.settle(0, &[]);
+        }
+    }
+
+    /// The suspected leader, until it is heard, replaced or timed out.
+    #[must_use]
+    pub fn suspect(&self) -> Option<u64> {
+        let it = self
+            .suspect
+            .filter(|it| it.term == self.vote.term && it.ticks < ELECTION_TICKS)?;
+        (self.raw.raft.leader_id == 0).then_some(it.leader)
+    }
+
+    /// Starts a pre-vote now, if this member may.
+    pub fn campaign(&mut self) {
+        if self.can_campaign() && self.raw.raft.promotable() {
+            drop(self.raw.campaign());
+            self.settle(0, &[]);
+        }
     }
 
     fn can_campaign(&self) -> bool {
@@ -439,7 +451,9 @@ impl Group {
     pub fn leader(&self) -> Option<u64> {
         let raft = &self.raw.raft;
         let is_silent = !self.is_leader() && raft.election_elapsed >= ELECTION_TICKS;
-        Some(raft.leader_id).filter(|id| *id != 0 && !is_silent)
+        Some(raft.leader_id)
+            .filter(|id| *id != 0 && !is_silent)
+            .or_else(|| self.suspect())
     }
 
     /// Whether this member leads.

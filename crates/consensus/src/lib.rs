@@ -9,6 +9,7 @@
 //!                           └─► take_message
 //! ```
 
+mod config;
 mod group;
 mod index;
 mod message;
@@ -16,6 +17,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub use group::{Group, Step, TICK_MS};
+pub use config::TICK_MS;
+pub use group::{Group, Step};
 pub use message::{Body, EntryHead, Message, Position, ReadId};
 pub use state::{Members, Recovered, Vote, Writes};

@@ -89,3 +89,11 @@ pub(crate) fn raft_state(vote: Vote, commit: u64, members: Members) -> RaftState
     };
     RaftState::new(hard, ConfState::from((members.voters, members.learners)))
 }
+
+/// A leader that `raft` has forgotten, and the ticks for which it has been silent.
+#[derive(Clone, Copy)]
+pub(crate) struct Suspect {
+    pub(crate) leader: u64,
+    pub(crate) term: u32,
+    pub(crate) ticks: usize,
+}

@@ -10,6 +10,7 @@
 mod catching_up;
 mod client;
 mod damage;
+mod early_election;
 mod failover;
 mod fixture;
 mod graces;

@@ -23,4 +23,8 @@ impl link::Receiver for Shard {
     fn on_packet(&self, packet: Bytes) -> impl Future<Output = ()> + Send {
         Self::on_packet(self, packet)
     }
+
+    fn on_peer_closed(&self, address: &str) {
+        Self::on_peer_closed(self, address);
+    }
 }

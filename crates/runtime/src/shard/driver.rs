@@ -163,7 +163,10 @@ impl<D: Disk> Driver<D> {
                     self.busy = true;
                 }
                 // Only a cluster's node has links and groups.
-                Finished::Packet(..) | Finished::Handoffs(_) | Finished::ReplicaFailed(..) => {}
+                Finished::Packet(..)
+                | Finished::PeerClosed(_)
+                | Finished::Handoffs(_)
+                | Finished::ReplicaFailed(..) => {}
             }
             self.report_changes();
         }

@@ -235,6 +235,7 @@ impl MemberDriver {
                 }
                 Finished::Background(outcome) => self.member.on_background(now, outcome),
                 Finished::Packet(bytes, _memory) => self.member.on_packet(now, bytes),
+                Finished::PeerClosed(address) => self.member.on_peer_closed(now, &address),
                 Finished::Handoffs(all) => all
                     .into_iter()
                     .for_each(|it| self.member.on_handoff(now, it)),

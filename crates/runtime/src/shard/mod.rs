@@ -308,6 +308,12 @@ impl Shard {
         }
     }
 
+    pub(crate) fn on_peer_closed(&self, address: &str) {
+        for inbox in self.members.replicas().iter().chain([&self.inbox]) {
+            inbox.finished(Finished::PeerClosed(address.to_owned()));
+        }
+    }
+
     /// Hands the leadership to another node, if possible, and starts no more elections.
     pub fn leave(&self) {
         self.inbox.ask(Control::Leave);

@@ -36,6 +36,8 @@ pub(crate) enum Finished<D: Disk> {
     Background(BackgroundOutcome<D>),
     /// A packet from another node, with its share of the memory for such packets.
     Packet(Bytes, OwnedSemaphorePermit),
+    /// The node at this address has closed its link and refuses a new one.
+    PeerClosed(String),
     /// Messages from another member of this node.
     Handoffs(Vec<Handoff>),
     ReplicaFailed(GroupId, ReplicaFailure),

@@ -29,6 +29,20 @@ impl Host {
         disk.unwrap_or(&self.disk)
     }
 
+    /// Tells each member that the host `peer` refuses connections.
+    pub(crate) fn on_peer_closed(&mut self, now: Millis, peer: usize) {
+        let (local, address) = (self.clock.local(now), super::member::address_of(peer));
+        if self.paused_until.is_none()
+            && let Some(member) = self.member_mut()
+        {
+            member.on_peer_closed(local, &address);
+            self.sleep_unless(true);
+            self.replicas
+                .values_mut()
+                .for_each(|it| it.send(Input::PeerClosed(address.clone())));
+        }
+    }
+
     pub(crate) fn has_lost_power(&self) -> bool {
         self.disks().any(MemDisk::is_down)
     }

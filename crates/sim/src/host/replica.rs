@@ -17,6 +17,7 @@ use crate::random::Random;
 /// What waits in the channel of a replica's thread.
 pub(crate) enum Input {
     Packet(Bytes),
+    PeerClosed(String),
     Handoff(Handoff),
     Script(Request),
 }
@@ -119,6 +120,7 @@ impl Replica {
         for input in self.inputs.drain(..count) {
             match input {
                 Input::Packet(bytes) => member.on_packet(now, bytes),
+                Input::PeerClosed(address) => member.on_peer_closed(now, &address),
                 Input::Handoff(handoff) => member.on_handoff(now, handoff),
                 Input::Script(result) => member.handle(now, result),
             }

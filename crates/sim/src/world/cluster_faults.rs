@@ -75,6 +75,12 @@ impl World {
             .event(self.now, "cluster fault", fault as u64, &[]);
         self.trace
             .note(self.now, || format!("  {fault:?} on h{target}, {ms} ms"));
+        // A firewall that rejects connections makes a leader that still runs look dead.
+        if matches!(fault, ClusterFault::Pause | ClusterFault::Isolation) && ms % 2 == 0 {
+            self.hosts
+                .iter_mut()
+                .for_each(|it| it.on_peer_closed(self.now, target));
+        }
         // A cluster survives the loss of one disk at a time. Rot can cost it any disk.
         let is_damaged = |it| self.hosts[it].is_damaged;
         let is_whole = cluster.operator.has_all_disks && !cluster.operator.is_wiping();

@@ -111,6 +111,11 @@ impl World {
         self.cluster.links.drop_packets_for(index);
         self.change_wall_clock(index, death);
         let lost = self.hosts[index].die(death);
+        if matches!(death, Death::Kill) {
+            self.hosts
+                .iter_mut()
+                .for_each(|it| it.on_peer_closed(self.now, index));
+        }
         let is_single = !self.history.leaders.exist;
         if is_single {
             self.history.on_crash(self.now, death);

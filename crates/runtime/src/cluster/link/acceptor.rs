@@ -31,11 +31,14 @@ const READ_BYTES: usize = 128 << 10;
 pub trait Receiver: Send + Sync + 'static {
     /// Completes once the receiver has room for more.
     fn on_packet(&self, packet: Bytes) -> impl Future<Output = ()> + Send;
+
+    /// The node at `address` has closed its link and refuses a new one.
+    fn on_peer_closed(&self, address: &str);
 }
 
 /// The cluster listener's service.
 pub(super) struct Acceptor<R> {
-    receiver: R,
+    receiver: Arc<R>,
     settings: LinkSettings,
     tls: TlsAcceptor,
     links: Arc<ConnectionLimit>,
@@ -45,7 +48,7 @@ pub(super) struct Acceptor<R> {
 type LinkStream = TlsStream<BufReader<Socket>>;
 
 impl<R: Receiver> Acceptor<R> {
-    pub(super) fn new(settings: LinkSettings, receiver: R) -> io::Result<Self> {
+    pub(super) fn new(settings: LinkSettings, receiver: Arc<R>) -> io::Result<Self> {
         Ok(Self {
             receiver,
             settings,

@@ -2,11 +2,12 @@
 
 use std::{
     io,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
+use tanda_cluster::TrafficClass;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter},
     net::{TcpStream, lookup_host},
@@ -30,11 +31,18 @@ const BACKOFF_MAX: Duration = Duration::from_millis(250);
 /// Small packets are written together, and large ones in pieces, of this size.
 const WRITE_BYTES: usize = 256 << 10;
 
+/// Redials after a peer has closed its control link. Each refusal is reported, because a packet
+/// that the peer sent before its end can outdate the first report.
+const PROBES: u32 = 3;
+
+type OnClosed = Box<dyn Fn(&str) + Send + Sync>;
+
 /// What the outgoing links share.
 pub(super) struct Dialer {
     pub(super) outbox: Outbox,
     /// Signals that a link has ended.
     pub(super) ended: Notify,
+    pub(super) on_closed: OnceLock<OnClosed>,
     settings: LinkSettings,
     tls: TlsConnector,
     log: FailureLog,
@@ -52,6 +60,7 @@ impl Dialer {
         Ok(Self {
             outbox: Outbox::default(),
             ended: Notify::new(),
+            on_closed: OnceLock::new(),
             settings,
             tls: tls::connector()?,
             log: FailureLog::default(),
@@ -120,7 +129,7 @@ impl OutgoingLink {
     /// Runs until the link has had no packets for a while.
     pub(super) async fn run(self) {
         let (dialer, to) = (&*self.dialer, &self.destination);
-        let mut backoff = BACKOFF_MIN;
+        let (mut backoff, mut probes) = (BACKOFF_MIN, 0_u32);
         loop {
             let outcome = match Box::pin(dialer.dial(to)).await {
                 Ok(stream) => {
@@ -132,12 +141,21 @@ impl OutgoingLink {
                     Err(failure)
                 }
             };
+            probes = match &outcome {
+                Err(it) if to.class != TrafficClass::Control || !it.is_closure() => 0,
+                Err(Failure::Lost(_)) => PROBES,
+                Err(_) if probes > 0 => {
+                    dialer.on_closed.get().inspect(|it| it(&to.address));
+                    probes - 1
+                }
+                Ok(()) | Err(_) => 0,
+            };
             if let Err(failure) = outcome {
                 dialer.report(&to.address, &failure);
                 sleep(backoff).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);
             }
-            if dialer.outbox.remove_if_empty(to) {
+            if probes == 0 && dialer.outbox.remove_if_empty(to) {
                 return dialer.ended.notify_one();
             }
         }

@@ -41,6 +41,13 @@ pub(super) enum Failure {
 }
 
 impl Failure {
+    /// Whether the peer's host, or a proxy before it, closed or refused the connection.
+    pub(super) fn is_closure(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, UnexpectedEof};
+        matches!(self, Self::Connect(it) | Self::Unfinished(it) | Self::Lost(it)
+            if [BrokenPipe, ConnectionRefused, ConnectionReset, UnexpectedEof].contains(&it.kind()))
+    }
+
     pub(super) fn in_handshake(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::InvalidData {
             Self::Foreign(error)

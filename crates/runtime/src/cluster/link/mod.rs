@@ -95,6 +95,14 @@ impl Links {
     /// # Errors
     /// If TLS cannot be set up, or the links' threads cannot take over the socket.
     pub fn listen(&self, listener: TcpListener, receiver: impl Receiver) -> io::Result<()> {
+        let receiver = Arc::new(receiver);
+        // The receiver holds the dialer through its sender, so a strong reference would be a cycle.
+        let weak = Arc::downgrade(&receiver);
+        drop(self.dialer.on_closed.set(Box::new(move |address| {
+            if let Some(it) = weak.upgrade() {
+                it.on_peer_closed(address);
+            }
+        })));
         let acceptor = Arc::new(Acceptor::new(self.settings.clone(), receiver)?);
         let config = ListenerConfig {
             name: "cluster",

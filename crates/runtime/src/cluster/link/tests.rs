@@ -20,6 +20,10 @@ impl Receiver for mpsc::Sender<Bytes> {
     async fn on_packet(&self, packet: Bytes) {
         drop(self.send(packet).await);
     }
+
+    fn on_peer_closed(&self, address: &str) {
+        drop(self.try_send(format!("{address} closed").into()));
+    }
 }
 
 /// Settings whose timeouts do not expire on a slow machine.
@@ -351,4 +355,13 @@ async fn an_unused_link_is_closed_and_dialed_again_on_demand() {
             .unwrap();
         assert!(links.dialer.outbox.is_empty());
     }
+}
+
+#[tokio::test]
+async fn the_end_of_a_peer_is_reported_without_another_packet() {
+    let (mut own, mut other) = (Peer::start(settings()).await, Peer::start(settings()).await);
+    other.hear(own.links.sender()).await;
+    let expected = format!("{} closed", other.addr);
+    other.links.close().await;
+    assert_eq!(own.next().await, expected);
 }

@@ -1,0 +1,87 @@
+//! When a member may start an election, and when it starts one before the timeout.
+
+use tanda_consensus::Group;
+use tanda_engine::{Millis, NodeId};
+use tanda_wal::Disk;
+
+use super::Cx;
+
+/// A node that should not lead starts an election only if no other has won one within this time.
+const DRAINED_WAIT_MS: u64 = 1_500;
+/// The longest that a follower postpones elections while a leader starts its engine.
+const BUSY_MS_MAX: u32 = 120_000;
+/// Time for the other voters to notice the end too. Until then, they refuse their votes.
+const NOTICE_MS: u64 = 10;
+/// The voters take turns, because simultaneous elections split the votes.
+const TURN_MS: u64 = 40;
+
+#[derive(Debug)]
+pub(crate) struct Candidacy {
+    /// This node starts no election before this time.
+    quiet_until: Millis,
+    /// The last time at which a leader was known.
+    led_at: Millis,
+    /// This member's next pre-vote, while it suspects its leader.
+    next_turn: Option<Millis>,
+    round_ms: u64,
+}
+
+impl Candidacy {
+    pub(crate) const fn new(now: Millis) -> Self {
+        Self {
+            quiet_until: now,
+            led_at: now,
+            next_turn: None,
+            round_ms: 0,
+        }
+    }
+
+    pub(crate) fn on_tick(&mut self, now: Millis, group: &Group) {
+        if group.leader().is_some() {
+            self.led_at = now;
+        }
+    }
+
+    /// The leader has announced that it may be silent for `busy_ms`.
+    pub(crate) fn postpone(&mut self, now: Millis, busy_ms: u32) {
+        self.quiet_until = now.after_ms(busy_ms.min(BUSY_MS_MAX).into());
+    }
+
+    pub(crate) fn is_allowed<D: Disk>(&self, cx: &Cx<'_, D>, is_drained: bool) -> bool {
+        let wait_ms = u64::from(is_drained || cx.published.is_unfit_to_lead()) * DRAINED_WAIT_MS;
+        self.quiet_until.max(self.led_at.after_ms(wait_ms)) <= cx.now
+            && cx.role.follower().is_some_and(|it| it.replica().is_some())
+    }
+
+    /// `candidates` are the voters except the leader, in the same order on every member.
+    pub(crate) fn begin_turns(
+        &mut self,
+        now: Millis,
+        own_id: NodeId,
+        candidates: impl Iterator<Item = NodeId>,
+    ) {
+        let candidates: Vec<_> = candidates.collect();
+        let rank = candidates.iter().position(|it| *it == own_id);
+        let first_turn = rank.map(|it| now.after_ms(NOTICE_MS + it as u64 * TURN_MS));
+        self.next_turn = self.next_turn.or(first_turn);
+        self.round_ms = self.round_ms.max(candidates.len() as u64 * TURN_MS);
+    }
+
+    /// Whether the member should start a pre-vote now.
+    pub(crate) fn take_turn(&mut self, now: Millis, group: &Group) -> bool {
+        if group.suspect().is_none() {
+            (self.next_turn, self.round_ms) = (None, 0);
+        }
+        let is_due = self.next_turn.is_some_and(|at| at <= now);
+        if is_due {
+            self.next_turn = Some(now.after_ms(self.round_ms));
+            // A slow network or disk must get the time to finish a pre-vote.
+            self.round_ms *= 2;
+        }
+        is_due
+    }
+
+    pub(crate) fn next_deadline(&self) -> Millis {
+        self.next_turn.unwrap_or(Millis::NEVER)
+    }
+}
