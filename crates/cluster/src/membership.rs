@@ -450,10 +450,8 @@ impl<D: Disk> GroupMembership<D> {
     }
 
     pub(crate) fn next_deadline(&self) -> Millis {
-        let next = self
-            .tick_at
-            .min(self.reporter.next_deadline())
-            .min(self.candidacy.next_deadline());
+        let next = self.tick_at.min(self.reporter.next_deadline());
+        let next = next.min(self.candidacy.next_deadline());
         self.sender.next_deadline().map_or(next, |at| at.min(next))
     }
 }

@@ -13,8 +13,8 @@ use super::open::{CallOrigin, Open};
 use super::pending::{Call, Waiting};
 use crate::unacked::HeldMessage;
 
-const LOST_LEASE: &str = "the transaction settles a message that the broker has requeued, after a \
-    consumer timeout or a loss of the leader; nothing was committed";
+const LOST_LEASE: &str = "the transaction settles a cancelled message, or a message that the \
+    broker has requeued after a consumer timeout or a loss of the leader; nothing was committed";
 
 /// An uncommitted settlement.
 type Settled = (u64, HeldMessage, Settlement);

@@ -1,6 +1,7 @@
 //! Connections and their subscriptions.
 
 pub(crate) mod budget;
+mod cancelled;
 pub(crate) mod conn;
 pub(crate) mod flow;
 mod holders;
@@ -19,6 +20,7 @@ use tanda_model::ids::QueueIndex;
 use self::budget::outbound::{Body, Outbound};
 use self::budget::waiters::LinePosition;
 use self::budget::{Budgets, Shortage};
+use self::cancelled::CancelledDeliveries;
 use self::conn::Conn;
 use self::holders::Holders;
 use self::options::ConsumerOptions;
@@ -92,6 +94,7 @@ pub(crate) struct Consumers {
     number_step: u64,
     pub(crate) budgets: Budgets,
     pub(crate) holders: Holders,
+    pub(crate) cancelled: CancelledDeliveries,
     pub(crate) pass: PassScratch,
 }
 
@@ -117,6 +120,7 @@ impl Consumers {
             number_step,
             budgets: Budgets::new(config),
             pass: PassScratch::default(),
+            cancelled: CancelledDeliveries::default(),
             holders: Holders::new(config.hasher()),
         }
     }
@@ -391,6 +395,7 @@ impl Consumers {
         let it = self.slots.get_mut(consumer as usize)?.take()?;
         let is_live = it.state == ConsumerState::Live;
         self.by_number.remove(&it.number);
+        self.cancelled.remove_all(it.number);
         if let Some(tag) = it.options.tag.clone().filter(|_| it.timed > 0) {
             self.ended_tags.truncate(ENDED_TAGS_MAX - 1);
             self.ended_tags.push_front((it.number, tag));

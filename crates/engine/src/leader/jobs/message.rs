@@ -22,7 +22,7 @@ use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location};
 use crate::throttle::registry::Throttles;
-use crate::{AdminReply, Content, KeyKind, MessageId, ReplyTo};
+use crate::{AdminReply, Content, KeyKind, LeaseMode, MessageId, ReplyTo};
 
 /// An [`OnMessage`] in progress.
 #[derive(Debug)]
@@ -146,6 +146,13 @@ impl MessageActions<'_> {
         if let Some(lease) = self.store.queue_mut(self.index).end_lease(before.id)
             && lease.consumer != 0
         {
+            let holder = self
+                .consumers
+                .index_of(lease.consumer)
+                .and_then(|it| self.consumers.at(it));
+            if holder.is_some_and(|it| it.options.lease == LeaseMode::Connection) {
+                self.consumers.cancelled.insert(before.id, lease);
+            }
             FlowControl::new(self.store, self.consumers).on_settled(lease.consumer, slot);
         }
         cancel(cx, self.store, self.index, &[slot]);

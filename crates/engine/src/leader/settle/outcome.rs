@@ -77,7 +77,8 @@ impl LeaseOutcomes<'_> {
         scratch: &mut SettleScratch,
     ) -> SettleResult {
         let mut queue = self.store.state.queues.at_mut(index);
-        let lease = settled_lease(queue, item)?;
+        let lease = settled_lease(queue, item)
+            .inspect_err(|_| self.consumers.cancelled.on_settled(item))?;
         let slot = lease.slot;
         let position = queue.logged_position(slot);
         if !is_routine_ack(queue, slot, item.settlement) {

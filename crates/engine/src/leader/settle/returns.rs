@@ -91,16 +91,21 @@ impl Requeuer<'_> {
         let timeout_ms = it.options.ack_timeout_ms?;
         let (number, queue) = (it.number, self.store.queue(it.queue));
         let oldest = it.holds.oldest(|at, slot| queue.is_held(number, at, slot));
+        let sub = it.sub;
+        let oldest = oldest
+            .into_iter()
+            .chain(self.consumers.cancelled.oldest(number))
+            .min();
         let end = oldest.map(|at| at.after_ms(timeout_ms))?;
         if end > cx.now {
             self.flow().arm_ack_timer(consumer, end);
             return None;
         }
         let event = Event::Queue(
-            it.sub.token,
+            sub.token,
             QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut { timeout_ms }),
         );
-        cx.emit(it.sub.conn, queue.last_lsn, event);
+        cx.emit(sub.conn, queue.last_lsn, event);
         self.requeue_held(cx, consumer, RequeueCause::Returned);
         self.end_consumer(cx, consumer, Held::Requeue)
     }
@@ -250,6 +255,7 @@ impl Requeuer<'_> {
         for item in &batch.items {
             let queue = self.store.queue_mut(index);
             let Some(lease) = queue.leases.find(item.id) else {
+                self.consumers.cancelled.remove(batch.consumer, item.id);
                 continue;
             };
             // The lease may have ended, and another begun, while the delivery waited.

@@ -4,10 +4,12 @@ use tanda_engine::manage::browse::{BrowseError, Filter, MessageState as State, O
 use tanda_engine::manage::messages::{
     Action, MessageError, MessageReport, OnMessage, RemovalStep, Selector,
 };
-use tanda_engine::{EngineConfig, LeaseMode, MessageId, SettleError, Settlement};
+use tanda_engine::{
+    EngineConfig, LeaseMode, MessageId, QueueRequest, Request, SettleError, SettleQueue, Settlement,
+};
 
 use super::{VHOST, scripted};
-use crate::harness::{Harness, Msg, build};
+use crate::harness::{Harness, Msg, build, settle_batch};
 use crate::scenarios::broker::{Broker, NACK, job};
 use crate::scenarios::throttles::{by_header, per};
 
@@ -248,4 +250,29 @@ fn an_idempotency_key_selects_a_message_and_stays_in_use_for_its_window() {
         b.select("jobs", key(), SHOW),
         Err(MessageError::KeysNotIndexed)
     );
+}
+
+#[test]
+fn a_consumer_that_never_settles_a_cancelled_message_still_times_out() {
+    for settles in [false, true] {
+        let mut b = scripted();
+        b.declare_jobs("consumer-timeout=100").unwrap();
+        b.send(&[job("a")]);
+        let worker = b.worker_as("w", "jobs", Some(1), LeaseMode::Connection);
+        let delivery = b.batches().remove(0);
+        b.act("a", FORCE).unwrap();
+        if settles {
+            let mut ack = settle_batch("jobs", &[(b.id("a"), Settlement::Ack)]);
+            ack.items[0].queue = SettleQueue::Held {
+                queue: delivery.queue_id,
+                holder: delivery.holder(),
+            };
+            b.handle(Request::Queue(
+                build::reply_to(worker.conn, 99),
+                QueueRequest::Settle(ack),
+            ));
+        }
+        b.advance(200);
+        assert_eq!(b.counts("jobs").active_consumers, settles.into());
+    }
 }
