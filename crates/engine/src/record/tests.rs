@@ -2,7 +2,7 @@ use super::classified::{
     Classified, ClassifiedFields, FailedTry, UnclassifiedFields, add_classified,
 };
 use super::image::{Image, ImageContent, KeyImage, begin_counted, finish_counted};
-use super::page::{PagedLane, decode_page, encode_page_loaded, encode_pages};
+use super::page::{PagedLane, decode_pages, encode_page_loaded, encode_pages};
 use super::reader::Header;
 use super::stored::{StoredAt, StoredHead, StoredMessage};
 use super::*;
@@ -296,6 +296,7 @@ fn pages_round_trip_and_truncated_ones_are_errors() {
         count: 12,
         first: 40,
         last: 90,
+        id_times: (Millis(id), Millis(70)),
         bytes: 1_200,
         segments: [(4, needed(2)), (1 << 37, needed(10))].into(),
         is_odd: false,
@@ -310,21 +311,22 @@ fn pages_round_trip_and_truncated_ones_are_errors() {
     let read = |bytes: &[u8]| {
         let mut reader = Reader::new(bytes);
         let header = Header::decode(&mut reader)?;
-        let (lane, count) = (PagedLane::decode(&mut reader)?, reader.u32()?);
+        let lane = PagedLane::decode(&mut reader)?;
         let lane = (lane.key.to_owned(), lane.priority, lane.weight);
-        Ok::<_, crate::ReplayError>((
-            header,
-            lane,
-            count,
-            decode_page(&mut reader)?,
-            decode_page(&mut reader)?,
-        ))
+        Ok::<_, crate::ReplayError>((header, lane, decode_pages(Kind::Pages, &mut reader)?))
     };
-    let (header, read_lane, count, first, second) = read(&out).unwrap();
+    let (header, read_lane, pages) = read(&out).unwrap();
     assert_eq!((header.kind, header.queue), (Kind::Pages, QueueId(3)));
-    assert_eq!((read_lane, count), (("tenant".to_owned(), 2, 4), 2));
-    assert_eq!((first, second), (page(8), page(9)));
-    for cut in 0..out.len() {
+    assert_eq!(read_lane, ("tenant".to_owned(), 2, 4));
+    assert_eq!(pages, [page(8), page(9)]);
+    // Earlier versions end before the times.
+    let old_len = out.len() - 2 * 16;
+    let old = |id| PageRef {
+        id_times: PageRef::ANY_TIME,
+        ..page(id)
+    };
+    assert_eq!(read(&out[..old_len]).unwrap().2, [old(8), old(9)]);
+    for cut in (0..out.len()).filter(|it| *it != old_len) {
         assert!(read(&out[..cut]).is_err(), "cut at {cut}");
     }
     let lying = PageRef {

@@ -11,8 +11,7 @@ use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::parameters::Parameters;
 use crate::{DeliveryDurability, Lsn, Millis, ReplayError};
-use tanda_model::parameter::definition::Definition;
-use tanda_model::settings::{QueueSettings, Setting};
+use tanda_model::settings::QueueSettings;
 
 /// Describes a snapshot whose pages have been [expanded](crate::expand_state). Two nodes that
 /// applied the same log give the same lines, since these leave out:
@@ -94,16 +93,9 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
 }
 
 fn shortest_dedup_window_ms(parameters: &Parameters) -> u64 {
-    let windows = parameters.policies().filter_map(|(_, it)| {
-        let values = Definition::parse(&it.policy.definition, it.kind)
-            .ok()?
-            .values;
-        values
-            .get(Setting::DedupWindow)?
-            .as_integer()?
-            .try_into()
-            .ok()
-    });
+    let windows = parameters
+        .policies()
+        .filter_map(|(_, it)| super::dedup_windows::window_ms(&it));
     windows.min().unwrap_or(u64::MAX)
 }
 

@@ -4,12 +4,14 @@
 use std::sync::Arc;
 
 use super::Replica;
+use super::dedup_windows::DedupWindows;
 use crate::record::catalog::CatalogRecord;
 use crate::record::page::PageWritten;
 use crate::state::snapshot::SnapshotProgress;
 use crate::storage::page::PageKind;
 use crate::{ApiKeyTable, Lsn, PageSlot, QuotaTable, SegmentUse, UserTable, VhostId};
 use tanda_model::ids::QueueIndex;
+use tanda_routing::TopologyRecord;
 
 /// Queues, deduplication keys and throttle buckets that one [`Replica::sweep`] visits.
 const SWEEP_STEPS: u32 = 8192;
@@ -21,6 +23,7 @@ pub(super) struct Following {
     api_keys: Option<u64>,
     users: Option<u64>,
     has_quotas: bool,
+    dedup_windows: DedupWindows,
     next_queue: QueueIndex,
     next_bucket: u32,
     /// The memory of the queues in the last complete sweep, and so far in this one.
@@ -29,7 +32,14 @@ pub(super) struct Following {
 }
 
 impl Following {
-    pub(super) const fn on_catalog_change(&mut self, record: &CatalogRecord) {
+    pub(super) fn on_catalog_change(&mut self, record: &CatalogRecord) {
+        if let CatalogRecord::Parameter(it) = record
+            && let Some(vhost) = it.key.vhost
+        {
+            self.dedup_windows.forget(vhost);
+        } else if let CatalogRecord::Topology(TopologyRecord::VhostDeleted(vhost)) = record {
+            self.dedup_windows.forget(*vhost);
+        }
         // A quota is a parameter, and ends with its virtual host, user or key.
         self.has_quotas &= matches!(
             record,
@@ -138,7 +148,9 @@ impl Replica {
     pub fn sweep(&mut self) -> bool {
         let (now, it) = (self.newest_time(), &mut self.following);
         it.next_bucket = self.throttles.drop_idle(it.next_bucket, SWEEP_STEPS, now);
-        for _ in 0..SWEEP_STEPS {
+        let mut steps = 0;
+        while steps < SWEEP_STEPS as usize {
+            steps += 1;
             if it.next_queue >= self.state.queues.end() {
                 (it.queue_bytes, it.swept_bytes, it.next_queue) = (it.swept_bytes, 0, 0);
                 return false;
@@ -151,8 +163,14 @@ impl Replica {
                     .next_end(window_ms)
                     .is_some_and(|end| end <= now)
                 {
-                    state.dedup.pop_ended(window_ms, now);
-                    continue;
+                    let parameters = &self.state.parameters;
+                    let window_ms = it.dedup_windows.longest_ms(parameters, state, &mut steps);
+                    while state.dedup.pop_ended(window_ms, now) {
+                        steps += 1;
+                        if steps >= SWEEP_STEPS as usize {
+                            return true;
+                        }
+                    }
                 }
                 if index.is_empty() {
                     state.trim();

@@ -522,7 +522,7 @@ impl Harness {
     }
 
     /// A replica that has applied a snapshot and the journal from its position.
-    fn replica(&mut self, from: Lsn, snapshot: &[Vec<u8>], may_write: bool) -> Replica {
+    pub(crate) fn replica(&mut self, from: Lsn, snapshot: &[Vec<u8>], may_write: bool) -> Replica {
         let mut replica = Replica::new(self.config.clone());
         let tail = self.journal.records.iter().filter(|(at, _)| *at >= from);
         let tail: Vec<_> = tail.cloned().collect();

@@ -79,8 +79,7 @@ impl LeaseOutcomes<'_> {
         let mut queue = self.store.state.queues.at_mut(index);
         let lease = settled_lease(queue, item)
             .inspect_err(|_| self.consumers.cancelled.on_settled(item))?;
-        let slot = lease.slot;
-        let position = queue.logged_position(slot);
+        let (slot, position) = (lease.slot, queue.logged_position(lease.slot));
         if !is_routine_ack(queue, slot, item.settlement) {
             self.record(index, lease, item.settlement, data);
             queue = self.store.state.queues.at_mut(index);

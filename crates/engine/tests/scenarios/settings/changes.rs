@@ -1,7 +1,7 @@
 //! Refusals, sources, redeclarations and older clusters.
 
 use tanda_engine::settings::{Setting, Source};
-use tanda_engine::{ApplyTo, PolicyKind};
+use tanda_engine::{ApplyTo, Engine, Lsn, PolicyKind};
 
 use super::scripted;
 use crate::scenarios::broker::{Broker, job};
@@ -199,5 +199,24 @@ fn a_retry_setting_that_a_policys_other_key_changes_has_the_policy_as_its_source
         b.define_queue("jobs", own).unwrap();
         b.apply_policy(FILA, "", policy).unwrap();
         assert_eq!(number(&mut b, "jobs", setting).1, expected, "{own}");
+    }
+}
+
+#[test]
+fn a_follower_keeps_deduplication_keys_for_the_window_of_a_policy() {
+    for (pattern, remembered) in [("^jobs$", 1), ("^other$", 0)] {
+        let mut b = scripted();
+        b.declare_jobs("").unwrap();
+        b.apply_policy(ALL, pattern, "dedup-window=7200000")
+            .unwrap();
+        b.send(&[job("a").idempotency("k")]);
+        b.take_all("jobs");
+        b.advance(3_600_000);
+        b.send(&[job("b")]);
+        let mut follower = b.h.replica(Lsn::ZERO, &[], true);
+        while follower.sweep() {}
+        b.h.engine = Engine::start(follower, b.h.now, &mut b.h.journal).unwrap();
+        b.h.connect(crate::scenarios::broker::CLIENT);
+        assert_eq!(b.counts("jobs").remembered_keys, remembered);
     }
 }
