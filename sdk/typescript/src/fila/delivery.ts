@@ -152,7 +152,7 @@ export class Delivery {
   async #extend(byMs: number): Promise<number> {
     const sentAt = performance.now();
     try {
-      this.#requireLease();
+      if (!this.#hasLease()) throw leaseLost();
       const item = { queue: this.queue, id: this.id, byMs };
       const result = await this.#leases.extend.add(item, undefined, this.lease);
       this.leaseExpiresAt = result.leaseExpiresAt;
@@ -184,20 +184,23 @@ export class Delivery {
 
   async #settle(send: (onSent: () => void) => Promise<unknown>): Promise<void> {
     this.#settled = true;
+    if (!this.#hasLease()) {
+      this.release();
+      throw leaseLost();
+    }
     try {
-      this.#requireLease();
       // Credit follows the settlement, because time fairness counts the messages in flight.
-      await send(() => this.release()).catch((error) => {
-        this.lease.ended ||= hasCode(error, "MessageNotFound");
-        throw error;
-      });
+      await send(() => this.release());
       this.lease.ended = true;
+    } catch (error) {
+      this.lease.ended ||= hasCode(error, "MessageNotFound");
+      throw error;
     } finally {
       this.release();
     }
   }
 
-  #requireLease(): void {
-    if (this.lease.nacked || !this.lease.held) throw leaseLost();
+  #hasLease(): boolean {
+    return !this.lease.nacked && this.lease.held;
   }
 }

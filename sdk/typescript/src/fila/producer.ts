@@ -21,12 +21,16 @@ export class Producer {
    * Enqueues a message and resolves once it is on disk. Concurrent calls share requests and keep
    * their order, unless the broker makes the client retry one.
    */
-  async send(message: Message | JsonMessage, options?: Abortable): Promise<Sent> {
-    const prepared = prepare(message, this.#settings);
-    const next = (it: Message) => this.#batcher.add(it, options?.signal);
-    const { tracer } = this.#settings;
-    const { id, duplicate } = await (tracer ? tracer.send(prepared, next) : next(prepared));
-    return { id, duplicate };
+  send(message: Message | JsonMessage, options?: Abortable): Promise<Sent> {
+    // An async function would take more CPU time for each message.
+    try {
+      const prepared = prepare(message, this.#settings);
+      const next = (it: Message) => this.#batcher.add(it, options?.signal);
+      const sent = this.#settings.tracer?.send(prepared, next) ?? next(prepared);
+      return sent.then(({ id, duplicate }) => ({ id, duplicate }));
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /** Enqueues messages, to any queues. Each has its own result, in the order of `messages`. */
