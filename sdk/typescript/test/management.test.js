@@ -26,6 +26,14 @@ test("invalid arguments send nothing", async (t) => {
     await assert.rejects(management.cancel("q", name), TypeError);
     await assert.rejects(management.pause(name), TypeError);
   }
+  for (const value of [undefined, null]) {
+    const scope = { fairnessKey: value };
+    await assert.rejects(management.pause("q", scope), TypeError);
+    await assert.rejects(management.resume("q", scope), TypeError);
+    await assert.rejects(management.limitKey("q", value, { limit: 1 }), TypeError);
+    await assert.rejects(management.remove("q", { ...scope, state: "ready" }), TypeError);
+    await assert.rejects(management.remove("q", { state: "ready" }, { count: value }), TypeError);
+  }
   await assert.rejects(management.pause("q", { durationMs: NaN }), RangeError);
   await assert.rejects(management.ensureQueue("q", { "max-length": NaN }), RangeError);
   for (const options of [{ tls: {} }, { password: "p" }, { apiKey: "k", username: "u" }]) {

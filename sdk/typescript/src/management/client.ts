@@ -127,10 +127,11 @@ export class Management {
   }
 
   async #control(queue: string, action: string, { signal, ...fields }: model.PauseScope) {
+    const body = toRequest(fields, ["limit", "weight"]);
     // These routes have no form for the caller's default virtual host.
     const vhost = this.#vhost ?? (await this.#vhostOf(queue, signal));
     const path = `/api/queues/${vhost}/${segment("the queue", queue)}/${action}`;
-    await this.#http.request("PUT", path, signal, toRequest(fields));
+    await this.#http.request("PUT", path, signal, body);
   }
 
   async #vhostOf(queue: string, signal?: AbortSignal): Promise<string> {

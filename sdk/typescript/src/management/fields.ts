@@ -3,8 +3,16 @@
 import { Buffer } from "node:buffer";
 import type { MessageInfo } from "./model.js";
 
-/** Keeps unknown fields, so that the broker refuses a misspelt filter instead of removing more. */
-export function toRequest(fields: object): object {
+/**
+ * An omitted field widens a removal or a pause. This function therefore keeps unknown fields, which
+ * the broker refuses, and refuses fields without a value, except the `nullable` ones.
+ */
+export function toRequest(fields: object, nullable: string[] = []): object {
+  for (const [name, value] of Object.entries(fields)) {
+    if (value == null && !nullable.includes(name)) {
+      throw new TypeError(`${name} is ${value}; pass a value, or omit the field`);
+    }
+  }
   return renamed(fields, (name) => name.replace(/[A-Z]/g, (it) => `_${it.toLowerCase()}`));
 }
 
