@@ -170,6 +170,36 @@ func TestWorkerCancelsAHandlerWhoseRenewalHasNoAnswer(t *testing.T) {
 	client.Close(ctx)
 }
 
+func TestTimeLimitReturnsAStuckJobAfterAShutdown(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	nacked := make(chan struct{})
+	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		switch f.Op {
+		case filawire.Consume:
+			reply(f.Op.Reply(), "consumer")
+			reply(filawire.Delivery, deliveries(1, time.Minute))
+		case filawire.Nack:
+			close(nacked)
+			reply(f.Op.Reply(), []Code{0})
+		}
+		return true
+	}), nil)
+	ctx, stop := context.WithCancel(t.Context())
+	opts := &WorkOptions{ShutdownTimeout: time.Nanosecond, Timeout: 100 * time.Millisecond}
+	err := client.Consumer().Work(ctx, "q", opts, func(context.Context, *Delivery) error {
+		stop()
+		select {
+		case <-nacked:
+		case <-time.After(8 * time.Second):
+			t.Error("the worker kept the message")
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestRenewalKeepsALongerExtension(t *testing.T) {
 	testenv.CheckGoroutines(t)
 	extensions := 0

@@ -98,16 +98,21 @@ func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Deliv
 		return
 	}
 	d.handling.Store(true)
+	var overdue <-chan time.Time // Unlike the handler's deadline, this outlasts a cancellation.
+	if w.opts.Timeout > 0 {
+		overdue = time.After(w.opts.Timeout)
+	}
 	returned, cancelled, err := w.run(ctx, d)
 	wait := func() {
 		<-returned
 		d.handling.Store(false)
 		<-w.slots
 	}
-	if cancelled && errors.Is(err, ErrTimeout) {
-		defer wait() // The retry must not depend on a handler that may be stuck.
-	} else {
+	select {
+	case <-returned:
 		wait()
+	case <-overdue:
+		defer wait() // The retry must not depend on a handler that may be stuck.
 	}
 	stopRenewing()
 	switch {
