@@ -2,6 +2,8 @@
 # `verify` and what it runs never write to the source tree; `fix` may.
 
 CARGO ?= cargo
+# Includes the optional features of the Rust client. `cargo doc` checks the client without them.
+WORKSPACE := --workspace --all-features
 
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
@@ -36,16 +38,16 @@ test: ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, Node.js 
 	$(MAKE) --no-print-directory -j $(SYNC_OUTPUT) test-crates test-processes test-clients
 
 test-build:
-	$(CARGO) test --workspace --no-run
+	$(CARGO) test $(WORKSPACE) --no-run
 
 test-crates:
-	$(CARGO) test --workspace --tests -- $(addprefix --skip ,$(PROCESS_TESTS))
-	$(CARGO) test --workspace --doc
+	$(CARGO) test $(WORKSPACE) --tests -- $(addprefix --skip ,$(PROCESS_TESTS))
+	$(CARGO) test $(WORKSPACE) --doc
 
 PROCESS_THREADS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 2)
 
 test-processes:
-	$(CARGO) test --workspace --tests -- --test-threads $(PROCESS_THREADS) $(PROCESS_TESTS)
+	$(CARGO) test $(WORKSPACE) --tests -- --test-threads $(PROCESS_THREADS) $(PROCESS_TESTS)
 
 test-clients:
 	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/amaquet
@@ -58,7 +60,7 @@ conformance: test-build clients sdks ## every scenario of the SDKs on every tran
 sdks: ## the conformance drivers, except Rust's, which Cargo builds with the tests
 	$(call in_each,$(SDKS),driver)
 
-# Tests are selected by target and name, not by package: `--workspace` resolves the same features as
+# Tests are selected by target and name, not by package: WORKSPACE resolves the same features as
 # `make test`, so both use the same build.
 QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script --test repo
 MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
@@ -68,7 +70,7 @@ PROCESS_TESTS := cli:: clients:: cluster::across_nodes:: cluster::chaos:: cluste
 	cluster::partitions:: cluster::secret:: cluster::startup:: fire_client:: kill9:: large_bodies:: management:: serve:: web_ui::
 
 check: lint ## lint and the quick tests
-	$(CARGO) test --workspace $(QUICK_TARGETS) -- \
+	$(CARGO) test $(WORKSPACE) $(QUICK_TARGETS) -- \
 		$(addprefix --skip ,$(MODEL_TESTS) $(CRASH_TESTS) $(PROCESS_TESTS))
 
 SEEDS ?= $(shell now=$$(date +%s); echo $${now}000..$${now}100)
@@ -80,7 +82,7 @@ sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones:
 DURATION ?= 30m
 # Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.
 long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
-	$(CARGO) test --workspace --test integration $(2) -- --ignored --nocapture $(1)
+	$(CARGO) test $(WORKSPACE) --test integration $(2) -- --ignored --nocapture $(1)
 
 # The soak test requires a rate of messages.
 OPTIMIZED_IO := $(foreach crate,runtime server,--config profile.test.package.tanda-$(crate).opt-level=1)
@@ -174,7 +176,7 @@ lint-broker: clients
 	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues $(WORKERS)
 	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues $(WORKERS)
 	npm run --silent --prefix ui check
-	$(CARGO) clippy --workspace --all-targets -- -D warnings
+	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
 
 COMPOSE ?= docker-compose
@@ -191,4 +193,4 @@ fix: clients ## format, and apply the fixes that the linters are sure of
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(CARGO) fmt --all
-	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+	$(CARGO) clippy $(WORKSPACE) --all-targets --fix --allow-dirty --allow-staged

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tanda_wire::fila::DEFAULT_PORT;
+use tanda_wire::fila::control::NamePing;
 
 use crate::admin::Admin;
 use crate::consumer::Consumer;
@@ -14,14 +15,16 @@ use crate::driver::nodes::Nodes;
 use crate::driver::{Handle, TaskConfig, start, start_in_background};
 use crate::error::ConnectError;
 use crate::log::Log;
-use crate::message::whole_ms;
+use crate::message::{HeaderNames, whole_ms};
 use crate::policy::{OverloadRetry, ReconnectPolicy};
 use crate::producer::Producer;
-use crate::shell::protocol::{ClientState, Fila};
+use crate::shell::client_state::ClientState;
+use crate::shell::protocol::Fila;
 use crate::shell::retry::Failover;
 use crate::shell::siblings::{Role, Siblings};
 use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
+use crate::trace::Tracer;
 
 /// Default time for which a request is retried while a cluster has no leader.
 const FAILOVER_WAIT_MS: u64 = 10_000;
@@ -85,6 +88,9 @@ pub struct ClientBuilder {
     config: TaskConfig<ConnectionConfig>,
     overload: OverloadRetry,
     failover_wait_ms: u64,
+    name: String,
+    header_names: HeaderNames,
+    tracer: Tracer,
 }
 
 impl Default for ClientBuilder {
@@ -95,6 +101,9 @@ impl Default for ClientBuilder {
             config: TaskConfig::default(),
             overload: OverloadRetry::default(),
             failover_wait_ms: FAILOVER_WAIT_MS,
+            name: String::new(),
+            header_names: HeaderNames::default(),
+            tracer: Tracer::default(),
         }
     }
 }
@@ -110,6 +119,42 @@ impl ClientBuilder {
     /// Sets the API key, required if the server has authentication enabled.
     pub fn api_key(mut self, api_key: impl Into<String>) -> Self {
         self.config.connection.api_key = Some(api_key.into());
+        self
+    }
+
+    /// Names the client in connection lists, consumer tags and the histories of messages. With a
+    /// name of more than 255 bytes, connecting fails.
+    pub fn name(mut self, name: impl Into<String>) -> Self {
+        self.name = name.into();
+        self
+    }
+
+    /// Sets the header for [`Message::priority`](crate::Message::priority); `tanda-priority` by
+    /// default.
+    pub fn priority_header(mut self, name: impl Into<String>) -> Self {
+        self.header_names.priority = name.into();
+        self
+    }
+
+    /// Sets the header for [`Message::ttl`](crate::Message::ttl); `tanda-ttl-ms` by default.
+    pub fn ttl_header(mut self, name: impl Into<String>) -> Self {
+        self.header_names.ttl = name.into();
+        self
+    }
+
+    /// Records a span `send QUEUE` for each message, and a span `process QUEUE` for each run of a
+    /// worker's handler. The headers `traceparent` and `tracestate` connect them.
+    ///
+    /// A `send` span is a child of the message's own `traceparent`, which is kept, or else of the
+    /// current context. It ends when the caller receives or drops the confirmation.
+    #[cfg(feature = "opentelemetry")]
+    pub fn tracer_provider<P>(mut self, provider: &P) -> Self
+    where
+        P: opentelemetry::trace::TracerProvider<Tracer: Send + Sync + 'static>,
+        <P::Tracer as opentelemetry::trace::Tracer>::Span: Send + Sync,
+    {
+        let tracer = Box::new(provider.tracer("tanda"));
+        self.tracer = Tracer::new(opentelemetry::global::BoxedTracer::new(tracer));
         self
     }
 
@@ -183,8 +228,8 @@ impl ClientBuilder {
     /// Connects over TCP, or over TLS if [`tls`](Self::tls) was set.
     ///
     /// # Errors
-    /// Fails if the server is unreachable, rejects the connection or fails certificate
-    /// verification.
+    /// Fails if a setting is invalid, or the server is unreachable, rejects the connection or fails
+    /// certificate verification.
     pub async fn connect(mut self) -> Result<Client, ConnectError> {
         let tcp = |address: &str| TcpDial {
             address: address.to_owned(),
@@ -233,7 +278,30 @@ impl ClientBuilder {
             follows_redirects,
             keeps_subscriptions: reconnect.enabled && reconnect.attempts_max.is_none(),
         };
-        Fila::new(self.overload, failover, role, self.config.log.clone())
+        Fila::new(
+            self.overload,
+            failover,
+            role,
+            self.name.clone(),
+            self.config.log.clone(),
+        )
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let (bytes, max) = (self.name.len(), NamePing::NAME_BYTES_MAX);
+        if bytes > max {
+            return Err(format!(
+                "the connection name has {bytes} bytes: use at most {max}"
+            ));
+        }
+        let HeaderNames { priority, ttl } = &self.header_names;
+        if priority.is_empty() || ttl.is_empty() || priority == ttl {
+            return Err(format!(
+                "the priority and TTL headers are {priority:?} and {ttl:?}: use two different \
+                 names that are not empty"
+            ));
+        }
+        Ok(())
     }
 
     async fn connect_to<D: Dial>(
@@ -241,11 +309,14 @@ impl ClientBuilder {
         servers: Servers<D>,
         siblings: Option<Siblings>,
     ) -> Result<Client, ConnectError> {
+        self.check().map_err(ConnectError::InvalidOption)?;
         let protocol = self.protocol(siblings.is_some(), Role::Main(siblings));
         let shared = ClientState {
             overload: self.overload,
             leases: Arc::default(),
             log: self.config.log.clone(),
+            header_names: self.header_names,
+            tracer: self.tracer,
         };
         let commands = start(servers, self.config, protocol).await?;
         let handle = Handle::new(commands, shared, usize::MAX);

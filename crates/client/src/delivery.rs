@@ -1,15 +1,15 @@
 //! A delivered message.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tanda_wire::cursor::{DecodeError, Reader};
-use tanda_wire::fila::Headers;
 use tanda_wire::fila::delivery::{DeliveryMessage, DeliveryMeta};
 use tanda_wire::fila::field::Field;
+use tanda_wire::fila::{Headers, REJECT_PREFIX, STRING_BYTES_MAX};
 use tokio::time::Instant;
 
 use crate::driver::feed::Source;
@@ -18,6 +18,7 @@ use crate::lease::Lease;
 use crate::message_id::MessageId;
 use crate::settle::{Settlement, extend};
 use crate::shell::Fila;
+use crate::worker::CancelCause;
 
 /// A leased message. Settle it or extend the lease before
 /// [`lease_expires_at_ms`](Self::lease_expires_at_ms).
@@ -38,6 +39,7 @@ pub struct Delivery {
     /// `None` means the subscription's queue.
     queue: Option<Arc<str>>,
     is_released: AtomicBool,
+    cancel_cause: OnceLock<CancelCause>,
 }
 
 impl Delivery {
@@ -64,6 +66,7 @@ impl Delivery {
             payload_end: bounded(message.content.len()),
             queue,
             is_released: AtomicBool::new(false),
+            cancel_cause: OnceLock::new(),
         };
         Ok((delivery, offset + reader.offset()))
     }
@@ -109,6 +112,29 @@ impl Delivery {
     pub fn payload_bytes(&self) -> Bytes {
         self.body
             .slice(self.payload_start()..self.payload_end as usize)
+    }
+
+    /// Decodes the payload as JSON, whatever its content type.
+    ///
+    /// # Errors
+    /// Fails if the payload is not JSON for a `T`. No retry can change that, so the error is
+    /// permanent.
+    #[cfg(feature = "json")]
+    pub fn json<'a, T: serde::Deserialize<'a>>(&'a self) -> Result<T, crate::PermanentError> {
+        // The decoder's own text may quote the payload, and this one reaches logs and histories.
+        serde_json::from_slice(self.payload()).map_err(|error| {
+            let problem = if error.is_data() {
+                "a missing or unexpected value"
+            } else {
+                "a syntax error"
+            };
+            crate::PermanentError::new(format_args!(
+                "the payload is not valid JSON for {}: {problem} at line {}, column {}",
+                std::any::type_name::<T>(),
+                error.line(),
+                error.column()
+            ))
+        })
     }
 
     /// The fairness key; empty if there is none.
@@ -158,6 +184,14 @@ impl Delivery {
         self.meta.lease_expires_at_ms
     }
 
+    /// Why a [`Worker`](crate::Worker) has cancelled the message's handler, if it has. The worker
+    /// sets this before it drops the handler's future. Check it in work that outlives that future,
+    /// such as a loop in `spawn_blocking`.
+    #[must_use]
+    pub fn cancel_cause(&self) -> Option<CancelCause> {
+        self.cancel_cause.get().copied()
+    }
+
     /// Acknowledges the message, removing it from the queue.
     ///
     /// # Errors
@@ -187,11 +221,24 @@ impl Delivery {
     /// # Errors
     /// Same as [`ack`](Self::ack).
     pub async fn retry_after(&self, delay: Duration, error: &str) -> Result<(), RequestError> {
+        if delay.is_zero() && error.starts_with(REJECT_PREFIX) {
+            // The broker would take this ordinary failure for a rejection.
+            return self.nack_with_prefix(" ", error).await;
+        }
         self.settle(Settlement::Nack {
             error,
             retry_after: Some(delay),
         })
         .await
+    }
+
+    /// Dead-letters the message with `error`, without a retry. Tanda 0.1.1 and other Fila brokers
+    /// treat this as a nack without a delay.
+    ///
+    /// # Errors
+    /// Same as [`ack`](Self::ack).
+    pub async fn reject(&self, error: &str) -> Result<(), RequestError> {
+        self.nack_with_prefix(REJECT_PREFIX, error).await
     }
 
     /// Sets the lease to expire `by` after the broker receives the request, and returns that time
@@ -206,6 +253,11 @@ impl Delivery {
         let length_ms = expires_at_ms.saturating_sub(self.leased_at_ms());
         self.lease.on_extended(start, by, length_ms);
         Ok(expires_at_ms)
+    }
+
+    /// Records the first cause.
+    pub(crate) fn cancel(&self, cause: CancelCause) {
+        self.cancel_cause.get_or_init(|| cause);
     }
 
     /// Frees the prefetch slot, at most once.
@@ -231,6 +283,16 @@ impl Delivery {
 
     pub(crate) const fn source(&self) -> &Arc<Source<Fila>> {
         &self.source
+    }
+
+    async fn nack_with_prefix(&self, prefix: &str, error: &str) -> Result<(), RequestError> {
+        let mut error = [prefix, error].concat();
+        error.truncate(error.floor_char_boundary(STRING_BYTES_MAX));
+        self.settle(Settlement::Nack {
+            error: &error,
+            retry_after: Some(Duration::ZERO),
+        })
+        .await
     }
 
     async fn settle(&self, settlement: Settlement<'_>) -> Result<(), RequestError> {

@@ -257,6 +257,9 @@ pub enum ConnectError {
     /// The API key is too long for the protocol.
     #[error("the API key cannot be sent: {0}")]
     Unencodable(#[source] EncodeError),
+    /// A setting of the builder is invalid; no connection was attempted.
+    #[error("{0}")]
+    InvalidOption(String),
 }
 
 impl ConnectError {
@@ -267,7 +270,7 @@ impl ConnectError {
             Self::Io(error) => shared_error::is_retryable(error),
             Self::TimedOut { .. } => true,
             Self::Rejected(rejection) => rejection.retryable(),
-            Self::NotFila { .. } | Self::Unencodable(_) => false,
+            Self::NotFila { .. } | Self::Unencodable(_) | Self::InvalidOption(_) => false,
         }
     }
 }

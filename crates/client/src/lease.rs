@@ -47,8 +47,11 @@ impl Lease {
     }
 
     pub(crate) fn is_held(&self, now: Instant) -> bool {
-        let length = Duration::from_millis(self.length_ms.load(SeqCst));
-        !self.is_ended.load(SeqCst) && now - self.received_at < length
+        !self.is_ended.load(SeqCst) && !self.remaining(now).is_zero()
+    }
+
+    pub(crate) fn remaining(&self, now: Instant) -> Duration {
+        Duration::from_millis(self.length_ms.load(SeqCst)).saturating_sub(now - self.received_at)
     }
 
     pub(crate) fn is_nacked(&self) -> bool {

@@ -35,8 +35,15 @@
 //! ```
 //!
 //! # Workers
-//! A [`Worker`] runs a handler for each message of a queue. It limits concurrency, renews leases,
-//! settles each message by the handler's result, and shuts down gracefully.
+//! A [`Worker`] runs a handler for each message of a queue. It limits concurrency and time, renews
+//! leases, settles each message by the handler's result, and shuts down gracefully.
+//!
+//! # Cargo features
+//! | feature | adds |
+//! |---|---|
+//! | `json` | `Message::json` and `Delivery::json` |
+//! | `management` | `json`, and the module `management`: queue settings and job controls |
+//! | `opentelemetry` | `ClientBuilder::tracer_provider`: spans from the producer to the handler |
 //!
 //! # Delivery guarantees
 //! A confirmed message is on the broker's disk. A delivered message is leased, and is redelivered
@@ -102,6 +109,8 @@ pub mod admin;
 pub mod amaquet;
 pub mod core;
 pub mod fire;
+#[cfg(feature = "management")]
+pub mod management;
 
 mod client;
 mod consumer;
@@ -123,6 +132,7 @@ mod state;
 mod subscription;
 mod throttle;
 mod tls;
+mod trace;
 mod worker;
 
 pub use client::{Client, ClientBuilder};
@@ -141,10 +151,14 @@ pub use subscription::Subscription;
 pub use tanda_wire::fila::{EncodeError, ErrorCode, Headers};
 pub use throttle::{AtMost, InvalidThrottle, Throttle, ThrottleProblem, WhenThrottleKeyMissing};
 pub use tls::{Tls, TlsBuilder, TlsError, TlsProblem};
-pub use worker::{Worker, WorkerError};
+pub use worker::{CancelCause, HandlerError, PermanentError, Worker, WorkerError};
 
 /// Compiles the Rust samples of the manual.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/fila.md")]
 #[doc = include_str!("../../../docs/firemq.md")]
 mod manual {}
+
+#[cfg(all(doctest, feature = "management"))]
+#[doc = include_str!("../README.md")]
+mod readme {}

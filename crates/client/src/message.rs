@@ -31,6 +31,8 @@ pub struct Message {
     pub(crate) weight: Option<u32>,
     pub(crate) delay_ms: Option<u64>,
     pub(crate) idempotency_key: Option<Arc<str>>,
+    priority: Option<u8>,
+    ttl_ms: Option<u64>,
 }
 
 impl Message {
@@ -44,6 +46,8 @@ impl Message {
             weight: None,
             delay_ms: None,
             idempotency_key: None,
+            priority: None,
+            ttl_ms: None,
         }
     }
 
@@ -51,12 +55,7 @@ impl Message {
     /// bytes each.
     #[must_use]
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        let name = name.into();
-        let value = value.into();
-        match self.headers.iter_mut().find(|(known, _)| *known == name) {
-            Some((_, known)) => *known = value,
-            None => self.headers.push((name, value)),
-        }
+        self.set_header(name.into(), value.into());
         self
     }
 
@@ -89,6 +88,42 @@ impl Message {
         self
     }
 
+    /// Sets the priority; higher ones are delivered first.
+    ///
+    /// Fila carries it in a [header](crate::ClientBuilder::priority_header). It needs a queue from
+    /// `Management::ensure_queue`, or one whose setting `priority-header` names that header.
+    /// **Other queues ignore it.**
+    #[must_use]
+    pub const fn priority(mut self, priority: u8) -> Self {
+        self.priority = Some(priority);
+        self
+    }
+
+    /// Lets the message expire if it still waits after `ttl`, rounded up to milliseconds.
+    ///
+    /// Fila carries it in a [header](crate::ClientBuilder::ttl_header). It needs a queue from
+    /// `Management::ensure_queue`, or one whose setting `ttl-header` names that header.
+    /// **Other queues ignore it.**
+    #[must_use]
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.ttl_ms = Some(whole_ms(ttl));
+        self
+    }
+
+    /// Sets the payload to `value` as JSON, and adds the header `content-type: application/json`
+    /// unless the message has a content type.
+    ///
+    /// # Errors
+    /// Fails if JSON cannot represent the value, such as a map whose keys are tuples.
+    #[cfg(feature = "json")]
+    pub fn json<T: serde::Serialize + ?Sized>(mut self, value: &T) -> serde_json::Result<Self> {
+        let mut names = self.headers.iter().map(|(name, _)| name);
+        if !names.any(|it| it.eq_ignore_ascii_case("content-type")) {
+            self = self.header("content-type", "application/json");
+        }
+        Ok(self.payload(serde_json::to_vec(value)?))
+    }
+
     /// Sets the payload.
     #[must_use]
     pub fn payload(mut self, payload: impl Into<Bytes>) -> Self {
@@ -100,6 +135,40 @@ impl Message {
     #[must_use]
     pub fn queue(&self) -> &str {
         &self.queue
+    }
+
+    pub(crate) fn set_header(&mut self, name: String, value: String) {
+        match self.headers.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, known)) => *known = value,
+            None => self.headers.push((name, value)),
+        }
+    }
+}
+
+/// The headers for the properties that Fila has no fields for.
+#[derive(Debug, Clone)]
+pub(crate) struct HeaderNames {
+    pub(crate) priority: String,
+    pub(crate) ttl: String,
+}
+
+impl Default for HeaderNames {
+    fn default() -> Self {
+        Self {
+            priority: "tanda-priority".to_owned(),
+            ttl: "tanda-ttl-ms".to_owned(),
+        }
+    }
+}
+
+impl HeaderNames {
+    pub(crate) fn apply(&self, message: &mut Message) {
+        if let Some(priority) = message.priority {
+            message.set_header(self.priority.clone(), priority.to_string());
+        }
+        if let Some(ttl_ms) = message.ttl_ms {
+            message.set_header(self.ttl.clone(), ttl_ms.to_string());
+        }
     }
 }
 

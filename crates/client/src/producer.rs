@@ -17,6 +17,7 @@ use crate::policy::OverloadRetry;
 use crate::shell::Fila;
 use crate::shell::job::{EnqueueJob, Job, Responder, SendResult};
 use crate::shell::retry::Retry;
+use crate::trace::Span;
 
 /// The broker's confirmation: the message is on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,16 +117,23 @@ impl Producer {
     ///
     /// # Errors
     /// Fails if the message exceeds a protocol limit or the client is closed.
-    pub async fn submit(&self, message: Message) -> Result<Confirm, RequestError> {
+    pub async fn submit(&self, mut message: Message) -> Result<Confirm, RequestError> {
+        let span = self.prepare(&mut message);
         let encoded = encode(std::slice::from_ref(&message));
         if let Some((_, error)) = encoded.refused.first() {
-            return Err(RequestError::Unencodable(*error));
+            let error = RequestError::Unencodable(*error);
+            span.on_sent(Err(&error));
+            return Err(error);
         }
         let (reply, results) = Response::channel();
         let is_repeatable = message.idempotency_key.is_some();
         self.enqueue(encoded, Responder::One(reply), is_repeatable)
-            .await?;
-        Ok(Confirm { result: results })
+            .await
+            .inspect_err(|error| span.on_sent(Err(error)))?;
+        Ok(Confirm {
+            result: results,
+            span,
+        })
     }
 
     /// Sends messages for any queues in one request and waits until they are stored. Returns one
@@ -144,15 +152,18 @@ impl Producer {
     /// # Errors
     /// Fails if the client is closed. A message that exceeds a protocol limit fails individually,
     /// in the results.
-    pub async fn submit_batch(&self, messages: Vec<Message>) -> Result<BatchConfirm, RequestError> {
-        let count = messages.len();
+    pub async fn submit_batch(
+        &self,
+        mut messages: Vec<Message>,
+    ) -> Result<BatchConfirm, RequestError> {
+        let spans: Vec<_> = messages.iter_mut().map(|it| self.prepare(it)).collect();
         let encoded = encode(&messages);
         let refused = encoded.refused.clone();
-        if refused.len() == count {
+        if refused.len() == messages.len() {
             return Ok(BatchConfirm {
                 result: None,
                 refused,
-                count,
+                spans,
             });
         }
         let is_repeatable = messages
@@ -161,12 +172,19 @@ impl Producer {
         drop(messages);
         let (reply, results) = Response::channel();
         self.enqueue(encoded, Responder::Many(reply), is_repeatable)
-            .await?;
+            .await
+            .inspect_err(|error| spans.iter().for_each(|it| it.on_sent(Err(error))))?;
         Ok(BatchConfirm {
             result: Some(results),
             refused,
-            count,
+            spans,
         })
+    }
+
+    /// Adds the client's headers, and starts the message's span.
+    fn prepare(&self, message: &mut Message) -> Span {
+        self.handle.shared.header_names.apply(message);
+        self.handle.shared.tracer.send(message)
     }
 
     async fn enqueue(
@@ -247,13 +265,16 @@ fn size_hint(message: &Message) -> usize {
 #[must_use = "await it to learn whether the message was stored"]
 pub struct Confirm {
     result: Response<Receipt, RequestError>,
+    span: Span,
 }
 
 impl Future for Confirm {
     type Output = Result<Receipt, RequestError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.result).poll(cx)
+        let result = ready!(Pin::new(&mut self.result).poll(cx));
+        self.span.on_sent(result.as_ref());
+        Poll::Ready(result)
     }
 }
 
@@ -265,7 +286,8 @@ pub struct BatchConfirm {
     /// `None`: nothing was sent.
     result: Option<Response<Vec<SendResult>, RequestError>>,
     refused: Vec<(usize, EncodeError)>,
-    count: usize,
+    /// One per message.
+    spans: Vec<Span>,
 }
 
 impl Future for BatchConfirm {
@@ -277,10 +299,13 @@ impl Future for BatchConfirm {
             None => Ok(Vec::new()),
             Some(result) => ready!(Pin::new(result).poll(cx)),
         };
-        let sent = this.count - this.refused.len();
+        let sent = this.spans.len() - this.refused.len();
         let mut results = results.unwrap_or_else(|error| vec![Err(error); sent]);
         for (at, error) in this.refused.drain(..) {
             results.insert(at.min(results.len()), Err(RequestError::Unencodable(error)));
+        }
+        for (span, result) in this.spans.iter().zip(&results) {
+            span.on_sent(result.as_ref());
         }
         Poll::Ready(results)
     }

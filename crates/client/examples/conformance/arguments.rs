@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tanda_client::{ConnectionState, ReconnectPolicy, Tls};
 
@@ -27,6 +28,11 @@ impl<'a> Arguments<'a> {
 
     pub(crate) fn number<T: TryFrom<u64>>(self, name: &str) -> Option<T> {
         self.get(name).0.as_u64()?.try_into().ok()
+    }
+
+    /// Like `number`, but fails if the type cannot hold the argument.
+    pub(crate) fn checked<T: DeserializeOwned>(self, name: &str) -> Result<Option<T>, Failure> {
+        serde_json::from_value(self.get(name).0.clone()).map_err(Failure::other)
     }
 
     pub(crate) fn duration(self, name: &str) -> Option<Duration> {

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use serde_json::{Value, json};
+use tanda_client::management::ManagementError;
 use tanda_client::{ConnectError, RequestError, SubscriptionError, WorkerError, fire};
 
 pub(crate) type Reply = Result<Value, Failure>;
@@ -67,6 +68,8 @@ impl From<ConnectError> for Failure {
         let retryable = error.retryable();
         let failure = if let ConnectError::Rejected(rejection) = error {
             RequestError::Rejected(rejection).into()
+        } else if matches!(error, ConnectError::InvalidOption(_)) {
+            Self::other(error)
         } else {
             Self::new("closed", error)
         };
@@ -81,6 +84,22 @@ impl From<SubscriptionError> for Failure {
         }
         let is_lost = matches!(error, SubscriptionError::ConnectionLost { .. });
         Self::of_request(&error, None, is_lost)
+    }
+}
+
+impl From<ManagementError> for Failure {
+    fn from(error: ManagementError) -> Self {
+        let failure = if let ManagementError::Rejected { status, .. } = error {
+            Self::new("http", &error)
+                .set("status", status)
+                .set("code", error.code())
+        } else {
+            let is_lost = matches!(error, ManagementError::Connection { .. });
+            Self::of_request(&error, None, is_lost)
+        };
+        failure
+            .set("retryable", error.retryable())
+            .set("outcome_unknown", error.outcome_unknown())
     }
 }
 

@@ -12,10 +12,11 @@ use tanda_client::{
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done, results};
 use crate::handles::{Cancellable, Handles};
+use crate::trace::Recorder;
 
 #[derive(Default)]
 pub(crate) struct Clients {
-    clients: Handles<(Client, Producer)>,
+    clients: Handles<(Client, Producer, Recorder)>,
     subscriptions: Handles<Cancellable<Subscription>>,
     deliveries: Handles<Delivery>,
 }
@@ -35,6 +36,8 @@ impl Clients {
             "next" => return self.next(&*subscription()?).await,
             "cancel" => drop(subscription()?.take().await),
             "ack" => delivery()?.ack().await?,
+            "reject" => delivery()?.reject(command.text("error")).await?,
+            "spans" => return Ok(self.clients.get(command.get("client"))?.2.spans()),
             "nack" => match command.duration("retry_after_ms") {
                 Some(delay) => {
                     delivery()?
@@ -60,16 +63,27 @@ impl Clients {
     }
 
     async fn connect(&self, command: Arguments<'_>) -> Result<(), Failure> {
+        let recorder = Recorder::default();
         let builder = Client::builder()
             .address(command.texts("addresses").join(","))
             .with(command.optional_text("api_key"), ClientBuilder::api_key)
+            .with(command.optional_text("name"), ClientBuilder::name)
+            .with(
+                command.optional_text("priority_header"),
+                ClientBuilder::priority_header,
+            )
+            .with(
+                command.optional_text("ttl_header"),
+                ClientBuilder::ttl_header,
+            )
+            .when(command.flag("tracing"), |it| it.tracer_provider(&recorder))
             .with(command.tls()?, ClientBuilder::tls)
             .reconnect(command.reconnect())
             .on_state_change(command.state_listener());
         let client = Box::pin(builder.connect()).await?;
         let producer = client.producer().resend_after_loss(command.flag("resend"));
         self.clients
-            .insert(command.get("client"), (client, producer));
+            .insert(command.get("client"), (client, producer, recorder));
         Ok(())
     }
 
@@ -131,6 +145,11 @@ fn message(fields: Arguments<'_>) -> Result<Message, Failure> {
         .with(fields.optional_text("fairness_key"), Message::fairness_key)
         .with(fields.number("weight"), Message::weight)
         .with(fields.duration("delay_ms"), Message::delay)
+        .with(fields.checked("priority")?, Message::priority)
+        .with(
+            fields.checked("ttl_ms")?.map(Duration::from_millis),
+            Message::ttl,
+        )
         .with(
             fields.optional_text("idempotency_key"),
             Message::idempotency_key,
@@ -138,7 +157,10 @@ fn message(fields: Arguments<'_>) -> Result<Message, Failure> {
     for (name, value) in fields.get("headers").0.as_object().into_iter().flatten() {
         message = message.header(name, value.as_str().unwrap_or_default());
     }
-    Ok(message)
+    match fields.0.get("json") {
+        Some(value) => message.json(value).map_err(Failure::other),
+        None => Ok(message),
+    }
 }
 
 pub(crate) fn describe(delivery: &Delivery) -> Value {

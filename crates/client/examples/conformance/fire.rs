@@ -55,6 +55,7 @@ impl Clients {
 
     async fn connect(&self, command: Arguments<'_>) -> Result<(), Failure> {
         let builder = FireClient::builder(command.text("url"))
+            .with(command.optional_text("name"), FireClientBuilder::name)
             .with(command.tls()?, FireClientBuilder::tls)
             .with(
                 command.number("heartbeat_s"),

@@ -7,6 +7,8 @@ mod failure;
 mod fila;
 mod fire;
 mod handles;
+mod manage;
+mod trace;
 mod typed_value;
 mod worker;
 
@@ -26,6 +28,7 @@ struct Driver {
     fila: fila::Clients,
     fire: fire::Clients,
     workers: worker::Workers,
+    managers: manage::Managers,
 }
 
 impl Driver {
@@ -33,7 +36,8 @@ impl Driver {
         let op = command.text("op");
         match op.split_once('.') {
             Some(("fire", op)) => self.fire.execute(op, command).await,
-            Some(("fila", op)) => self.fila.execute(op, command).await,
+            Some(("manage", op)) => self.managers.execute(op, command).await,
+            Some(("fila" | "trace", op)) => self.fila.execute(op, command).await,
             Some(("admin", op)) => {
                 admin::execute(&self.fila.client(command)?.admin(), op, command).await
             }

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
+use opentelemetry::trace::get_active_span;
 use serde_json::{Value, json};
-use tanda_client::{Delivery, WorkerError};
+use tanda_client::{CancelCause, Delivery, HandlerError, PermanentError, Worker, WorkerError};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done};
 use crate::handles::Handles;
 use crate::{emit, fila};
 
-type Jobs = Handles<mpsc::UnboundedSender<Result<(), String>>>;
+type Jobs = Handles<mpsc::UnboundedSender<Result<(), HandlerError>>>;
 
 #[derive(Default)]
 pub(crate) struct Workers {
@@ -37,9 +38,13 @@ impl Workers {
         match op {
             "start" => self.start(clients, command)?,
             "finish" => {
-                let result = command
-                    .optional_text("error")
-                    .map_or(Ok(()), |it| Err(it.to_owned()));
+                let result = match command.optional_text("error") {
+                    None => Ok(()),
+                    Some(text) if command.flag("permanent") => {
+                        Err(PermanentError::new(text).into())
+                    }
+                    Some(text) => Err(text.into()),
+                };
                 // The handler may have been cancelled.
                 drop(self.jobs.get(command.get("job"))?.send(result));
             }
@@ -53,10 +58,15 @@ impl Workers {
         let consumer = clients.client(command)?.consumer();
         let worker = consumer
             .worker(command.text("queue"))
-            .concurrency(command.number("concurrency").unwrap_or(1));
-        let (name, jobs) = (command.get("worker").0.clone(), Arc::clone(&self.jobs));
+            .concurrency(command.number("concurrency").unwrap_or(1))
+            .with(command.duration("timeout_ms"), Worker::timeout)
+            .with(
+                command.duration("renew_interval_ms"),
+                Worker::renew_interval,
+            );
+        let (start, jobs) = (command.0.clone(), Arc::clone(&self.jobs));
         let (stop, stopped) = oneshot::channel();
-        let handler = move |delivery| handle(name.clone(), Arc::clone(&jobs), delivery);
+        let handler = move |delivery| handle(start.clone(), Arc::clone(&jobs), delivery);
         let task = tokio::spawn(worker.run_until(async { stopped.await.unwrap_or(()) }, handler));
         let running = Mutex::new(Some(Running { stop, task }));
         self.running.insert(command.get("worker"), running);
@@ -77,23 +87,36 @@ impl Workers {
     }
 }
 
-async fn handle(worker: Value, jobs: Arc<Jobs>, delivery: Arc<Delivery>) -> Result<(), String> {
+/// `start` is the command that started the worker.
+async fn handle(
+    start: Value,
+    jobs: Arc<Jobs>,
+    delivery: Arc<Delivery>,
+) -> Result<(), HandlerError> {
+    let start = Arguments(&start);
+    let decoded: Option<Value> = start.flag("json").then(|| delivery.json()).transpose()?;
     let (finish, mut finished) = mpsc::unbounded_channel();
-    let job = jobs.add(finish);
-    let message = fila::describe(&delivery);
-    emit(&json!({ "event": "job", "worker": worker, "job": job, "message": message }));
-    let mut cancelled = EmitOnDrop(Some(
-        json!({ "event": "cancelled", "worker": worker, "job": job }),
-    ));
-    let result = finished.recv().await;
-    cancelled.0.take();
-    result.unwrap_or(Ok(()))
+    let (worker, job) = (start.get("worker").0, jobs.add(finish));
+    emit(&json!({
+        "event": "job",
+        "worker": worker,
+        "job": job,
+        "message": fila::describe(&delivery),
+        "json": decoded,
+        "span_id": get_active_span(|it| it.span_context().span_id().to_string()),
+    }));
+    let _report = OnDrop(|| {
+        if let Some(cause) = delivery.cancel_cause().map(CancelCause::name) {
+            emit(&json!({ "event": "cancelled", "worker": worker, "job": job, "cause": cause }));
+        }
+    });
+    finished.recv().await.unwrap_or(Ok(()))
 }
 
-struct EmitOnDrop(Option<Value>);
+struct OnDrop<F: Fn()>(F);
 
-impl Drop for EmitOnDrop {
+impl<F: Fn()> Drop for OnDrop<F> {
     fn drop(&mut self) {
-        self.0.iter().for_each(emit);
+        self.0();
     }
 }

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::consume::{CancelConsume, Credit};
 use tanda_wire::fila::continuation::ReassemblyLimits;
-use tanda_wire::fila::control::{Disconnect, Handshake, HandshakeOk, Ping, Pong};
+use tanda_wire::fila::control::{Disconnect, Handshake, HandshakeOk, NamePing, Ping, Pong};
 use tanda_wire::fila::delivery::DeliveryBatch;
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{
@@ -151,6 +151,12 @@ impl<C> Connection<C> {
         Ok(request_id)
     }
 
+    /// Names the connection. The caller has checked the name's length.
+    pub(crate) fn send_name(&mut self, name: &str) {
+        let request_id = self.free_id();
+        self.write_control(request_id, &NamePing::new(name));
+    }
+
     /// Grants credit to a live subscription; does nothing for another request ID.
     pub fn grant(&mut self, request_id: u32, additional_credit: u32) {
         if self.is_subscribed(request_id) && self.is_open() {
@@ -288,7 +294,7 @@ impl<C> Connection<C> {
             self.peer_frame_bytes_max,
             body,
         );
-        debug_assert!(written.is_ok(), "{} has a fixed size", B::OPCODE);
+        debug_assert!(written.is_ok(), "{} has a bounded size", B::OPCODE);
     }
 
     #[expect(

@@ -53,9 +53,10 @@ impl<P: Protocol> Driver<P> {
     }
 
     /// Adopts a connection that has completed its handshake.
-    fn attach(&mut self, connection: P::Connection) {
+    fn attach(&mut self, mut connection: P::Connection) {
         self.refusing = self.is_closing.then(Loss::closed);
-        self.protocol.on_connected(&connection, &mut self.backlog);
+        self.protocol
+            .on_connected(&mut connection, &mut self.backlog);
         self.connection = Some(connection);
     }
 

@@ -24,7 +24,7 @@ pub(crate) trait Protocol: Sized + Send + 'static {
     type Error: LossError;
 
     /// Starts to restore the subscriptions on a new connection.
-    fn on_connected(&mut self, connection: &Self::Connection, backlog: &mut Backlog<Self::Job>);
+    fn on_connected(&mut self, connection: &mut Self::Connection, backlog: &mut Backlog<Self::Job>);
 
     /// Called before a new job enters the backlog.
     fn on_queued(&mut self, _job: &mut Self::Job) {}

@@ -4,6 +4,7 @@
 //! frames.
 
 mod batches;
+pub(crate) mod client_state;
 mod connection;
 mod gather;
 pub(crate) mod job;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use tanda_wire::fila::Opcode;
 
 use super::batches::Batches;
+use super::client_state::ClientState;
 use super::job::{InFlight, Job};
 use super::results::{answer_enqueue, answer_settle};
 use super::retry::{Failover, Retry};
@@ -20,7 +21,7 @@ use crate::driver::{
     Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId, Subscriptions, TaskCommand,
 };
 use crate::error::{Rejection, RequestError, SubscriptionError};
-use crate::lease::{Lease, LeaseTable};
+use crate::lease::Lease;
 use crate::log::Log;
 use crate::policy::OverloadRetry;
 
@@ -42,13 +43,6 @@ pub(crate) enum Control {
 }
 
 #[derive(Debug)]
-pub(crate) struct ClientState {
-    pub(crate) overload: OverloadRetry,
-    pub(crate) leases: Arc<LeaseTable>,
-    pub(crate) log: Log,
-}
-
-#[derive(Debug)]
 pub(crate) struct Fila {
     /// The wire ID is the request ID of `Consume`.
     subscriptions: Subscriptions<Subscriber, u32>,
@@ -60,6 +54,8 @@ pub(crate) struct Fila {
     /// The subscriptions that wait for their first `ConsumeOk`.
     opening: BTreeSet<SubscriptionId>,
     role: Role,
+    /// The name of each connection; empty for none.
+    name: String,
     log: Log,
     /// Why the last redirect failed.
     unreachable: Option<String>,
@@ -83,7 +79,10 @@ impl Protocol for Fila {
     type ClientState = ClientState;
     type Error = RequestError;
 
-    fn on_connected(&mut self, _connection: &Connection, backlog: &mut Backlog<Job>) {
+    fn on_connected(&mut self, connection: &mut Connection, backlog: &mut Backlog<Job>) {
+        if !self.name.is_empty() {
+            connection.send_name(&self.name);
+        }
         for id in self.subscriptions.ids() {
             backlog.push(Job::Resubscribe(id, Retry::new(self.overload)));
         }
@@ -246,7 +245,13 @@ impl Protocol for Fila {
 }
 
 impl Fila {
-    pub(crate) fn new(overload: OverloadRetry, failover: Failover, role: Role, log: Log) -> Self {
+    pub(crate) fn new(
+        overload: OverloadRetry,
+        failover: Failover,
+        role: Role,
+        name: String,
+        log: Log,
+    ) -> Self {
         Self {
             subscriptions: Subscriptions::default(),
             overload,
@@ -255,6 +260,7 @@ impl Fila {
             stay_until_ms: 0,
             opening: BTreeSet::new(),
             role,
+            name,
             log,
             unreachable: None,
             async_error: None,

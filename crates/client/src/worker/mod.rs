@@ -1,5 +1,6 @@
 //! The worker: a subscription that runs a handler for each delivery.
 
+mod failure;
 mod processor;
 
 use std::fmt::Display;
@@ -16,8 +17,10 @@ use crate::consumer::Subscribe;
 use crate::delivery::Delivery;
 use crate::error::{RequestError, SubscriptionError};
 use crate::throttle::Throttle;
+pub use failure::{CancelCause, HandlerError, PermanentError};
 use processor::Processor;
 
+const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a shutdown that has timed out waits for the broker to requeue the messages.
 const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,16 +31,21 @@ const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// |---|---|
 /// | returns `Ok` | acknowledges the message |
 /// | returns `Err`, or panics | nacks it with the error's text |
+/// | returns a [`PermanentError`] | dead-letters it without a retry |
+/// | exceeds the [time limit](Self::timeout) | cancels the handler, and nacks the message |
 /// | has settled the message, as with [`Delivery::retry_after`] | leaves it alone |
-/// | is still running | renews the lease after each third of its length |
+/// | is still running | [renews](Self::renew_interval) the lease |
 ///
-/// If the broker refuses a renewal, or none succeeds before the lease ends, another consumer may
-/// have the message. The worker then cancels the handler by dropping its future. If a settlement
-/// fails, the broker redelivers the message, so handlers must tolerate duplicates. The worker
+/// If the broker refuses a renewal, or none succeeds before the lease ends, the message was
+/// cancelled or another consumer may have it. The worker then cancels the handler: it sets
+/// [`Delivery::cancel_cause`] and drops the handler's future. If a settlement fails, the broker
+/// redelivers the message, so handlers must tolerate duplicates. The worker
 /// [logs](crate::ClientBuilder::log) these failures, and those of handlers.
 ///
-/// Renewals run on the handler's task, so move blocking work to `tokio::task::spawn_blocking`. A
-/// handler that settles its message should return that call's error, or the worker acknowledges it.
+/// Renewals and the time limit run on the handler's task, so move blocking work to
+/// `tokio::task::spawn_blocking`. That work continues after a cancellation, outside the concurrency
+/// limit, unless it checks the cause. A handler that settles its message should return that call's
+/// error, or the worker acknowledges it.
 ///
 /// ```no_run
 /// # async fn example(stop: impl Future<Output = ()>) -> Result<(), Box<dyn std::error::Error>> {
@@ -58,6 +66,8 @@ pub struct Worker {
     subscribe: Subscribe,
     concurrency: u16,
     prefetch: u32,
+    timeout: Option<Duration>,
+    renew_interval: Duration,
     shutdown_timeout: Duration,
 }
 
@@ -71,6 +81,9 @@ pub enum WorkerError {
     /// The subscription ended, for example because its queue was deleted.
     #[error(transparent)]
     Subscription(#[from] SubscriptionError),
+    /// The named option of the worker is zero.
+    #[error("the worker's {0} is zero: set a positive duration, or keep the default")]
+    ZeroDuration(&'static str),
 }
 
 impl Worker {
@@ -79,6 +92,8 @@ impl Worker {
             subscribe,
             concurrency: 1,
             prefetch: 0,
+            timeout: None,
+            renew_interval: RENEW_INTERVAL,
             shutdown_timeout: SHUTDOWN_TIMEOUT,
         }
     }
@@ -90,7 +105,8 @@ impl Worker {
     }
 
     /// Sets the maximum number of leased messages, which is at least the concurrency (the default).
-    /// A higher value keeps short handlers busy, but withholds messages from other consumers.
+    /// A higher value keeps short handlers busy, but withholds messages from other consumers, and
+    /// defeats a queue's `fairness: time`.
     pub const fn prefetch(mut self, messages: u32) -> Self {
         self.prefetch = messages;
         self
@@ -99,6 +115,20 @@ impl Worker {
     /// Declares a throttle, as [`Subscribe::throttle`] does.
     pub fn throttle(mut self, throttle: Throttle) -> Self {
         self.subscribe = self.subscribe.throttle(throttle);
+        self
+    }
+
+    /// Limits each handler's time, counted from its start; no limit by default. Exceeding the limit
+    /// uses an attempt.
+    pub const fn timeout(mut self, limit: Duration) -> Self {
+        self.timeout = Some(limit);
+        self
+    }
+
+    /// Sets the time between the renewals of a lease; 5 s by default, and at most a third of the
+    /// lease. A forced cancellation reaches the handler with the next renewal.
+    pub const fn renew_interval(mut self, interval: Duration) -> Self {
+        self.renew_interval = interval;
         self
     }
 
@@ -128,8 +158,8 @@ impl Worker {
     /// Dropping the returned future cancels all handlers at once, and lets their leases expire.
     ///
     /// # Errors
-    /// Fails if the subscription cannot be opened, or ends with an error. In the second case the
-    /// worker first shuts down.
+    /// Fails if an option is invalid, or the subscription cannot be opened or ends with an error.
+    /// In the last case the worker first shuts down.
     pub async fn run_until<H, F, E>(
         self,
         shutdown: impl Future<Output = ()>,
@@ -140,6 +170,12 @@ impl Worker {
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: Display + 'static,
     {
+        if self.timeout == Some(Duration::ZERO) {
+            return Err(WorkerError::ZeroDuration("timeout"));
+        }
+        if self.renew_interval.is_zero() {
+            return Err(WorkerError::ZeroDuration("renew_interval"));
+        }
         let mut shutdown = pin!(shutdown);
         let prefetch = self.prefetch.max(self.concurrency.into());
         let mut subscription = tokio::select! {
@@ -148,6 +184,8 @@ impl Worker {
         };
         let processor = Arc::new(Processor {
             handler,
+            timeout: self.timeout,
+            renew_interval: self.renew_interval,
             slots: Semaphore::new(self.concurrency.into()),
             is_cancelled: watch::Sender::new(false),
         });

@@ -12,11 +12,15 @@ use tanda_wire::fila::REQUEUE_ERROR;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::failure::{CancelCause, PermanentError};
 use crate::delivery::Delivery;
+use crate::trace::Span;
 
 /// What the tasks of one worker share.
 pub(super) struct Processor<H> {
     pub(super) handler: H,
+    pub(super) timeout: Option<Duration>,
+    pub(super) renew_interval: Duration,
     /// One permit per running handler. Closed at shutdown, so that no further handler starts.
     pub(super) slots: Semaphore,
     /// Set when the shutdown times out.
@@ -26,6 +30,7 @@ pub(super) struct Processor<H> {
 enum Outcome {
     Done,
     Failed(String),
+    Rejected(String),
     Interrupted,
 }
 
@@ -33,11 +38,16 @@ impl<H, F, E> Processor<H>
 where
     H: Fn(Arc<Delivery>) -> F,
     F: Future<Output = Result<(), E>>,
-    E: Display,
+    E: Display + 'static,
 {
     pub(super) async fn process(self: Arc<Self>, delivery: Delivery) {
         let delivery = Arc::new(delivery);
         let mut is_cancelled = self.is_cancelled.subscribe();
+        // `select!` drops the handler before it runs a branch, so this future sets the cause.
+        let lease_lost = async {
+            renew_until_lost(&delivery, self.renew_interval).await;
+            delivery.cancel(CancelCause::LeaseLost);
+        };
         let outcome = tokio::select! {
             biased;
             outcome = self.handle(&delivery) => outcome,
@@ -45,12 +55,12 @@ where
                 log(&delivery, CANCELLED, "the shutdown timeout has passed");
                 Outcome::Interrupted
             }
-            () = renew_until_lost(&delivery) => {
+            () = lease_lost => {
                 log(&delivery, CANCELLED, "the lease has ended");
                 return delivery.release();
             }
         };
-        if let Outcome::Failed(error) = &outcome {
+        if let Outcome::Failed(error) | Outcome::Rejected(error) = &outcome {
             log(&delivery, "the handler failed", error);
         }
         if delivery.is_released() {
@@ -62,6 +72,7 @@ where
                 error.truncate(error.floor_char_boundary(u16::MAX.into()));
                 delivery.nack(&error).await
             }
+            Outcome::Rejected(error) => delivery.reject(&error).await,
             Outcome::Interrupted => delivery.retry_after(Duration::ZERO, REQUEUE_ERROR).await,
         };
         if let Err(error) = settled {
@@ -81,37 +92,87 @@ where
         let mut handler = pin!(async {
             match (self.handler)(Arc::clone(delivery)).await {
                 Ok(()) => Outcome::Done,
+                Err(error) if PermanentError::is_in(&error) => Outcome::Rejected(error.to_string()),
                 Err(error) => Outcome::Failed(error.to_string()),
             }
         });
-        poll_fn(|cx| {
-            catch_unwind(AssertUnwindSafe(|| handler.as_mut().poll(cx)))
+        // Declared after the handler, so that it is dropped first.
+        let mut run = Run::start(delivery);
+        let finished = poll_fn(|cx| {
+            let poll = || run.span.in_scope(|| handler.as_mut().poll(cx));
+            catch_unwind(AssertUnwindSafe(poll))
                 .unwrap_or_else(|_panic| Poll::Ready(Outcome::Failed(PANICKED.to_owned())))
-        })
-        .await
+        });
+        let outcome = match self.timeout {
+            None => finished.await,
+            Some(limit) => timeout(limit, finished).await.unwrap_or_else(|_elapsed| {
+                delivery.cancel(CancelCause::Timeout);
+                Outcome::Failed(format!("the handler exceeded its time limit of {limit:?}"))
+            }),
+        };
+        run.result = Some(match outcome {
+            Outcome::Done => Ok(()),
+            Outcome::Rejected(_) => Err("PermanentError"),
+            Outcome::Failed(_) | Outcome::Interrupted => Err("HandlerError"),
+        });
+        outcome
+    }
+}
+
+/// Records the end of a handler when it is dropped, which includes the abort of its task.
+struct Run<'a> {
+    delivery: &'a Delivery,
+    span: Span,
+    /// The error is the span's `error.type`.
+    result: Option<Result<(), &'static str>>,
+}
+
+impl<'a> Run<'a> {
+    fn start(delivery: &'a Delivery) -> Self {
+        Self {
+            delivery,
+            span: delivery.source().handle.shared.tracer.process(delivery),
+            result: None,
+        }
+    }
+}
+
+impl Drop for Run<'_> {
+    fn drop(&mut self) {
+        if self.result.is_none() {
+            // Any other cause has been set already, and stays.
+            self.delivery.cancel(CancelCause::Shutdown);
+        }
+        let cause = self.delivery.cancel_cause().map(CancelCause::name);
+        self.span.end(cause.or_else(|| self.result?.err()));
     }
 }
 
 /// Returns when the lease is lost, or can no longer be assumed to hold.
-async fn renew_until_lost(delivery: &Delivery) {
+async fn renew_until_lost(delivery: &Delivery, interval: Duration) {
     // Only the difference of the broker's times is used, so the clocks need not agree.
     let lease_ms = delivery
         .lease_expires_at_ms()
         .saturating_sub(delivery.leased_at_ms());
     let lease = Duration::from_millis(lease_ms);
     let mut sent_at = Instant::now();
-    let mut renewed_at = sent_at;
-    while renewed_at.elapsed() < lease {
+    let (mut renewed_at, mut held) = (sent_at, lease);
+    while renewed_at.elapsed() < held {
         // A slow reply must delay neither the next renewal nor the end of the handler.
-        let next = (lease / 3).saturating_sub(sent_at.elapsed());
-        sleep(next.min(lease.saturating_sub(renewed_at.elapsed()))).await;
+        let next = interval.min(lease / 3).saturating_sub(sent_at.elapsed());
+        sleep(next.min(held.saturating_sub(renewed_at.elapsed()))).await;
         if delivery.is_released() {
             break;
         }
         sent_at = Instant::now();
-        let left = lease.saturating_sub(renewed_at.elapsed());
-        match timeout(left, delivery.extend_lease(lease)).await {
-            Ok(Ok(_)) => renewed_at = sent_at,
+        // A renewal must not shorten a lease that the handler has extended.
+        let by = lease.max(delivery.lease().remaining(sent_at));
+        if by > lease {
+            (renewed_at, held) = (sent_at, by);
+        }
+        let left = held.saturating_sub(renewed_at.elapsed());
+        match timeout(left, delivery.extend_lease(by)).await {
+            Ok(Ok(_)) => (renewed_at, held) = (sent_at, by),
             // The handler's own nack may be waiting for its answer.
             Ok(Err(error)) if error.retryable() || delivery.lease().is_nacked() => {}
             Ok(Err(_)) | Err(_) => break,

@@ -68,7 +68,7 @@ impl Protocol for Amaquet {
     type ClientState = Arc<ClientState>;
     type Error = RequestError;
 
-    fn on_connected(&mut self, connection: &Connection, backlog: &mut Backlog<Job>) {
+    fn on_connected(&mut self, connection: &mut Connection, backlog: &mut Backlog<Job>) {
         *self.shared.greeting() = connection.greeting();
         self.set_state(ConnectionState::Up);
         // Every subscription is opened once, before the waiting commands.

@@ -71,11 +71,15 @@ impl<C> Connection<C> {
     pub fn new(config: &ConnectionConfig, now_ms: u64) -> Result<Self, FrameTooLarge> {
         let mut output = Outbox::default();
         output.buffer().extend_from_slice(&PREAMBLE);
-        let about = Fields::new()
+        let mut about = Fields::new()
             .set("name", config.name.as_str())
             .set("lang", "rust")
-            .set("version", env!("CARGO_PKG_VERSION"))
-            .encode();
+            .set("version", env!("CARGO_PKG_VERSION"));
+        if !config.name.is_empty() {
+            // Connection lists show this property, as for AMQP.
+            about = about.set("connection_name", config.name.as_str());
+        }
+        let about = about.encode();
         let hello = Hello {
             ver: PROTOCOL_VERSION,
             vhost: &config.vhost,

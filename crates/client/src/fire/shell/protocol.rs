@@ -60,7 +60,7 @@ impl Protocol for FireMq {
     type ClientState = Arc<ClientState>;
     type Error = RequestError;
 
-    fn on_connected(&mut self, _connection: &Connection, _backlog: &mut Backlog<Job>) {
+    fn on_connected(&mut self, _connection: &mut Connection, _backlog: &mut Backlog<Job>) {
         self.generation += 1;
         self.shared.begin(self.generation);
         self.restore = Some(Restore::default());

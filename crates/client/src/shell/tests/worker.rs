@@ -16,12 +16,12 @@ use tokio::time::{Instant, sleep};
 
 use super::consume::answer_acks;
 use super::*;
-use crate::{Delivery, Worker, WorkerError};
+use crate::{CancelCause, Delivery, HandlerError, PermanentError, Worker, WorkerError};
 
 const LEASE_MS: u64 = 3_000;
 
 /// Ends a handler. It is closed if the handler was cancelled; dropping it makes the handler panic.
-type Finish = oneshot::Sender<Result<(), String>>;
+type Finish = oneshot::Sender<Result<(), HandlerError>>;
 
 struct TestWorker {
     peer: Peer,
@@ -138,7 +138,7 @@ async fn a_waiting_message_is_renewed_and_starts_when_a_handler_returns() {
 async fn an_error_is_nacked_with_as_much_text_as_fits() {
     let mut worker = TestWorker::start(1, |it| it).await;
     let error = "é".repeat(40_000);
-    worker.handler().await.send(Err(error)).unwrap();
+    worker.handler().await.send(Err(error.into())).unwrap();
     assert_eq!(
         worker.answer_nack().await,
         (id(0), "é".repeat(32_767), None)
@@ -169,9 +169,10 @@ async fn a_message_that_the_handler_settled_is_left_alone() {
 #[tokio::test(start_paused = true)]
 async fn a_refused_renewal_cancels_the_handler_and_returns_its_credit() {
     let mut worker = TestWorker::start(1, |it| it).await;
-    let (_kept, mut finish) = worker.started.recv().await.unwrap();
+    let (kept, mut finish) = worker.started.recv().await.unwrap();
     worker.answer_renewals(ErrorCode::MessageNotFound).await;
     assert_eq!(elapsed_ms(finish.closed()).await, 0);
+    assert_eq!(kept.cancel_cause(), Some(CancelCause::LeaseLost));
     worker.peer.expect(Opcode::Credit).await;
 }
 
@@ -232,4 +233,79 @@ async fn an_ended_subscription_is_returned_after_the_handlers_finish() {
     answer_acks(&mut worker.peer).await;
     let result = worker.task.await.unwrap();
     assert!(matches!(result, Err(WorkerError::Subscription(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_permanent_error_is_rejected_with_as_much_text_as_fits() {
+    let mut worker = TestWorker::start(1, |it| it).await;
+    let (delivery, finish) = worker.started.recv().await.unwrap();
+    let error = PermanentError::new("€".repeat(40_000));
+    finish.send(Err(error.into())).unwrap();
+    let text = format!("tanda:reject:{}", "€".repeat(21_840));
+    assert_eq!(worker.answer_nack().await, (id(0), text, Some(0)));
+    assert_eq!(delivery.cancel_cause(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_time_limit_counts_from_the_start_of_each_handler() {
+    let limit = Duration::from_millis(300);
+    let mut worker = TestWorker::start(2, |it| it.prefetch(2).timeout(limit)).await;
+    for number in 0..2 {
+        let (delivery, mut finish) = worker.started.recv().await.unwrap();
+        assert_eq!(elapsed_ms(finish.closed()).await, 300);
+        assert_eq!(delivery.cancel_cause(), Some(CancelCause::Timeout));
+        let text = "the handler exceeded its time limit of 300ms".to_owned();
+        assert_eq!(worker.answer_nack().await, (id(number), text, None));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_longest_durations_are_valid_and_zero_is_refused() {
+    let longest = |it: Worker| it.timeout(Duration::MAX).renew_interval(Duration::MAX);
+    let mut worker = TestWorker::start(1, longest).await;
+    let (delivery, mut finish) = worker.started.recv().await.unwrap();
+    assert_eq!(
+        elapsed_ms(worker.answer_renewals(ErrorCode::Ok)).await,
+        1_000
+    );
+    worker.task.abort();
+    finish.closed().await;
+    assert_eq!(delivery.cancel_cause(), Some(CancelCause::Shutdown));
+
+    let (client, _peer, _network) = connect().await;
+    for option in [Worker::timeout, Worker::renew_interval] {
+        let worker = option(client.consumer().worker("q"), Duration::ZERO);
+        let result = worker.run(|_| async { Err("not called") }).await;
+        assert!(matches!(result, Err(WorkerError::ZeroDuration(_))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renewal_after_the_interval_keeps_the_extension_of_the_handler() {
+    let interval = Duration::from_millis(200);
+    let mut worker = TestWorker::start(1, |it| it.renew_interval(interval)).await;
+    let (delivery, mut finish) = worker.started.recv().await.unwrap();
+    let results = vec![ExtendItemResult {
+        error_code: ErrorCode::Ok,
+        lease_expires_at_ms: 1,
+    }];
+    let answer = ExtendLeaseResult { results };
+    let extend = delivery.extend_lease(Duration::from_secs(10));
+    tokio::join!(extend, worker.peer.answer(&answer)).0.unwrap();
+    let sent = worker.expect(Opcode::ExtendLease).await;
+    let mut batch = ExtendBatch::decode_header(&sent.body).unwrap();
+    assert_eq!(batch.next().unwrap().unwrap().extend_by_ms, 9_800);
+    assert_eq!(elapsed_ms(finish.closed()).await, 9_800);
+}
+
+#[cfg(feature = "json")]
+#[tokio::test(start_paused = true)]
+async fn a_json_error_does_not_quote_the_payload() {
+    let mut worker = TestWorker::start(1, |it| it).await;
+    let (delivery, _finish) = worker.started.recv().await.unwrap();
+    assert_eq!(delivery.json(), Ok(0_u8));
+    assert_eq!(
+        delivery.json::<bool>().unwrap_err().to_string(),
+        "the payload is not valid JSON for bool: a missing or unexpected value at line 1, column 1"
+    );
 }

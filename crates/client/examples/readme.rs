@@ -1,0 +1,53 @@
+//! The README's example: a worker that sends itself one job, and runs until SIGTERM or Ctrl-C.
+
+use std::{env, sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use tanda_client::management::{IfDifferent, Management};
+use tanda_client::{Client, Delivery, HandlerError, Message, PermanentError};
+use tokio::signal::unix::{SignalKind, signal};
+
+#[derive(Serialize, Deserialize)]
+struct Email {
+    to: String,
+}
+
+async fn send_email(job: Arc<Delivery>) -> Result<(), HandlerError> {
+    let email: Email = job.json()?;
+    if !email.to.contains('@') {
+        return Err(PermanentError::new("the address has no domain").into());
+    }
+    eprintln!("sending to {}", email.to);
+    Ok(())
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let address = env::var("TANDA_ADDR").unwrap_or_else(|_| "127.0.0.1:5555".into());
+    let url = env::var("TANDA_HTTP_URL").unwrap_or_else(|_| "http://127.0.0.1:15672".into());
+
+    let settings = serde_json::json!({ "max-attempts": 5 });
+    Management::builder(url)
+        .build()?
+        .ensure_queue("emails", settings, IfDifferent::Fail)
+        .await?;
+
+    let builder = Client::builder().address(address).name("mailer");
+    let client = builder.connect().await?;
+    let to = "ada@example.com".to_owned();
+    let message = Message::to("emails").json(&Email { to })?;
+    client.producer().send(message).await?; // Returns once the message is on disk.
+
+    let shutdown = async {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = tokio::signal::ctrl_c() => {}
+        }
+    };
+    let worker = client.consumer().worker("emails");
+    let worker = worker.concurrency(8).timeout(Duration::from_secs(60));
+    worker.run_until(shutdown, send_email).await?;
+    client.close().await;
+    Ok(())
+}

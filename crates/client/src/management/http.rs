@@ -1,0 +1,140 @@
+//! JSON requests over HTTP/1.1.
+
+use std::error::Error;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
+use hyper::{Method, Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::timeout;
+
+use super::ManagementError;
+use crate::Tls;
+use crate::driver::dial::{Dial, TcpDial, TlsDial};
+
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// All but the unreserved characters of RFC 3986.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+#[derive(Debug)]
+pub(super) struct Http {
+    /// `host:port`.
+    pub(super) address: String,
+    /// The `Host` header.
+    pub(super) host: String,
+    /// The URL's path, without a trailing slash.
+    pub(super) prefix: String,
+    pub(super) authorization: Option<HeaderValue>,
+    pub(super) tls: Option<Tls>,
+    pub(super) timeout: Duration,
+}
+
+impl Http {
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ManagementError> {
+        self.call(Method::GET, path, None).await
+    }
+
+    pub(super) async fn call<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<T, ManagementError> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri([&self.prefix, path].concat())
+            .header(HOST, &self.host)
+            .header(CONTENT_TYPE, "application/json");
+        if let Some(authorization) = &self.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let body = body.map_or_else(Full::default, |it| it.to_string().into());
+        let request = request.body(body).map_err(|error| {
+            ManagementError::InvalidArgument(format!("cannot create the request: {error}"))
+        })?;
+        let (status, body) = Box::pin(self.send(request)).await?;
+        if !status.is_success() {
+            return Err(ManagementError::of_response(status, &body));
+        }
+        let json: &[u8] = if status == StatusCode::NO_CONTENT {
+            b"null"
+        } else {
+            &body
+        };
+        serde_json::from_slice(json).map_err(|error| ManagementError::InvalidReply {
+            reason: format!(
+                "{error}; check that {} is a broker's HTTP API",
+                self.address
+            ),
+        })
+    }
+
+    async fn send(
+        &self,
+        request: Request<Full<Bytes>>,
+    ) -> Result<(StatusCode, Bytes), ManagementError> {
+        let (is_change, mut is_connected) = (request.method() != Method::GET, false);
+        let tcp = TcpDial {
+            address: self.address.clone(),
+        };
+        let response = async {
+            match self.tls.clone() {
+                None => exchange(tcp, request, &mut is_connected).await,
+                Some(tls) => exchange(TlsDial { tcp, tls }, request, &mut is_connected).await,
+            }
+        };
+        let cause = match timeout(self.timeout, response).await {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(error)) => error.to_string(),
+            Err(_elapsed) => format!("timed out after {:?}", self.timeout),
+        };
+        Err(ManagementError::Connection {
+            outcome_unknown: is_change && is_connected,
+            reason: format!("no response from the HTTP API at {}: {cause}", self.address),
+        })
+    }
+}
+
+async fn exchange(
+    mut dial: impl Dial,
+    request: Request<Full<Bytes>>,
+    is_connected: &mut bool,
+) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
+    let stream = TokioIo::new(dial.dial().await?);
+    *is_connected = true;
+    let (mut sender, connection) = http1::handshake(stream).await?;
+    let response = async {
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await?;
+        Ok((head.status, body.to_bytes()))
+    };
+    // A connection that ends is dropped, which passes any failure on to the response.
+    let drive = async {
+        drop(connection.await);
+        std::future::pending().await
+    };
+    tokio::select! {
+        response = response => response,
+        never = drive => never,
+    }
+}
+
+/// Percent-encodes one segment of a path.
+pub(super) fn segment(what: &str, name: &str) -> Result<String, ManagementError> {
+    // A server or proxy would resolve these to another object's path.
+    if matches!(name, "" | "." | "..") {
+        let problem = format!("the {what} {name:?} cannot be part of a URL: use another");
+        return Err(ManagementError::InvalidArgument(problem));
+    }
+    Ok(utf8_percent_encode(name, ESCAPED).to_string())
+}

@@ -1,0 +1,125 @@
+//! Selecting a single message, and what the broker reports about it.
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::ManagementError;
+use super::http::segment;
+use crate::MessageId;
+
+/// Identifies a message in a queue. A [`MessageId`] converts to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Selector {
+    /// The broker's ID, as text.
+    Id(String),
+    /// The publisher's idempotency key.
+    IdempotencyKey(String),
+    /// The property `message_id` of an AMQP or FireMQ message.
+    AmqpMessageId(String),
+}
+
+impl From<MessageId> for Selector {
+    fn from(id: MessageId) -> Self {
+        Self::Id(id.to_string())
+    }
+}
+
+impl Selector {
+    pub(super) fn route(&self, action: &str) -> Result<String, ManagementError> {
+        let (by, value) = match self {
+            Self::Id(it) => ("id", it),
+            Self::IdempotencyKey(it) => ("idempotency_key", it),
+            Self::AmqpMessageId(it) => ("message_id", it),
+        };
+        Ok(format!("messages/{}{action}?by={by}", segment(by, value)?))
+    }
+}
+
+/// A message and its history.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct MessageInfo {
+    /// The broker's ID of the message.
+    pub id: String,
+    /// The queue that has the message, which may be the dead-letter queue.
+    pub queue: String,
+    /// `None` if only the history remains.
+    pub message: Option<StoredMessage>,
+    /// What has happened to the message.
+    pub history: History,
+}
+
+/// A message in a queue.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct StoredMessage {
+    /// Such as `ready`, `delayed` or `leased`.
+    pub state: String,
+    /// Empty if the message has none.
+    pub fairness_key: String,
+    /// Higher priorities are delivered first.
+    pub priority: u8,
+    /// The failed deliveries so far.
+    pub attempts: u32,
+    /// The enqueue time, in Unix milliseconds.
+    pub enqueued_at_ms: u64,
+    /// When a delayed message becomes ready, in Unix milliseconds.
+    pub due_at_ms: Option<u64>,
+    /// The headers.
+    pub headers: Map<String, Value>,
+    /// The properties of an AMQP or FireMQ message.
+    pub properties: Map<String, Value>,
+    /// The payload, or its start if `truncated`.
+    pub payload: String,
+    /// `string` or `base64`.
+    pub payload_encoding: String,
+    /// Whether `payload` is incomplete.
+    pub truncated: bool,
+    /// Set if the message is a dead letter.
+    pub dead_letter: Option<DeadLetter>,
+}
+
+/// Why a message was dead-lettered.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct DeadLetter {
+    /// Such as `rejected` or `expired`.
+    pub reason: String,
+    /// The consumer's last error.
+    pub error: Option<String>,
+    /// The queue that the message came from.
+    pub queue: String,
+}
+
+/// A message's recent events. A restart, failover or move of the queue clears them.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct History {
+    /// Events before this time, in Unix milliseconds, may be missing.
+    pub since_ms: Option<u64>,
+    /// The number of events that the broker did not keep.
+    pub omitted: u64,
+    /// The events, oldest first.
+    pub events: Vec<HistoryEvent>,
+}
+
+/// An event in a message's history.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct HistoryEvent {
+    /// The time, in Unix milliseconds.
+    pub at_ms: u64,
+    /// Such as `nacked` or `dead_lettered`.
+    pub event: String,
+    /// The delivery attempt.
+    pub attempt: u32,
+    /// The consumer's tag, which over Fila is the client's [name](crate::ClientBuilder::name).
+    pub consumer: Option<String>,
+    /// The name of the consumer's connection in the HTTP API, while it is open.
+    pub connection: Option<String>,
+    /// The start of the consumer's error.
+    pub error: Option<String>,
+    /// Why the message was dead-lettered or dropped.
+    pub reason: Option<String>,
+}

@@ -1,0 +1,276 @@
+//! Queue settings and job controls, over the broker's HTTP API.
+//!
+//! ```no_run
+//! use serde_json::json;
+//! use tanda_client::management::{IfDifferent, Management, Selector};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let management = Management::builder("http://127.0.0.1:15672").build()?;
+//! let settings = json!({ "fairness": "time", "max-attempts": 5 });
+//! management.ensure_queue("renders", settings, IfDifferent::Fail).await?;
+//! management.pause("renders", Some("acme"), None).await?;
+//! management.cancel("renders", Selector::IdempotencyKey("order-7".into())).await?;
+//! # Ok(())
+//! # }
+//! ```
+
+mod builder;
+mod error;
+mod http;
+mod message;
+mod removal;
+mod settings;
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::Method;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::message::whole_ms;
+pub use builder::ManagementBuilder;
+pub use error::ManagementError;
+use http::{Http, segment};
+pub use message::{DeadLetter, History, HistoryEvent, MessageInfo, Selector, StoredMessage};
+pub use removal::{Removal, Remove};
+pub use settings::IfDifferent;
+
+/// A client of the HTTP API. Cheap to clone.
+///
+/// Each request opens a connection of its own. The client uses no proxy, follows no redirect and
+/// retries nothing. The methods list the [codes](ManagementError::code) of their particular errors.
+#[derive(Debug, Clone)]
+pub struct Management {
+    http: Arc<Http>,
+    /// Percent-encoded.
+    vhost: Option<Arc<str>>,
+}
+
+impl Management {
+    /// Returns a builder for the API at an `http://` or `https://` URL, which may have a path.
+    pub fn builder(url: impl Into<String>) -> ManagementBuilder {
+        ManagementBuilder::new(url.into())
+    }
+
+    /// Creates a queue unless it exists, and returns whether this call created it.
+    ///
+    /// `settings` is an object with any of the broker's queue settings; durations are in
+    /// milliseconds. Only these are compared with an existing queue. Unless `settings` names them,
+    /// `priority-header` is `tanda-priority` and `ttl-header` is `tanda-ttl-ms`, and an existing
+    /// queue that has no such header gains it.
+    ///
+    /// # Errors
+    /// `settings_differ`, or `bad_request` for an unknown or invalid setting.
+    pub async fn ensure_queue(
+        &self,
+        queue: &str,
+        settings: Value,
+        if_different: IfDifferent,
+    ) -> Result<bool, ManagementError> {
+        let wanted = settings::Wanted::new(settings)?;
+        let path = self.path(queue, "settings")?;
+        match self
+            .http
+            .call(Method::POST, &path, Some(json!(wanted.values)))
+            .await
+        {
+            Err(error) if error.code() == Some("queue_exists") => {}
+            created => return created.map(|_: settings::Current| true),
+        }
+        let changes = wanted.changes(queue, &self.http.get(&path).await?, if_different)?;
+        if !changes.is_empty() {
+            let _: IgnoredAny = self
+                .http
+                .call(Method::PATCH, &path, Some(changes.into()))
+                .await?;
+        }
+        Ok(false)
+    }
+
+    /// Stops the deliveries of a queue, or of one fairness key, for `duration` or until
+    /// [`resume`](Self::resume). The key `""` selects the messages without a key.
+    ///
+    /// # Errors
+    /// `bad_request` for a duration of zero.
+    pub async fn pause(
+        &self,
+        queue: &str,
+        fairness_key: Option<&str>,
+        duration: Option<Duration>,
+    ) -> Result<(), ManagementError> {
+        let duration_ms = duration.map(whole_ms);
+        let control = Control {
+            fairness_key,
+            duration_ms,
+            ..Control::default()
+        };
+        self.control(queue, "pause", control).await
+    }
+
+    /// Ends the pause of a queue or of one fairness key. Resuming a queue leaves its keys paused.
+    ///
+    /// # Errors
+    /// Fails if the queue does not exist.
+    pub async fn resume(
+        &self,
+        queue: &str,
+        fairness_key: Option<&str>,
+    ) -> Result<(), ManagementError> {
+        let control = Control {
+            fairness_key,
+            ..Control::default()
+        };
+        self.control(queue, "resume", control).await
+    }
+
+    /// Changes one fairness key's limit of messages in flight, its weight, or both.
+    ///
+    /// # Errors
+    /// `bad_request` if `limits` changes nothing or has a value out of range.
+    pub async fn limit_key(
+        &self,
+        queue: &str,
+        fairness_key: &str,
+        limits: KeyLimits,
+    ) -> Result<(), ManagementError> {
+        let control = Control {
+            fairness_key: Some(fairness_key),
+            duration_ms: None,
+            limits,
+        };
+        self.control(queue, "limit", control).await
+    }
+
+    /// Returns a message and its history, also from the queue's automatic dead-letter queue.
+    ///
+    /// # Errors
+    /// `message_not_found`, `message_ambiguous`, `keys_not_indexed`.
+    pub async fn show(
+        &self,
+        queue: &str,
+        message: impl Into<Selector>,
+    ) -> Result<MessageInfo, ManagementError> {
+        let path = self.path(queue, &message.into().route("")?)?;
+        self.http.get(&path).await
+    }
+
+    /// Removes a message that no consumer holds, without dead-lettering it.
+    ///
+    /// # Errors
+    /// `message_leased`, `message_in_use`, and those of [`show`](Self::show).
+    pub async fn cancel(
+        &self,
+        queue: &str,
+        message: impl Into<Selector>,
+    ) -> Result<MessageInfo, ManagementError> {
+        let path = self.path(queue, &message.into().route("")?)?;
+        self.http.call(Method::DELETE, &path, None).await
+    }
+
+    /// Like [`cancel`](Self::cancel), but also removes a leased message. A worker cancels its
+    /// handler at the next [renewal](crate::Worker::renew_interval).
+    ///
+    /// # Errors
+    /// `message_in_use`, and those of [`show`](Self::show).
+    pub async fn force_cancel(
+        &self,
+        queue: &str,
+        message: impl Into<Selector>,
+    ) -> Result<MessageInfo, ManagementError> {
+        let path = self.path(queue, &message.into().route("")?)? + "&force=true";
+        self.http.call(Method::DELETE, &path, None).await
+    }
+
+    /// Ends a message's delay or retry backoff.
+    ///
+    /// # Errors
+    /// `message_not_delayed`, and those of [`show`](Self::show).
+    pub async fn release(
+        &self,
+        queue: &str,
+        message: impl Into<Selector>,
+    ) -> Result<MessageInfo, ManagementError> {
+        let path = self.path(queue, &message.into().route("/release")?)?;
+        self.http.call(Method::POST, &path, None).await
+    }
+
+    /// Removes the messages that match a filter, except leased ones, and waits for the result. The
+    /// broker continues if the future is dropped.
+    ///
+    /// # Errors
+    /// `bad_request` for an empty filter, `removal_failed`, `removal_cancelled`.
+    pub async fn remove(&self, queue: &str, remove: Remove) -> Result<Removal, ManagementError> {
+        remove.run(&self.http, &self.path(queue, "removals")?).await
+    }
+
+    async fn control(
+        &self,
+        queue: &str,
+        action: &str,
+        control: Control<'_>,
+    ) -> Result<(), ManagementError> {
+        // These routes need the virtual host, whose default depends on the broker and the API key.
+        let vhost = match &self.vhost {
+            Some(vhost) => vhost.to_string(),
+            None => {
+                let Scope { vhost } = self.http.get(&self.path(queue, "controls")?).await?;
+                segment("virtual host", &vhost)?
+            }
+        };
+        let path = format!("/api/queues/{vhost}/{}/{action}", segment("queue", queue)?);
+        let answer = self.http.call(Method::PUT, &path, Some(json!(control)));
+        answer.await.map(|IgnoredAny| ())
+    }
+
+    fn path(&self, queue: &str, route: &str) -> Result<String, ManagementError> {
+        let queue = segment("queue", queue)?;
+        Ok(match &self.vhost {
+            Some(vhost) => format!("/api/tanda/vhosts/{vhost}/queues/{queue}/{route}"),
+            None => format!("/api/tanda/queues/{queue}/{route}"),
+        })
+    }
+}
+
+/// The changes of [`Management::limit_key`]. By default, both values stay as they are.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+#[must_use]
+pub struct KeyLimits {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    limit: Option<Option<u32>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    weight: Option<Option<u32>>,
+}
+
+impl KeyLimits {
+    /// Sets the key's own limit of messages in flight; `None` removes it.
+    pub const fn limit(mut self, messages: Option<u32>) -> Self {
+        self.limit = Some(messages);
+        self
+    }
+
+    /// Sets a weight that replaces that of the key's messages; `None` removes it.
+    pub const fn weight(mut self, weight: Option<u32>) -> Self {
+        self.weight = Some(weight);
+        self
+    }
+}
+
+#[derive(Default, Serialize)]
+struct Control<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fairness_key: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    duration_ms: Option<u64>,
+    #[serde(flatten)]
+    limits: KeyLimits,
+}
+
+#[derive(Deserialize)]
+struct Scope {
+    vhost: String,
+}

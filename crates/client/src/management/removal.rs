@@ -1,0 +1,140 @@
+//! Removing messages by filter.
+
+use std::time::Duration;
+
+use hyper::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::ManagementError;
+use super::http::{Http, segment};
+
+/// What [`Management::remove`](super::Management::remove) removes. A message must meet all
+/// conditions, and at least one is required.
+#[derive(Debug, Clone, Default, Serialize)]
+#[must_use]
+pub struct Remove {
+    filter: Filter,
+    count: Option<u64>,
+    rate: Option<u32>,
+    dry_run: bool,
+}
+
+#[derive(Debug, Clone, Default, Serialize)]
+struct Filter {
+    state: Option<String>,
+    fairness_key: Option<String>,
+    header: Vec<String>,
+    contains: Option<String>,
+    reason: Option<String>,
+}
+
+impl Remove {
+    /// Selects the messages in a state, such as `ready` or `delayed`.
+    pub fn state(mut self, state: impl Into<String>) -> Self {
+        self.filter.state = Some(state.into());
+        self
+    }
+
+    /// Selects the messages of a fairness key.
+    pub fn fairness_key(mut self, key: impl Into<String>) -> Self {
+        self.filter.fairness_key = Some(key.into());
+        self
+    }
+
+    /// Selects the messages with a header, given as `NAME:VALUE`. Each call adds a condition.
+    pub fn header(mut self, header: impl Into<String>) -> Self {
+        self.filter.header.push(header.into());
+        self
+    }
+
+    /// Selects the messages whose payload contains a text.
+    pub fn contains(mut self, text: impl Into<String>) -> Self {
+        self.filter.contains = Some(text.into());
+        self
+    }
+
+    /// Selects the dead letters with a reason, such as `rejected`.
+    pub fn reason(mut self, reason: impl Into<String>) -> Self {
+        self.filter.reason = Some(reason.into());
+        self
+    }
+
+    /// Removes at most this many messages.
+    pub const fn count(mut self, messages: u64) -> Self {
+        self.count = Some(messages);
+        self
+    }
+
+    /// Removes at most this many messages per second.
+    pub const fn rate(mut self, messages: u32) -> Self {
+        self.rate = Some(messages);
+        self
+    }
+
+    /// Counts the messages, and removes none.
+    pub const fn dry_run(mut self) -> Self {
+        self.dry_run = true;
+        self
+    }
+
+    pub(super) async fn run(self, http: &Http, path: &str) -> Result<Removal, ManagementError> {
+        let mut job: Job = http.call(Method::POST, path, Some(json!(self))).await?;
+        let path = format!("{path}/{}", segment("removal", &job.id)?);
+        let mut delay = Duration::from_millis(20);
+        while job.state == "running" {
+            sleep(delay).await;
+            delay = (delay * 2).min(Duration::from_secs(1));
+            // The removal has started, so a failed poll must not read as "no effect".
+            job = http.get(&path).await.map_err(|error| job.lost(error))?;
+        }
+        if job.state == "done" {
+            return Ok(job.counts);
+        }
+        let message = format!(
+            "the removal ended after {} messages: {}; run it again to remove the rest",
+            job.counts.removed,
+            job.error.as_ref().unwrap_or(&job.state)
+        );
+        Err(ManagementError::conflict(
+            format!("removal_{}", job.state),
+            message,
+        ))
+    }
+}
+
+/// The result of a removal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Removal {
+    /// The messages that met the conditions.
+    pub matched: u64,
+    /// The messages that were removed, or that a dry run would remove.
+    pub removed: u64,
+    /// The matching messages that stay, such as leased ones.
+    pub skipped: u64,
+}
+
+#[derive(Deserialize)]
+struct Job {
+    id: String,
+    state: String,
+    error: Option<String>,
+    #[serde(flatten)]
+    counts: Removal,
+}
+
+impl Job {
+    fn lost(&self, error: ManagementError) -> ManagementError {
+        let cause = if let ManagementError::Connection { reason, .. } = error {
+            reason
+        } else {
+            error.to_string()
+        };
+        ManagementError::Connection {
+            outcome_unknown: true,
+            reason: format!("cannot read the progress of removal {}: {cause}", self.id),
+        }
+    }
+}
