@@ -67,10 +67,10 @@ const workers = (driver) => ({
   "worker.start": async ({ client, worker, queue, ...args }, { consumer }) => {
     const handler = (delivery, signal) =>
       new Promise((resolve, reject) => {
-        const json = args.json ? delivery.json() : undefined;
+        const json = args.json ? delivery.json({ permanent: true }) : undefined;
         const job = driver.register({ resolve, reject });
         signal.addEventListener("abort", () => {
-          driver.emit({ event: "cancelled", worker, job, cause: signal.reason.code });
+          driver.emit({ event: "cancelled", worker, job, cause: delivery.cancelCause });
           if (!args.ignore_cancel) resolve();
         });
         const span_id = recorders.get(client)?.activeSpanId();

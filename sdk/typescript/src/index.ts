@@ -10,7 +10,7 @@ export { connect, type FilaClient, type FilaOptions } from "./fila/client.js";
 export type { Consumer, SubscribeOptions, WorkOptions } from "./fila/consumer.js";
 export type { Delivery } from "./fila/delivery.js";
 export { FilaError, type FilaErrorCode } from "./fila/errors.js";
-export { CancelledError, PermanentError } from "./fila/failure.js";
+export { type CancelCause, PermanentError } from "./fila/failure.js";
 export type * from "./fila/model.js";
 export type { Producer } from "./fila/producer.js";
 export type { Tracer } from "./fila/tracer.js";

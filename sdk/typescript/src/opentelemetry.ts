@@ -16,7 +16,7 @@ import {
   type TracerProvider,
   trace,
 } from "@opentelemetry/api";
-import { CancelledError } from "./fila/failure.js";
+import type { Delivery } from "./fila/delivery.js";
 import type { Message } from "./fila/model.js";
 import type { Tracer } from "./fila/tracer.js";
 
@@ -50,7 +50,7 @@ export function openTelemetry(provider: TracerProvider = trace.getTracerProvider
         `process ${delivery.queue}`,
         { kind: SpanKind.CONSUMER, attributes },
         extract(delivery) ?? ROOT_CONTEXT,
-        (span) => endAfter(span, next),
+        (span) => endAfter(span, next, delivery),
       );
     },
   };
@@ -66,13 +66,13 @@ function attributesOf(operation: string, { queue, fairnessKey }: Message): Attri
   };
 }
 
-async function endAfter<T>(span: Span, work: () => Promise<T>): Promise<T> {
+async function endAfter<T>(span: Span, work: () => Promise<T>, delivery?: Delivery): Promise<T> {
   try {
     return await work();
   } catch (error) {
     // The span omits the error's message, which may quote a payload.
     const name = error instanceof Error ? error.name : "_OTHER";
-    span.setAttribute("error.type", error instanceof CancelledError ? error.code : name);
+    span.setAttribute("error.type", delivery?.cancelCause ?? name);
     span.setStatus({ code: SpanStatusCode.ERROR });
     throw error;
   } finally {

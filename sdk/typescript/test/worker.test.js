@@ -160,7 +160,7 @@ test("only a permanent failure is sent as a rejection", async () => {
   for (const [handler, reason] of [
     [() => Promise.reject(new PermanentError("no")), "tanda:reject:no"],
     [() => Promise.reject(new commonJs.PermanentError("no")), "tanda:reject:no"],
-    [(job) => job.json(), "tanda:reject:the payload is not valid JSON"],
+    [(job) => job.json({ permanent: true }), "tanda:reject:the payload is not valid JSON"],
     [(job) => job.nack("tanda:reject:no", { retryAfterMs: 0 }), " tanda:reject:no"],
     [() => Promise.reject(new SyntaxError("own")), "own"],
     [() => Promise.reject(null), "null"],
@@ -172,12 +172,19 @@ test("only a permanent failure is sent as a rejection", async () => {
   }
 });
 
+test("an invalid payload is retried unless the handler asks otherwise", async () => {
+  const { log, worker } = start((job) => job.json(), "a");
+  await turn();
+  await worker.stop();
+  assert.match(log[0], /^nack a: (?!tanda:reject:)/);
+});
+
 test("the time limit nacks at once, and the credit waits for the handler", async (t) => {
   const advance = pauseClock(t);
   let code;
-  const handler = async (_, signal) => {
+  const handler = async (job) => {
     await sleep(300);
-    code = signal.reason.code;
+    code = job.cancelCause;
   };
   const { log, credits, worker } = start(handler, "a", 60_000, undefined, { timeoutMs: 100 });
   const nack = "nack a: the handler exceeded its time limit of 100 ms";

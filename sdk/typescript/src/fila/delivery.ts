@@ -1,7 +1,7 @@
 import { toText } from "../core/bytes.js";
 import { integer, messageOf, TandaError } from "../core/errors.js";
 import { hasCode, leaseLost } from "./errors.js";
-import { permanent } from "./failure.js";
+import { type CancelCause, permanent } from "./failure.js";
 import { Lease } from "./lease.js";
 import type { Leases } from "./leases.js";
 import type { Leased } from "./protocol.js";
@@ -36,6 +36,8 @@ export class Delivery {
   readonly leasedAt: number;
   /** `extendLease` updates it. */
   leaseExpiresAt: number;
+  /** Set when a worker aborts the handler's signal. */
+  cancelCause?: CancelCause;
   /** @internal */
   readonly lease: Lease;
   /** @internal Whether the lease ended before the application settled the delivery. */
@@ -76,10 +78,11 @@ export class Delivery {
   }
 
   /**
-   * The payload, parsed as JSON. The type is not checked. A worker treats the `SyntaxError` of an
-   * invalid payload like a `PermanentError`, because a retry cannot help.
+   * The payload, parsed as JSON. The type is not checked. With `permanent`, a worker treats the
+   * `SyntaxError` of an invalid payload like a `PermanentError`.
    */
-  json<T = unknown>(): T {
+  json<T = unknown>(options: { permanent?: boolean } = {}): T {
+    if (!options.permanent) return JSON.parse(this.text());
     try {
       return JSON.parse(strictDecoder.decode(this.payload));
     } catch {

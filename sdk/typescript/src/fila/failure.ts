@@ -1,7 +1,5 @@
 // The failures of a handler that a worker treats specially.
 
-import { messageOf, TandaError } from "../core/errors.js";
-
 // A registered symbol also works in a process that loads both the ESM and the CommonJS build.
 const PERMANENT = Symbol.for("tanda.permanent");
 
@@ -15,21 +13,14 @@ export class PermanentError extends Error {
   }
 }
 
-/** The `reason` of a handler's aborted signal. */
-export class CancelledError extends TandaError {
-  override name = "CancelledError";
-  /**
-   * - `timeout`: the handler exceeded `timeoutMs`, and the worker nacks the message.
-   * - `lease_lost`: the lease expired, or the message was cancelled with `force`.
-   * - `shutdown`: `stop` or `close` ran out of time.
-   */
-  readonly code: "timeout" | "lease_lost" | "shutdown";
-
-  constructor(code: CancelledError["code"], cause: unknown) {
-    super(messageOf(cause), cause instanceof Error ? { cause } : {});
-    this.code = code;
-  }
-}
+/**
+ * Why a worker aborted a handler's signal.
+ *
+ * - `timeout`: the handler exceeded `timeoutMs`, and the worker nacks the message.
+ * - `lease_lost`: the lease expired, or the message was cancelled with `force`.
+ * - `shutdown`: `stop` or `close` ran out of time.
+ */
+export type CancelCause = "timeout" | "lease_lost" | "shutdown";
 
 export function permanent(error: Error): Error {
   return Object.defineProperty(error, PERMANENT, { value: true });

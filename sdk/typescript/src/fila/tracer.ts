@@ -8,6 +8,6 @@ import type { Message, Sent } from "./model.js";
 export interface Tracer {
   /** `next` takes the message, or a copy with further headers. */
   send(message: Message, next: (message: Message) => Promise<Sent>): Promise<Sent>;
-  /** `next` rejects with the handler's error, or with a `CancelledError`. */
+  /** `next` rejects with the handler's error, or with its signal's reason. */
   process(delivery: Delivery, next: () => Promise<void>): Promise<void>;
 }

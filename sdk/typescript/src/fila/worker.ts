@@ -1,8 +1,9 @@
 import { abortable, Condition, noop, onAbort, settledWithin } from "../core/async.js";
+import { TandaError } from "../core/errors.js";
 import type { Subscription } from "../core/subscription.js";
 import type { Delivery } from "./delivery.js";
 import { leaseLost } from "./errors.js";
-import { CancelledError, isPermanent } from "./failure.js";
+import { type CancelCause, isPermanent } from "./failure.js";
 import { renewLease } from "./renewal.js";
 import type { Tracer } from "./tracer.js";
 
@@ -11,7 +12,7 @@ import type { Tracer } from "./tracer.js";
  * it. Throwing a `PermanentError` dead-letters it. Returning a generator is a failure, because its
  * code has not run.
  *
- * Once `signal` is aborted, with a `CancelledError`, the worker ignores the result. The handler
+ * Once `signal` is aborted, for `delivery.cancelCause`, the worker ignores the result. The handler
  * counts against the concurrency until it returns, and a retry may run meanwhile.
  */
 export type Handler = (delivery: Delivery, signal: AbortSignal) => unknown;
@@ -26,6 +27,20 @@ interface Settings {
   closed: AbortSignal;
 }
 
+class Job extends AbortController {
+  readonly #delivery: Delivery;
+
+  constructor(delivery: Delivery) {
+    super();
+    this.#delivery = delivery;
+  }
+
+  cancel(cause: CancelCause, reason: unknown): void {
+    this.#delivery.cancelCause ??= cause;
+    this.abort(reason);
+  }
+}
+
 /** Runs a handler for each message of a queue. `Consumer.work` starts it. */
 export class Worker {
   /**
@@ -37,7 +52,7 @@ export class Worker {
   readonly #subscription: Subscription<Delivery>;
   readonly #handler: Handler;
   readonly #settings: Settings;
-  readonly #jobs = new Map<AbortController, Promise<void>>();
+  readonly #jobs = new Map<Job, Promise<void>>();
   readonly #slotFreed = new Condition();
   #running = 0;
   #stopping = false;
@@ -58,7 +73,7 @@ export class Worker {
   async stop({ timeoutMs = 30_000 }: { timeoutMs?: number } = {}): Promise<void> {
     this.#stopping = true;
     await settledWithin(timeoutMs, Promise.allSettled([this.#subscription.cancel(), this.done]));
-    this.#abortJobs(`the handler did not finish within ${timeoutMs} ms of stop`);
+    this.#abortJobs(new TandaError(`the handler did not finish within ${timeoutMs} ms of stop`));
   }
 
   async #run(): Promise<void> {
@@ -66,7 +81,7 @@ export class Worker {
     const unregister = onAbort(closed, () => this.#abortJobs(closed.reason));
     try {
       for await (const delivery of this.#subscription) {
-        const job = new AbortController();
+        const job = new Job(delivery);
         const finished = this.#process(delivery, job).finally(() => this.#jobs.delete(job));
         this.#jobs.set(job, finished);
       }
@@ -78,9 +93,9 @@ export class Worker {
     }
   }
 
-  async #process(delivery: Delivery, job: AbortController): Promise<void> {
+  async #process(delivery: Delivery, job: Job): Promise<void> {
     const { concurrency, renewIntervalMs, tracer } = this.#settings;
-    const onLost = (error: unknown) => job.abort(new CancelledError("lease_lost", error));
+    const onLost = (error: unknown) => job.cancel("lease_lost", error);
     const stopRenewing = renewLease(delivery, renewIntervalMs, onLost);
     // The prefetch is the concurrency, but a reconnect can bring further messages.
     while (this.#running >= concurrency && !this.#stopping && !job.signal.aborted) {
@@ -102,16 +117,16 @@ export class Worker {
     }
     stopRenewing();
     // After a lost lease, a settlement would apply to the next consumer's delivery.
-    if (job.signal.aborted && job.signal.reason.code !== "timeout") delivery.release();
+    if (job.signal.aborted && delivery.cancelCause !== "timeout") delivery.release();
     if (delivery.settled) return;
     await settle().catch((error) => this.#report("cannot settle a message", error, delivery));
   }
 
-  async #handleInTime(delivery: Delivery, job: AbortController): Promise<void> {
+  async #handleInTime(delivery: Delivery, job: Job): Promise<void> {
     const { timeoutMs } = this.#settings;
     const expire = () => {
       const problem = `the handler exceeded its time limit of ${timeoutMs} ms`;
-      job.abort(new CancelledError("timeout", problem));
+      job.cancel("timeout", new TandaError(problem));
     };
     const timer = timeoutMs && setTimeout(expire, timeoutMs);
     try {
@@ -139,7 +154,7 @@ export class Worker {
   }
 
   #abortJobs(reason: unknown): void {
-    for (const job of this.#jobs.keys()) job.abort(new CancelledError("shutdown", reason));
+    for (const job of this.#jobs.keys()) job.cancel("shutdown", reason);
   }
 
   #report(event: string, error: unknown, delivery?: Delivery): void {
