@@ -1,5 +1,5 @@
-# `examples`, `install-check` and `bench` use the broker that TANDA_ADDR, TANDA_FIREMQ_URL and
-# TANDA_AMQP_URL name.
+# `examples`, `install-check` and `bench` use the broker that TANDA_ADDR, TANDA_HTTP_URL,
+# TANDA_FIREMQ_URL and TANDA_AMQP_URL name.
 OUT := $(abspath ../../target/sdk/python)
 # A cache prefix would hide the bytecode of the standard library and of the installed tools.
 unexport PYTHONPYCACHEPREFIX
@@ -30,7 +30,10 @@ test: setup
 driver: setup
 	printf '#!/bin/sh\nunset PYTHONPYCACHEPREFIX\nexport PYTHONPATH="%s"\nexec "%s" -m driver "$$@"\n' \
 		'$(CURDIR)/src:$(CURDIR)/tools' '$(BIN)/python' > $(OUT)/driver
-	chmod +x $(OUT)/driver
+	awk '/^```/ && inside { exit } inside; /^```python/ { inside = 1 }' README.md > $(OUT)/readme.py
+	printf '#!/bin/sh\nunset PYTHONPYCACHEPREFIX\nexport PYTHONPATH="%s"\nexec "%s" -u "$$0.py"\n' \
+		'$(CURDIR)/src' '$(BIN)/python' > $(OUT)/readme
+	chmod +x $(OUT)/driver $(OUT)/readme
 
 examples: setup
 	set -e; for example in examples/*.py; do echo "$$example"; $(PYTHON) "$$example"; done

@@ -16,7 +16,7 @@ from tanda.fila import _wire as wire
 from tanda.fila._batcher import Batcher
 from tanda.fila._delivery import Envelope, Leases
 from tanda.fila._lease import LeaseTable
-from tanda.fila._producer import encode_message
+from tanda.fila._message import encode_message
 from tanda.fila._session import FilaSession
 from tanda.fila._wire import Op, Reader
 
@@ -208,7 +208,7 @@ def test_batch_results(vector):
     router = SimpleNamespace(settings=Settings(), learn=lambda *hint: hints.append(hint))
     leases, fields, body = Leases(router), vector["fields"], body_of(vector)
     batcher = {
-        "EnqueueResult": fila.AsyncProducer(router)._batcher,
+        "EnqueueResult": fila.AsyncProducer(router, "", "", None)._batcher,
         "AckResult": leases.acks,
         "NackResult": leases.nacks,
         "ExtendLeaseResult": leases.extensions,

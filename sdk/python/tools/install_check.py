@@ -38,7 +38,7 @@ def check(requirement: str, directory: Path) -> None:
         worker.send_signal(signal.SIGINT)
         rest = worker.stdout.read()
         watchdog.cancel()
-    if not first.startswith("sending hello") or worker.returncode != -signal.SIGINT:
+    if "ada@example.com" not in first or worker.returncode != -signal.SIGINT:
         sys.exit(f"the example ended with status {worker.returncode}:\n{first}{rest}")
     print(f"ok: {requirement}")
 

@@ -1,7 +1,8 @@
 """Clients for the Tanda message broker.
 
 `tanda.fila` has work queues with leases, fairness and throttles. `tanda.firemq` has exchanges and
-bindings. Each offers a blocking `Client` and an `AsyncClient`. Durations are in seconds.
+bindings. Each offers a blocking `Client` and an `AsyncClient`. `tanda.management` creates queues
+and controls jobs. Durations are in seconds.
 """
 
 from ._errors import (
@@ -9,6 +10,7 @@ from ._errors import (
     ConnectionLostError,
     InvalidArgumentError,
     LeaseLostError,
+    ManagementError,
     NackedError,
     ProtocolError,
     ServerError,
@@ -27,6 +29,7 @@ __all__ = [
     "Future",
     "InvalidArgumentError",
     "LeaseLostError",
+    "ManagementError",
     "NackedError",
     "Options",
     "ProtocolError",

@@ -78,3 +78,20 @@ class UnroutableError(ServerError):
 
 class NackedError(ServerError):
     """The broker rejected a FireMQ message, for example because its queue is full."""
+
+
+class ManagementError(TandaError):
+    """The HTTP API refused a request."""
+
+    status: int
+    """The HTTP status."""
+
+    code: str
+    """Such as `message_not_found`; empty if the response did not come from the API."""
+
+    def __init__(self, message: str, status: int = 0, code: str = "") -> None:
+        super().__init__(message)
+        self.status = status
+        self.code = code
+        self.retryable = status in (429, 503)
+        self.outcome_unknown = code == "outcome_unknown"

@@ -8,6 +8,9 @@ from typing import TypedDict
 
 from ._errors import InvalidArgumentError
 
+PRIORITY_HEADER = "tanda-priority"
+TTL_HEADER = "tanda-ttl-ms"
+
 
 class State(enum.StrEnum):
     """The state of a client's connection."""
@@ -19,6 +22,9 @@ class State(enum.StrEnum):
 
 class Options(TypedDict, total=False):
     """Keyword arguments of every client."""
+
+    name: str | None
+    """Identifies the client in connection lists and message histories. At most 255 bytes."""
 
     tls: ssl.SSLContext | None
     """The CAs and the client certificate. For Fila, a context turns TLS on."""
@@ -58,6 +64,7 @@ class Options(TypedDict, total=False):
 class Settings:
     """`Options` with the defaults filled in."""
 
+    name: str | None = None
     tls: ssl.SSLContext | None = None
     connect_timeout: float = 10
     request_timeout: float = 60
@@ -73,8 +80,17 @@ class Settings:
         for name in ("connect_timeout", "request_timeout", "max_in_flight", "max_receive_size"):
             require_positive(name, getattr(self, name))
         require_positive("reconnect_delay", min(self.reconnect_delay))
+        if self.name and (size := len(self.name.encode())) > 255:
+            raise InvalidArgumentError(f"name has {size} bytes; the limit is 255")
 
 
 def require_positive(name: str, value: float) -> None:
     if not value > 0:
         raise InvalidArgumentError(f"{name} is {value!r}; it must be above 0")
+
+
+def to_millis(seconds: float) -> int:
+    if not 0 <= seconds < 2**64 / 1000:
+        raise InvalidArgumentError(f"the duration {seconds!r} must be finite and not negative")
+    # To the broker, 0 often means "the default", so a tiny duration must not round down to it.
+    return max(round(seconds * 1000), int(seconds > 0))

@@ -6,7 +6,7 @@ import sys
 import threading
 import traceback
 
-from . import admin_ops, fila_ops, fire_ops
+from . import admin_ops, fila_ops, fire_ops, manage_ops, trace_ops
 from .context import Context, emit, error_json
 
 MODULES = {"admin": admin_ops, "fila": fila_ops, "fire": fire_ops, "worker": fila_ops}
@@ -14,6 +14,10 @@ MODULES = {"admin": admin_ops, "fila": fila_ops, "fire": fire_ops, "worker": fil
 
 async def dispatch(context, op, command):
     family, _, name = op.partition(".")
+    if family == "manage":
+        return await manage_ops.run(context, name, **command)
+    if op == "trace.spans":
+        return trace_ops.spans(**command)
     if op == "close":
         return await context.call(context.handles[command["client"]].close)
     if op == "cancel":
@@ -50,7 +54,7 @@ async def serve(blocking):
         while line := await context.in_thread(sys.stdin.buffer.readline):
             commands.create_task(answer(context, json.loads(line)))
         for job in context.jobs.values():
-            job.finish("the driver exits")
+            job.finish(RuntimeError("the driver exits"))
         for client in context.clients:
             await context.call(client.close)
     context.threads.shutdown()

@@ -13,6 +13,7 @@ import tanda
 _KINDS = (
     (tanda.UnroutableError, "unroutable"),
     (tanda.NackedError, "nacked"),
+    (tanda.ManagementError, "http"),
     (tanda.ServerError, "server"),
     (tanda.ClosedError | tanda.ConnectionLostError, "closed"),
     (NotImplementedError | TypeError, "unsupported"),
@@ -44,7 +45,7 @@ class Context:
             return await self.in_thread(method, *args, **kwargs)
         return await method(*args, **kwargs)
 
-    async def connect(self, module, name, target, tls=None, reconnect=None, **options):
+    async def connect(self, module, name, target, /, tls=None, reconnect=None, **options):
         if tls is not None:
             options["tls"] = ssl.create_default_context(cafile=tls.get("ca"))
             if tls.get("cert"):
@@ -92,7 +93,7 @@ def error_json(error):
         "message": str(error),
         **{
             name: getattr(error, name, None)
-            for name in ("code", "retryable", "outcome_unknown", "metadata")
+            for name in ("status", "code", "retryable", "outcome_unknown", "metadata")
         },
     }
 

@@ -6,6 +6,7 @@ from concurrent.futures import Future, wait
 
 from tanda import fila
 
+from . import trace_ops
 from .context import emit, in_seconds, results_json, unix_ms
 
 
@@ -18,7 +19,9 @@ def _throttle(limits, key=None, **fields):
     return fila.Throttle(limits=limits, key=key_parts(key), **fields)
 
 
-def _message(payload="", **fields):
+def _message(payload="", json=None, **fields):
+    if json is not None:
+        return fila.Message.json(value=json, **in_seconds(fields))
     return fila.Message(payload=b64decode(payload), **in_seconds(fields))
 
 
@@ -37,7 +40,9 @@ def _delivery_json(delivery):
     }
 
 
-async def connect(context, client, addresses, **options):
+async def connect(context, client, addresses, tracing=False, **options):
+    if tracing:
+        options["tracer_provider"] = trace_ops.provider(client)
     await context.connect(fila, client, addresses, **options)
 
 
@@ -69,53 +74,60 @@ async def nack(context, delivery, **fields):
     await context.call(delivery.nack, **in_seconds(fields))
 
 
+async def reject(context, delivery, error):
+    await context.call(delivery.reject, error)
+
+
 async def extend(context, delivery, by_ms):
     return {"lease_expires_at_ms": unix_ms(await context.call(delivery.extend, by_ms / 1000))}
 
 
 class _Job(Future):
-    def __init__(self, context, worker, delivery):
+    def __init__(self, context, worker, delivery, json):
         super().__init__()
+        seen = {"json": delivery.json() if json else None, "span_id": trace_ops.current_span_id()}
         self.set_running_or_notify_cancel()
         self.names = {"worker": worker, "job": next(context.numbers)}
         context.jobs[self.names["job"]] = self
-        emit({"event": "job", **self.names, "message": _delivery_json(delivery)})
+        emit({"event": "job", **self.names, **seen, "message": _delivery_json(delivery)})
 
     def finish(self, error):
         if not self.done():
             self.set_result(error)
 
-    def report_cancelled(self):
-        emit({"event": "cancelled", **self.names})
+    def report_cancelled(self, delivery):
+        emit({"event": "cancelled", **self.names, "cause": delivery.cancel_cause})
 
 
-async def worker_start(context, client, worker, queue, concurrency):
+async def worker_start(context, client, worker, queue, json=False, ignore_cancel=False, **options):
     def handle_blocking(delivery):
-        job = _Job(context, worker, delivery)
+        job = _Job(context, worker, delivery, json)
         while wait([job], timeout=0.01).not_done:
             if delivery.cancelled.is_set():
-                job.report_cancelled()
-                return
+                job.report_cancelled(delivery)
+                if not ignore_cancel:
+                    return
+                break
         if error := job.result():
-            raise RuntimeError(error)
+            raise error
 
     async def handle(delivery):
-        job = _Job(context, worker, delivery)
+        job = _Job(context, worker, delivery, json)
         try:
             error = await asyncio.wrap_future(job)
         except asyncio.CancelledError:
-            job.report_cancelled()
-            return
+            job.report_cancelled(delivery)
+            error = ignore_cancel and await asyncio.wrap_future(job)
         if error:
-            raise RuntimeError(error)
+            raise error
 
     handler = handle_blocking if context.blocking else handle
     work = client.consumer.work
-    context.handles[worker] = await context.call(work, queue, handler, concurrency=concurrency)
+    context.handles[worker] = await context.call(work, queue, handler, **in_seconds(options))
 
 
-async def worker_finish(context, job, error=None):
-    context.jobs[job].finish(error)
+async def worker_finish(context, job, error=None, permanent=False):
+    context.jobs[job].finish(error and (fila.PermanentError if permanent else RuntimeError)(error))
 
 
 async def worker_stop(context, worker, timeout_ms):

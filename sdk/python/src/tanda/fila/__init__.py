@@ -4,8 +4,9 @@ from ._admin import AsyncAdmin
 from ._blocking import Admin, Client, Consumer, Delivery, Producer, Subscription, Worker
 from ._client import AsyncClient
 from ._consumer import AsyncConsumer
-from ._delivery import AsyncDelivery
-from ._producer import AsyncProducer, Message, Receipt
+from ._delivery import AsyncDelivery, CancelCause, PermanentError
+from ._message import Message
+from ._producer import AsyncProducer, Receipt
 from ._records import (
     Acl,
     ActiveThrottle,
@@ -43,6 +44,7 @@ __all__ = [
     "AsyncSubscription",
     "AsyncWorker",
     "Bucket",
+    "CancelCause",
     "Client",
     "ClusterStatus",
     "Consumer",
@@ -54,6 +56,7 @@ __all__ = [
     "Message",
     "NewApiKey",
     "Node",
+    "PermanentError",
     "Permission",
     "Producer",
     "QueueInfo",

@@ -77,6 +77,7 @@ class AsyncAdmin:
         None selects the broker's default. `ordering` is true to deliver one message at a time, or
         a key to deliver one at a time for each value. `on_enqueue` and `on_failure` are Lua code.
         With `exist_ok`, an existing queue keeps its settings, and the result is None.
+        `Management.ensure_queue` takes all settings, and compares them with an existing queue's.
         """
         body = (
             string(name)

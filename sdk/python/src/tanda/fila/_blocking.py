@@ -2,26 +2,31 @@
 
 import asyncio
 import atexit
+import functools
 import inspect
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Self, Unpack
+from typing import TYPE_CHECKING, Self, Unpack
 
 from .._errors import ClosedError, InvalidArgumentError, TandaError
 from .._future import Future
-from .._options import Options, State, require_positive
+from .._options import PRIORITY_HEADER, TTL_HEADER, Options, State, require_positive
 from .._portal import Facade, Pipeline, Portal, blocking, receive
 from ._admin import AsyncAdmin
 from ._client import DEFAULT_ADDRESS, AsyncClient
 from ._consumer import AsyncConsumer
-from ._delivery import AsyncDelivery, Envelope, describe
+from ._delivery import AsyncDelivery, Envelope
 from ._handler import check_handler, run_blocking
-from ._producer import AsyncProducer, Message, Receipt
+from ._message import Message
+from ._producer import AsyncProducer, Receipt
 from ._records import Throttle
 from ._subscription import AsyncSubscription
 from ._threads import HandlerThreads
 from ._worker import AsyncWorker
+
+if TYPE_CHECKING:
+    from opentelemetry.trace import TracerProvider
 
 
 class Client:
@@ -37,9 +42,20 @@ class Client:
         *,
         api_key: str | None = None,
         keepalive: float = 5,
+        priority_header: str = PRIORITY_HEADER,
+        ttl_header: str = TTL_HEADER,
+        tracer_provider: "TracerProvider | None" = None,
         **options: Unpack[Options],
     ) -> None:
-        self._inner = AsyncClient(addresses, api_key=api_key, keepalive=keepalive, **options)
+        self._inner = AsyncClient(
+            addresses,
+            api_key=api_key,
+            keepalive=keepalive,
+            priority_header=priority_header,
+            ttl_header=ttl_header,
+            tracer_provider=tracer_provider,
+            **options,
+        )
         self._portal = Portal()
         self.producer = Producer(self._portal, self._inner.producer)
         self.consumer = Consumer(self._portal, self._inner.consumer)
@@ -83,6 +99,9 @@ class Producer(Facade[AsyncProducer]):
 
         The call waits only while too many messages are unconfirmed.
         """
+        if tracing := self._inner._tracing:
+            with tracing.send(message) as span:
+                return span.end_with(self._pipeline.submit(self._inner._encode(span.message)))
         return self._pipeline.submit(self._inner._encode(message))
 
     def send_batch(self, messages: Iterable[Message]) -> list[Receipt | TandaError]:
@@ -95,7 +114,7 @@ class Delivery(Envelope, Facade[AsyncDelivery]):
     """A leased message. Its methods raise `LeaseLostError` once the lease has ended."""
 
     cancelled: threading.Event
-    """A worker sets this when the handler should return: the lease or the grace period is over."""
+    """A worker sets this when the handler should return. `cancel_cause` says why."""
 
     def __init__(self, portal: Portal, inner: AsyncDelivery) -> None:
         vars(self).update(vars(inner))
@@ -104,6 +123,7 @@ class Delivery(Envelope, Facade[AsyncDelivery]):
 
     ack = blocking(AsyncDelivery.ack)
     nack = blocking(AsyncDelivery.nack)
+    reject = blocking(AsyncDelivery.reject)
     requeue = blocking(AsyncDelivery.requeue)
     extend = blocking(AsyncDelivery.extend)
 
@@ -114,7 +134,7 @@ class Delivery(Envelope, Facade[AsyncDelivery]):
             yield
         except Exception as error:
             if not self._inner._settled:
-                self.nack(describe(error))
+                self._portal.run(self._inner._fail(error))
             raise
         if not self._inner._settled:
             self.ack()
@@ -193,13 +213,14 @@ class Consumer(Facade[AsyncConsumer]):
         concurrency: int = 1,
         throttles: Sequence[Throttle] = (),
         grace: float = 30,
+        timeout: float | None = None,
+        renew_interval: float = 5,
     ) -> Worker:
         """Start a worker that runs `handler` on `concurrency` threads.
 
-        Returning acks the message and raising nacks it, unless the handler has settled it. The
-        worker renews the lease, and sets `Delivery.cancelled` if the lease is lost. When the worker
-        stops or the client closes, running handlers get `grace` seconds before it is set too.
-        Python cannot interrupt a thread, so `Client.close` waits for a handler that ignores it.
+        The worker behaves as that of `AsyncConsumer.work`, but cancels a handler by setting
+        `Delivery.cancelled`. Python cannot interrupt a thread, so a handler that ignores this
+        event keeps its thread, and `Client.close` waits for it.
 
         The worker waits for a returned future. A returned coroutine or generator is a failure.
         """
@@ -211,16 +232,28 @@ class Consumer(Facade[AsyncConsumer]):
 
         async def handle(inner: AsyncDelivery) -> None:
             delivery = Delivery(self._portal, inner)
+            call = functools.partial(run_blocking, handler, delivery)
+            tracing = self._inner._tracing
+            running = threads.submit(tracing.bind(call) if tracing else call)
             try:
-                await asyncio.wrap_future(threads.submit(lambda: run_blocking(handler, delivery)))
+                await asyncio.wrap_future(running)
             except asyncio.CancelledError:
+                delivery.cancel_cause = inner.cancel_cause
                 delivery.cancelled.set()
+                if inner.cancel_cause != "shutdown":
+                    await asyncio.wrap_future(running)  # The thread is not free before then.
                 raise
 
         async def start() -> Worker:
             try:
                 inner = await self._inner.work(
-                    queue, handle, concurrency=concurrency, throttles=throttles, grace=grace
+                    queue,
+                    handle,
+                    concurrency=concurrency,
+                    throttles=throttles,
+                    grace=grace,
+                    timeout=timeout,
+                    renew_interval=renew_interval,
                 )
             except BaseException:
                 threads.stop()

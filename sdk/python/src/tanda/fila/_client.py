@@ -3,13 +3,16 @@
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Self, Unpack
+from typing import TYPE_CHECKING, Self, Unpack
 
-from .._options import Options, Settings, State, require_positive
+from .._options import PRIORITY_HEADER, TTL_HEADER, Options, Settings, State, require_positive
 from ._admin import AsyncAdmin
 from ._consumer import AsyncConsumer
 from ._producer import AsyncProducer
 from ._router import Router
+
+if TYPE_CHECKING:
+    from opentelemetry.trace import TracerProvider
 
 DEFAULT_ADDRESS = "127.0.0.1:5555"
 
@@ -21,6 +24,9 @@ class AsyncClient:
         addresses: `HOST:PORT` of a broker, or of a cluster's nodes, as a list or comma-separated.
         api_key: The secret of an API key, if the broker requires one.
         keepalive: The seconds of silence after which the client leaves a node.
+        priority_header: The header for `Message.priority`; the queue's `priority-header`.
+        ttl_header: The header for `Message.ttl`; the queue's `ttl-header`.
+        tracer_provider: Turns on OpenTelemetry spans for sends and handlers.
         options: See `tanda.Options`.
     """
 
@@ -30,14 +36,22 @@ class AsyncClient:
         *,
         api_key: str | None = None,
         keepalive: float = 5,
+        priority_header: str = PRIORITY_HEADER,
+        ttl_header: str = TTL_HEADER,
+        tracer_provider: "TracerProvider | None" = None,
         **options: Unpack[Options],
     ) -> None:
         require_positive("keepalive", keepalive)
         if isinstance(addresses, str):
             addresses = [address.strip() for address in addresses.split(",")]
         self._router = Router(addresses, api_key, keepalive, Settings(**options))
-        self.producer = AsyncProducer(self._router)
-        self.consumer = AsyncConsumer(self._router)
+        tracing = None
+        if tracer_provider is not None:
+            from ._tracing import Tracing
+
+            tracing = Tracing(tracer_provider)
+        self.producer = AsyncProducer(self._router, priority_header, ttl_header, tracing)
+        self.consumer = AsyncConsumer(self._router, tracing)
         self.admin = AsyncAdmin(self._router)
 
     @property

@@ -2,21 +2,27 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING
 
 from .._options import require_positive
 from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery, Leases
 from ._handler import check_handler
+from ._job import JobContext
 from ._records import Throttle
 from ._router import Router
 from ._subscription import AsyncSubscription
 from ._worker import AsyncWorker
 
+if TYPE_CHECKING:
+    from ._tracing import Tracing
+
 
 class AsyncConsumer:
     """Receives messages."""
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, router: Router, tracing: "Tracing | None") -> None:
+        self._tracing = tracing
         self._router = router
         self._leases = Leases(router)
         self._subscriptions: set[AsyncSubscription] = set()
@@ -43,19 +49,33 @@ class AsyncConsumer:
         concurrency: int = 1,
         throttles: Sequence[Throttle] = (),
         grace: float = 30,
+        timeout: float | None = None,
+        renew_interval: float = 5,
     ) -> AsyncWorker:
         """Start a worker that runs `handler` for at most `concurrency` messages at a time.
 
-        Returning acks the message and raising nacks it, unless the handler has settled it. The
-        worker renews the lease, and cancels the handler if the lease is lost. When the worker stops
-        or the client closes, running handlers get `grace` seconds to finish.
+        Returning acks the message and raising nacks it, unless the handler has settled it.
+        `PermanentError` skips the retries. The worker cancels the handler's task, and sets the
+        delivery's `cancel_cause`, in these cases:
+
+        - `timeout`: The handler has run for `timeout` seconds. The worker nacks the message.
+        - `lease_lost`: A renewal, at most `renew_interval` after the last, found the lease ended
+          or the message cancelled.
+        - `shutdown`: The worker or the client began to stop `grace` seconds ago.
+
+        A cancelled handler counts against `concurrency` until it ends.
 
         The worker also awaits an awaitable result. A returned generator is a failure.
         """
         require_positive("concurrency", concurrency)
+        require_positive("renew_interval", renew_interval)
+        if timeout is not None:
+            require_positive("timeout", timeout)
         check_handler(handler)
+        slots = asyncio.Semaphore(concurrency)
+        context = JobContext(handler, slots, timeout, renew_interval, self._tracing)
         subscription = await self.subscribe(queue, prefetch=concurrency, throttles=throttles)
-        worker = AsyncWorker(subscription, handler, concurrency, grace)
+        worker = AsyncWorker(subscription, context, concurrency, grace)
         self._workers.add(worker)
         worker._task.add_done_callback(lambda _: self._workers.discard(worker))
         return worker

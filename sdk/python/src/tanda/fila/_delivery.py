@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import datetime
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 from uuid import UUID
 
 from .._errors import LeaseLostError, TandaError
@@ -20,8 +20,16 @@ from ._wire import Op, Reader
 
 T = TypeVar("T")
 
+CancelCause = Literal["timeout", "lease_lost", "shutdown"]
+
 _TAIL = struct.Struct(">IIIQQQ")
 _MAX_ERROR_LENGTH = 4096
+_REJECT_PREFIX = "tanda:reject:"
+_NOT_JSON = "the payload is not valid JSON"
+
+
+class PermanentError(Exception):
+    """A handler raises this error to dead-letter its message without a retry."""
 
 
 class Leases:
@@ -46,6 +54,8 @@ class Envelope:
     attempt: int
     """1 for the first delivery."""
     redrives: int
+    cancel_cause: CancelCause | None = None
+    """Why the worker has cancelled the handler."""
 
     def __init__(self, reader: Reader) -> None:
         self.id = UUID(bytes=reader.take(16))
@@ -74,8 +84,12 @@ class Envelope:
         return self.payload.decode()
 
     def json(self) -> Any:
-        """Decode the payload as JSON."""
-        return json.loads(self.payload)
+        """Decode the payload as JSON. A worker treats the error of this call as permanent."""
+        try:
+            return json.loads(self.payload)
+        except (ValueError, RecursionError) as error:
+            error.add_note(_NOT_JSON)  # Callers can still catch the errors of `json` by type.
+            raise
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.id} of {self.queue!r}, attempt {self.attempt}>"
@@ -95,6 +109,7 @@ class AsyncDelivery(Envelope):
         self._leases = leases
         self._release = release
         self._settled = False
+        self._extending = 0
         self._key = wire.string(self.queue) + self.id.bytes
         self._lease = Lease(self._leased_ms, self._expires_ms)
         leases.table.add(self._key, self._lease)
@@ -108,8 +123,12 @@ class AsyncDelivery(Envelope):
 
         `error` goes to the queue's `on_failure` script. `retry_after` replaces the policy's delay.
         """
-        reason = wire.string(error[:_MAX_ERROR_LENGTH].encode(errors="replace").decode())
-        await self._settle(self._leases.nacks, reason + wire.optional(wire.millis, retry_after))
+        # The broker must not mistake an ordinary error for a rejection.
+        await self._nack(f" {error}" if error.startswith(_REJECT_PREFIX) else error, retry_after)
+
+    async def reject(self, error: str = "") -> None:
+        """Dead-letter the message without a retry."""
+        await self._nack(_REJECT_PREFIX + error, 0)
 
     async def requeue(self) -> None:
         """Return the message to its queue without using an attempt."""
@@ -118,7 +137,11 @@ class AsyncDelivery(Envelope):
     async def extend(self, seconds: float) -> datetime:
         """Let the lease end `seconds` from now, and return that time by the broker's clock."""
         start = monotonic()
-        expires_ms = await self._call(self._leases.extensions, wire.millis(seconds))
+        self._extending += 1
+        try:
+            expires_ms = await self._call(self._leases.extensions, wire.millis(seconds))
+        finally:
+            self._extending -= 1
         self._lease.on_extended(start, seconds, expires_ms)
         return wire.timestamp(expires_ms)
 
@@ -129,10 +152,22 @@ class AsyncDelivery(Envelope):
             yield
         except Exception as error:
             if not self._settled:
-                await self.nack(describe(error))
+                await self._fail(error)
             raise
         if not self._settled:
             await self.ack()
+
+    async def _fail(self, error: BaseException) -> None:
+        if isinstance(error, PermanentError):
+            await self.reject(str(error) or type(error).__name__)
+        elif _NOT_JSON in getattr(error, "__notes__", ()):
+            await self.reject(f"{_NOT_JSON}: {error}")
+        else:
+            await self.nack(_describe(error))
+
+    async def _nack(self, error: str, retry_after: float | None) -> None:
+        reason = wire.string(error[:_MAX_ERROR_LENGTH].encode(errors="replace").decode())
+        await self._settle(self._leases.nacks, reason + wire.optional(wire.millis, retry_after))
 
     async def _settle(self, batcher: Batcher[None], fields: bytes) -> None:
         self._settled = True
@@ -162,6 +197,6 @@ class AsyncDelivery(Envelope):
             raise
 
 
-def describe(error: BaseException) -> str:
+def _describe(error: BaseException) -> str:
     """Return the type and the text of an error, as in the last line of a traceback."""
     return "".join(traceback.format_exception_only(error)).strip()

@@ -1,34 +1,19 @@
 """Sends messages."""
 
 import asyncio
-from collections.abc import Iterable, Mapping
-from dataclasses import KW_ONLY, dataclass, field
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
 from uuid import UUID
 
 from .._errors import ProtocolError, TandaError
 from .._window import submit_all
-from . import _wire as wire
 from ._batcher import Batcher, Item
+from ._message import Message, encode_message
 from ._router import Router
 from ._wire import Op
 
-
-@dataclass(slots=True)
-class Message:
-    """A message to enqueue. A `str` payload is encoded as UTF-8."""
-
-    queue: str
-    payload: bytes | str = field(repr=False)
-    _: KW_ONLY
-    headers: Mapping[str, str] | None = field(default=None, repr=False)
-    fairness_key: str | None = None
-    """The group, such as a tenant, that shares deliveries fairly with the other groups."""
-    weight: int | None = None
-    """The fairness key's share of the deliveries."""
-    delay: float | None = None
-    """The seconds before the message can be delivered."""
-    idempotency_key: str | None = None
-    """The queue stores only the first message with this key."""
+if TYPE_CHECKING:
+    from ._tracing import Tracing
 
 
 class Receipt:
@@ -54,24 +39,15 @@ class Receipt:
         return f"<Receipt {self.id}, duplicate={self.duplicate}>"
 
 
-def encode_message(message: Message) -> bytes:
-    return b"".join(
-        (
-            wire.string(message.queue),
-            wire.string_map(message.headers) if message.headers else b"\0\0",
-            wire.blob(message.payload),
-            wire.optional(wire.string, message.fairness_key),
-            wire.optional(wire.u32, message.weight),
-            wire.optional(wire.millis, message.delay),
-            wire.optional(wire.string, message.idempotency_key),
-        )
-    )
-
-
 class AsyncProducer:
     """Sends messages. Concurrent calls share requests."""
 
-    def __init__(self, router: Router) -> None:
+    def __init__(
+        self, router: Router, priority_header: str, ttl_header: str, tracing: "Tracing | None"
+    ) -> None:
+        self._priority_header = priority_header
+        self._ttl_header = ttl_header
+        self._tracing = tracing
         self._resend = router.settings.resend
         self._batcher = Batcher(router, Op.ENQUEUE, "16sB", Receipt)
 
@@ -85,6 +61,10 @@ class AsyncProducer:
         The call waits only while `max_in_flight` messages are unconfirmed.
         """
         future: asyncio.Future[Receipt] = asyncio.Future()
+        if self._tracing:
+            with self._tracing.send(message) as span:
+                await self._batcher.submit(self._encode(span.message), future)
+                return span.end_with(future)
         await self._batcher.submit(self._encode(message), future)
         return future
 
@@ -95,6 +75,6 @@ class AsyncProducer:
     def _encode(self, message: Message) -> Item:
         return (
             message.queue,
-            encode_message(message),
+            encode_message(message, self._priority_header, self._ttl_header),
             self._resend and bool(message.idempotency_key),
         )

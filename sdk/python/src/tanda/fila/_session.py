@@ -51,6 +51,8 @@ class FilaSession(Session[tuple[int, bytes]]):
         if self.max_frame <= wire.HEADER.size:
             raise ProtocolError(f"the broker's frame limit of {max_frame} bytes fits no body")
         self._framer.limit = self._settings.max_receive_size
+        if name := self._settings.name:
+            self.send(Op.PING, self.next_id(), wire.string("tanda:name") + wire.string(name))
 
     def next_id(self) -> int:
         while True:

@@ -44,6 +44,8 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         """What the broker may still send. `_credit + _untaken + len(_taken) <= _prefetch`."""
         self._untaken = 0
         self._taken: set[AsyncDelivery] = set()
+        self._jobs = 0
+        """A worker's unfinished jobs. Each withholds a credit, even after its lease has ended."""
         self._late: list[AsyncDelivery] = []
         self._changed = asyncio.Event()
         self._interruption: TandaError | None = None
@@ -114,7 +116,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
             await self._changed.wait()
         self._taken.clear()
         self._credit = 0
-        while self._room() <= 0:  # A credit of 0 would mean no limit.
+        while self._untaken >= self._prefetch:  # A credit of 0 would mean no limit.
             self._changed.clear()
             await self._changed.wait()
             self._taken.clear()
@@ -142,7 +144,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                 )
 
     async def _consume(self, session: FilaSession) -> None:
-        self._credit = max(self._prefetch - self._untaken, 1)
+        self._credit = max(self._prefetch - self._untaken - self._jobs, 1)
         body = wire.string(self.queue) + wire.u32(self._credit) + self._throttles
         self._id, self._interruption = session.next_id(), None
         session.sinks[self._id] = self
@@ -157,7 +159,11 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         self._router.learn(self.queue, session.link.address)
 
     def _room(self) -> int:
-        return self._prefetch - self._credit - self._untaken - len(self._taken)
+        return self._prefetch - self._credit - self._untaken - max(len(self._taken), self._jobs)
+
+    def _on_jobs(self, count: int) -> None:
+        self._jobs = count
+        self._changed.set()
 
     def _on_deliveries(self, body: Reader) -> None:
         count = body.u32()

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypeVar, cast, get_args, get_origin, get_type_hints
 
 from .._errors import InvalidArgumentError, LeaseLostError, ProtocolError, ServerError
+from .._options import to_millis
 
 T = TypeVar("T")
 
@@ -140,10 +141,7 @@ u64 = functools.partial(_unsigned, 8)
 
 
 def millis(seconds: float) -> bytes:
-    if not 0 <= seconds < 2**64 / 1000:
-        raise InvalidArgumentError(f"the duration {seconds!r} must be finite and not negative")
-    # To the broker, 0 often means "the default", so a tiny duration must not round down to it.
-    return u64(max(round(seconds * 1000), seconds > 0))
+    return u64(to_millis(seconds))
 
 
 def string(value: str) -> bytes:

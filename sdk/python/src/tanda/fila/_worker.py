@@ -1,17 +1,13 @@
 """Runs a handler for each message of a queue."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from time import monotonic
 
 from .._errors import TandaError
-from .._log import Log
 from .._supervisor import cancel_all
-from ._delivery import AsyncDelivery, describe
-from ._handler import run_async
+from ._job import Job, JobContext
 from ._subscription import AsyncSubscription
 
-_SHORTEST_RENEWAL_INTERVAL = 0.01
 _SETTLE_TIMEOUT = 1
 
 
@@ -21,20 +17,16 @@ class AsyncWorker:
     def __init__(
         self,
         subscription: AsyncSubscription,
-        handler: Callable[[AsyncDelivery], Awaitable[object]],
+        context: JobContext,
         concurrency: int,
         grace: float,
     ) -> None:
         self._subscription = subscription
-        self._handler = handler
+        self._context = context
         self._concurrency = concurrency
         self._grace = grace
-        self._slots = asyncio.Semaphore(concurrency)
-        self._jobs: set[asyncio.Task[None]] = set()
-        self._handlers: set[asyncio.Task[bool]] = set()
-        self._interrupted: set[asyncio.Task[bool]] = set()
-        self._log = Log()
-        self._stopping = asyncio.Event()
+        self._jobs: dict[asyncio.Task[None], Job] = {}
+        self._stopping = context.stopping
         self._error: TandaError | None = None
         self._task = asyncio.create_task(self._run(), name="tanda-worker")
 
@@ -62,85 +54,37 @@ class AsyncWorker:
             await self._subscription.cancel()
             if self._jobs:
                 await asyncio.wait(self._jobs, timeout=deadline - monotonic())
-            self._interrupted = {it for it in self._handlers if not it.done()}
-            await cancel_all(self._handlers)
+            await self._cancel_handlers()
             if self._jobs:
                 await asyncio.wait(self._jobs, timeout=_SETTLE_TIMEOUT)
         finally:
-            await cancel_all([receiving, *self._jobs])
+            await cancel_all([receiving])
+            await self._cancel_handlers()
+            await cancel_all(self._jobs)
 
     async def _receive(self) -> None:
         try:
             async for delivery in self._subscription:
-                job = asyncio.create_task(self._process(delivery), name="tanda-job")
-                self._jobs.add(job)
-                job.add_done_callback(self._jobs.discard)
-                # A reconnect brings fresh credit while the handlers are still busy.
+                job = Job(self._context, delivery)
+                task = asyncio.create_task(job.run(), name="tanda-job")
+                self._jobs[task] = job
+                self._subscription._on_jobs(len(self._jobs))
+                task.add_done_callback(self._on_job_done)
+                # A subscription needs some credit after a reconnect, even if all slots are busy.
                 while len(self._jobs) >= 2 * self._concurrency:
                     await asyncio.wait(self._jobs, return_when=asyncio.FIRST_COMPLETED)
         except TandaError as error:
             self._error = error
-            self._log.error("the worker of %s has stopped: %s", self._subscription.queue, error)
+            queue = self._subscription.queue
+            self._context.log.error("the worker of %s has stopped: %s", queue, error)
         self._stopping.set()
 
-    async def _process(self, delivery: AsyncDelivery) -> None:
-        handler = asyncio.create_task(self._handle(delivery), name="tanda-handler")
-        self._handlers.add(handler)
-        try:
-            await self._renew(delivery, handler)
-            await self._settle(delivery, handler)
-        except TandaError as error:
-            self._log.warning("the broker may deliver %s again: %s", delivery, error)
-        finally:
-            await cancel_all([handler])
-            self._handlers.discard(handler)
+    def _on_job_done(self, task: asyncio.Task[None]) -> None:
+        del self._jobs[task]
+        self._subscription._on_jobs(len(self._jobs))
 
-    async def _handle(self, delivery: AsyncDelivery) -> bool:
-        """Return whether the handler has run."""
-        async with self._slots:
-            if self._stopping.is_set() or not delivery._lease.held:
-                return False
-            await run_async(self._handler, delivery)
-            return True
-
-    async def _renew(self, delivery: AsyncDelivery, handler: asyncio.Task[bool]) -> None:
-        """Extend the lease until the handler ends. Raise an error if the lease is lost."""
-        duration = delivery._lease.duration
-        while True:
-            # Renewing after a third of the lease leaves time for a reconnect.
-            delay = delivery._lease.deadline - monotonic() - duration * 2 / 3
-            await asyncio.wait([handler], timeout=max(delay, _SHORTEST_RENEWAL_INTERVAL))
-            if delivery._settled:
-                await asyncio.wait([handler])
-            if handler.done():
-                return
-            if delivery._lease.deadline - monotonic() > duration * 3 / 4:
-                continue  # The handler has extended the lease itself.
-            try:
-                # A reconnect can take longer than the rest of the lease.
-                async with asyncio.timeout(delivery._lease.deadline - monotonic()):
-                    await delivery.extend(duration)
-            except TimeoutError:
-                if monotonic() > delivery._lease.deadline and not delivery._settled:
-                    raise TandaError("the lease expired before it was renewed") from None
-            except TandaError as error:
-                lost = not error.retryable or monotonic() > delivery._lease.deadline
-                if lost and not delivery._settled:
-                    raise
-
-    async def _settle(self, delivery: AsyncDelivery, handler: asyncio.Task[bool]) -> None:
-        error = asyncio.CancelledError() if handler.cancelled() else handler.exception()
-        # A cancelled handler may return normally, although its work is unfinished.
-        interrupted = handler in self._interrupted
-        if interrupted:
-            self._log.warning("the shutdown cancelled the handler of %s", delivery)
-        elif error is not None:
-            self._log.error("the handler failed on %s", delivery, cause=error)
-        if delivery._settled:
-            return
-        if interrupted or (handler.cancelled() and self._stopping.is_set()):
-            await delivery.requeue()
-        elif error is not None:
-            await delivery.nack(describe(error))
-        else:
-            await (delivery.ack() if handler.result() else delivery.requeue())
+    async def _cancel_handlers(self) -> None:
+        for job in self._jobs.values():
+            job.cancel("shutdown")
+        if self._jobs:
+            await asyncio.wait([job.handler for job in self._jobs.values()])

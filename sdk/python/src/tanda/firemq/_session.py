@@ -59,12 +59,15 @@ class FireSession(Session[tuple[Header, bytes]]):
         reply = self._expect(_HELLO)
         if endpoint.websocket_path is None:
             self.link.write(b"FMQ1")
+        client = {"name": "tanda-client", "version": __version__, "lang": "python"}
+        if self._settings.name:
+            client["connection_name"] = self._settings.name
         hello = {
             "ver": 1,
             "vhost": endpoint.vhost,
             "auth": {"mech": "external"} if external else plain,
             "heartbeat": heartbeat,
-            "client": {"name": "tanda-client", "version": __version__, "lang": "python"},
+            "client": client,
         }
         self.link.write(wire.encode(Op.HELLO, hello))
         welcome, _ = await reply

@@ -1,0 +1,73 @@
+"""The asyncio management client, a facade of the blocking one."""
+
+import asyncio
+import functools
+import ssl
+from collections.abc import Callable, Coroutine
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from ._client import Management, poll_delays
+from ._records import Filter, Removal
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _in_thread(
+    method: Callable[Concatenate[Management, P], T],
+) -> Callable[Concatenate["AsyncManagement", P], Coroutine[Any, Any, T]]:
+    @functools.wraps(method)
+    async def call(self: "AsyncManagement", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await asyncio.to_thread(method, self._inner, *args, **kwargs)
+
+    return call
+
+
+class AsyncManagement:
+    """`Management` for asyncio. Calls run in threads, so a cancelled one may still take effect."""
+
+    def __init__(
+        self,
+        url: str,
+        *,
+        api_key: str | None = None,
+        username: str | None = None,
+        password: str | None = None,
+        vhost: str | None = None,
+        tls: ssl.SSLContext | None = None,
+        timeout: float = 30,
+    ) -> None:
+        self._inner = Management(
+            url,
+            api_key=api_key,
+            username=username,
+            password=password,
+            vhost=vhost,
+            tls=tls,
+            timeout=timeout,
+        )
+
+    ensure_queue = _in_thread(Management.ensure_queue)
+    pause = _in_thread(Management.pause)
+    resume = _in_thread(Management.resume)
+    limit_key = _in_thread(Management.limit_key)
+    show = _in_thread(Management.show)
+    cancel = _in_thread(Management.cancel)
+    release = _in_thread(Management.release)
+
+    async def remove(
+        self,
+        queue: str,
+        filter: Filter,
+        *,
+        count: int | None = None,
+        rate: int | None = None,
+        dry_run: bool = False,
+    ) -> Removal:
+        """See `Management.remove`. The wait occupies no thread."""
+        fields = {"filter": filter, "count": count, "rate": rate, "dry_run": dry_run}
+        job = await asyncio.to_thread(self._inner._start_removal, queue, **fields)
+        delays = poll_delays()
+        while not (removal := await asyncio.to_thread(self._inner._poll_removal, job)):
+            await asyncio.sleep(next(delays))
+        return removal

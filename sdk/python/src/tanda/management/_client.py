@@ -1,0 +1,155 @@
+"""The blocking management client."""
+
+import ssl
+import time
+from collections.abc import Iterator, Mapping
+from types import EllipsisType
+from typing import Literal
+from urllib.parse import urlencode
+from uuid import UUID
+
+from .._errors import ManagementError
+from .._options import to_millis
+from ._http import Http, login, segment
+from ._records import Filter, MessageInfo, Removal, decode_message_info, decode_removal
+from ._settings import DEFAULTS, changes
+
+By = Literal["id", "idempotency_key", "message_id"]
+
+
+class Management:
+    """A thread-safe client of the HTTP API. It keeps no connection, and repeats no request.
+
+    Args:
+        url: The broker's HTTP listener, such as `http://127.0.0.1:15672`.
+        api_key: The secret of an API key. A user passes `username` and `password` instead.
+        vhost: The virtual host; by default, the one that a Fila client with the same key uses.
+        tls: The CAs and the client certificate for `https`.
+        timeout: The seconds of silence after which a request fails.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        *,
+        api_key: str | None = None,
+        username: str | None = None,
+        password: str | None = None,
+        vhost: str | None = None,
+        tls: ssl.SSLContext | None = None,
+        timeout: float = 30,
+    ) -> None:
+        self._http = Http(url, login(api_key, username, password), tls, timeout)
+        self._vhost = None if vhost is None else segment(vhost)
+
+    def ensure_queue(
+        self, name: str, settings: Mapping[str, object] | None = None, *, update: bool = False
+    ) -> bool:
+        """Create a queue unless it exists, and return whether this call created it.
+
+        `settings` has the broker's names and units, so its durations are in milliseconds:
+        `{"fairness": "time", "message-ttl": 60_000}`. If an existing queue has another value for
+        one of them, the call fails with the code `settings_differ`, or with `update` changes it.
+        The queue also gets the settings that `Message.priority` and `Message.ttl` need.
+        """
+        path, wanted = f"{self._path(name)}/settings", settings or {}
+        try:
+            self._http.request("POST", path, {**DEFAULTS, **wanted})
+            return True
+        except ManagementError as error:
+            if error.code != "queue_exists":
+                raise
+        if patch := self._http.fetch("GET", path, lambda queue: changes(queue, wanted, update)):
+            self._http.request("PATCH", path, patch)
+        return False
+
+    def pause(
+        self, queue: str, *, fairness_key: str | None = None, duration: float | None = None
+    ) -> None:
+        """Stop the deliveries of a queue or of one key, for `duration` or until `resume`."""
+        duration_ms = None if duration is None else to_millis(duration)
+        self._control(queue, "pause", _given(fairness_key=fairness_key, duration_ms=duration_ms))
+
+    def resume(self, queue: str, *, fairness_key: str | None = None) -> None:
+        """End a pause. Resuming a queue leaves its keys paused."""
+        self._control(queue, "resume", _given(fairness_key=fairness_key))
+
+    def limit_key(
+        self,
+        queue: str,
+        fairness_key: str,
+        *,
+        limit: int | EllipsisType | None = ...,
+        weight: int | EllipsisType | None = ...,
+    ) -> None:
+        """Set a key's limit of messages in flight, or its weight. None removes a value."""
+        body = {"fairness_key": fairness_key, "limit": limit, "weight": weight}
+        self._control(queue, "limit", {name: it for name, it in body.items() if it is not ...})
+
+    def show(self, queue: str, id: UUID | str, *, by: By = "id") -> MessageInfo:
+        """Return a message of the queue or of its dead-letter queue, with its history."""
+        return self._on_message("GET", queue, id, by=by)
+
+    def cancel(
+        self, queue: str, id: UUID | str, *, by: By = "id", force: bool = False
+    ) -> MessageInfo:
+        """Remove a message. One in flight needs `force`, which also cancels its handler."""
+        return self._on_message("DELETE", queue, id, by=by, force="true" if force else "false")
+
+    def release(self, queue: str, id: UUID | str, *, by: By = "id") -> MessageInfo:
+        """End a message's delay or backoff."""
+        return self._on_message("POST", queue, id, "/release", by=by)
+
+    def remove(
+        self,
+        queue: str,
+        filter: Filter,
+        *,
+        count: int | None = None,
+        rate: int | None = None,
+        dry_run: bool = False,
+    ) -> Removal:
+        """Remove up to `count` matching messages, at most `rate` a second, and wait for the end.
+
+        Messages in flight stay. If the call is interrupted, the broker continues the removal.
+        """
+        job = self._start_removal(queue, filter=filter, count=count, rate=rate, dry_run=dry_run)
+        delays = poll_delays()
+        while not (removal := self._poll_removal(job)):
+            time.sleep(next(delays))
+        return removal
+
+    def _start_removal(self, queue: str, **fields: object) -> str:
+        path = f"{self._path(queue)}/removals"
+        job = self._http.fetch("POST", path, lambda it: segment(it["id"]), _given(**fields))
+        return f"{path}/{job}"
+
+    def _poll_removal(self, path: str) -> Removal | None:
+        return self._http.fetch("GET", path, decode_removal)
+
+    def _on_message(
+        self, method: str, queue: str, id: UUID | str, action: str = "", /, **query: str
+    ) -> MessageInfo:
+        path = f"{self._path(queue)}/messages/{segment(str(id))}{action}?{urlencode(query)}"
+        return self._http.fetch(method, path, decode_message_info)
+
+    def _control(self, queue: str, action: str, body: object) -> None:
+        # These routes have no default virtual host, and only the broker knows that of a key.
+        vhost = self._vhost or self._http.fetch(
+            "GET", f"{self._path(queue)}/controls", lambda it: segment(it["vhost"])
+        )
+        self._http.request("PUT", f"/api/queues/{vhost}/{segment(queue)}/{action}", body)
+
+    def _path(self, queue: str) -> str:
+        vhost = f"/vhosts/{self._vhost}" if self._vhost else ""
+        return f"/api/tanda{vhost}/queues/{segment(queue)}"
+
+
+def poll_delays() -> Iterator[float]:
+    delay = 0.01
+    while True:
+        yield (delay := min(2 * delay, 1))
+
+
+def _given(**fields: object) -> dict[str, object]:
+    return {name: value for name, value in fields.items() if value is not None}

@@ -1,0 +1,121 @@
+"""JSON requests to one broker. Unlike `urllib`, `http.client` follows no redirect or proxy."""
+
+import json
+import re
+import ssl
+from base64 import b64encode
+from collections.abc import Callable
+from contextlib import closing, suppress
+from http.client import HTTPConnection, HTTPException, HTTPSConnection, IncompleteRead
+from typing import Any, TypeVar
+from urllib.parse import quote, urlsplit
+
+from .._errors import ConnectionLostError, InvalidArgumentError, ManagementError, ProtocolError
+from .._options import require_positive
+
+T = TypeVar("T")
+
+_MAX_RESPONSE_SIZE = 16 << 20
+_VISIBLE_ASCII = re.compile("[!-~]+")
+_WRONG_SHAPE = (ValueError, LookupError, TypeError, AttributeError, RecursionError)
+
+
+class Http:
+    """Each request has its own connection, so a stale one never causes an unknown outcome."""
+
+    def __init__(
+        self, url: str, login: dict[str, str], tls: ssl.SSLContext | None, timeout: float
+    ) -> None:
+        require_positive("timeout", timeout)
+        try:
+            self._url = urlsplit(url)
+            default_port = {"http": 80, "https": 443}[self._url.scheme]
+            self._port = default_port if self._url.port is None else self._url.port
+            if not self._url.hostname or not _VISIBLE_ASCII.fullmatch(url) or set("@?#") & set(url):
+                raise ValueError
+        except (KeyError, ValueError):
+            # The URL may contain a password.
+            raise InvalidArgumentError(
+                "the URL must be http(s)://HOST[:PORT][/PREFIX], without credentials or a query"
+            ) from None
+        secure = self._url.scheme == "https"
+        if tls and not secure:
+            raise InvalidArgumentError("tls is set, but the URL's scheme is not https")
+        self._host = self._url.hostname
+        self._tls = (tls or ssl.create_default_context()) if secure else None
+        self._headers = {"Content-Type": "application/json", **login}
+        self._timeout = timeout
+
+    def fetch(self, method: str, path: str, decode: Callable[[Any], T], body: object = None) -> T:
+        data = self.request(method, path, body)
+        try:
+            return decode(json.loads(data))
+        except _WRONG_SHAPE as cause:
+            error = ProtocolError(f"{self._url.netloc} sent an unexpected response; check the URL")
+            raise error._copy(outcome_unknown=method != "GET") from cause
+
+    def request(self, method: str, path: str, body: object = None) -> bytes:
+        payload = None if body is None else encode(body).encode()
+        written = False
+        try:
+            with closing(self._connection()) as connection:
+                connection.connect()
+                written = method != "GET"
+                target = self._url.path.rstrip("/") + path
+                connection.request(method, target, payload, self._headers)
+                with connection.getresponse() as response:
+                    data = response.read(_MAX_RESPONSE_SIZE + 1)
+                    if len(data) > _MAX_RESPONSE_SIZE:
+                        text = f"the response exceeds {_MAX_RESPONSE_SIZE} bytes; check the URL"
+                        raise ProtocolError(text)._copy(outcome_unknown=written)
+                    if response.length:
+                        raise IncompleteRead(data, response.length)
+        except (OSError, HTTPException) as cause:
+            text = f"the HTTP request to {self._url.netloc} failed: {cause!r:.300}"
+            raise ConnectionLostError(text)._copy(outcome_unknown=written) from None
+        if response.status >= 300:
+            raise _refusal(response.status, data)
+        return data
+
+    def _connection(self) -> HTTPConnection:
+        if self._tls:
+            return HTTPSConnection(self._host, self._port, timeout=self._timeout, context=self._tls)
+        return HTTPConnection(self._host, self._port, timeout=self._timeout)
+
+
+def login(api_key: str | None, username: str | None, password: str | None) -> dict[str, str]:
+    if username is not None and password is not None and api_key is None:
+        return {"Authorization": "Basic " + b64encode(f"{username}:{password}".encode()).decode()}
+    if username is not None or password is not None:
+        raise InvalidArgumentError("pass either api_key, or both username and password")
+    if api_key is None:
+        return {}
+    if not (api_key.isascii() and api_key.isprintable()):  # http.client would quote the key.
+        raise InvalidArgumentError("api_key must be printable ASCII; check for a trailing newline")
+    return {"Authorization": f"Bearer {api_key}"}
+
+
+def segment(name: str) -> str:
+    # A proxy would resolve these to the path of another object.
+    if name in ("", ".", ".."):
+        raise InvalidArgumentError(f"the name {name!r} cannot be part of a URL; use another")
+    return quote(name, safe="")
+
+
+def encode(value: object) -> str:
+    try:
+        return json.dumps(value, allow_nan=False, sort_keys=True)
+    except (TypeError, ValueError) as error:
+        raise InvalidArgumentError(f"an argument cannot be encoded as JSON: {error}") from None
+
+
+def _refusal(status: int, data: bytes) -> ManagementError:
+    with suppress(*_WRONG_SHAPE):
+        body = json.loads(data)
+        if isinstance(error := body["error"], str):
+            return ManagementError(body["reason"], status, error)
+        text = "; ".join(filter(None, (error["message"], error.get("hint"))))
+        return ManagementError(text, status, error["code"])
+    return ManagementError(
+        f"the server answered HTTP {status}; check the URL and any proxy", status
+    )
