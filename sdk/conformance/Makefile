@@ -24,7 +24,7 @@ fix: setup
 	$(VENV)/bin/ruff format --quiet
 
 drivers:
-	cd $(ROOT) && $(CARGO) build --quiet -p tanda-client --example conformance
+	cd $(ROOT) && $(CARGO) build --quiet -p tanda-client --all-features --examples
 	for sdk in $(SDKS); do $(MAKE) -C ../$$sdk driver || exit; done
 
 test: setup

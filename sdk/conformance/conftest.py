@@ -7,7 +7,7 @@ import pytest
 
 from suite.broker import Broker, scenario_flags
 from suite.certificates import Certificates
-from suite.clients import FILA_LISTENERS, FIRE_LISTENERS, Connector, Fila, Fire
+from suite.clients import FILA_LISTENERS, FIRE_LISTENERS, Connector, Fila, Fire, Management
 from suite.cluster import Cluster
 from suite.driver import COMMANDS, WEBSOCKET_ONLY, Driver
 from suite.fila_peer import FilaPeer
@@ -24,8 +24,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    sdks = metafunc.config.getoption("sdk") or COMMANDS
+    if "language" in metafunc.fixturenames:
+        metafunc.parametrize("language", sorted({sdk.split("-")[0] for sdk in sdks}))
+        return
+    exempt = [sdk for mark in metafunc.definition.iter_markers("except_sdk") for sdk in mark.args]
     cases = []
-    for sdk in metafunc.config.getoption("sdk") or COMMANDS:
+    for sdk in (it for it in sdks if it not in exempt):
         costly = [it for it in (*metafunc.fixturenames, sdk) if it in STARTED_ONCE]
         marks = [pytest.mark.xdist_group(costly[0])] if costly else []
         cases += [pytest.param(sdk, it, marks=marks, id=f"{sdk}-{it}") for it in transports(metafunc, sdk)]
@@ -70,6 +75,12 @@ def running(broker: Broker) -> Iterator[Broker]:
 def broker(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates) -> Iterator[Broker]:
     """Scenarios of one process run in turn, so any of them may restart this broker."""
     yield from running(Broker(tmp_path_factory.mktemp("broker"), scenario_flags(certificates)))
+
+
+@pytest.fixture
+def new_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
+    """An empty broker with default settings."""
+    yield from running(Broker(tmp_path_factory.mktemp("new"), []))
 
 
 @pytest.fixture(scope="session")
@@ -138,6 +149,11 @@ def fire(connect: Connector, broker: Broker) -> Fire:
 @pytest.fixture
 def fila(connect: Connector, broker: Broker) -> Fila:
     return connect.fila(broker)
+
+
+@pytest.fixture
+def manage(connect: Connector, broker: Broker) -> Management:
+    return connect.management(broker)
 
 
 @pytest.fixture

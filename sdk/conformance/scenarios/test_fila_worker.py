@@ -1,6 +1,6 @@
 """Fila: the worker helper."""
 
-from suite.checks import has, sleep_until, until
+from suite.checks import has, sleep_until
 from suite.fila_peer import ack_elsewhere
 
 
@@ -51,7 +51,7 @@ def test_lost_lease_cancels_the_handler(connect, fila, broker, name):
     [sent] = fila.fill(name, [b"lost"])
     job = worker.next()
     ack_elsewhere(broker, name, sent)
-    until(lambda: worker.is_cancelled(job), "the handler is cancelled")
+    assert worker.cancel_cause(job) == "lease_lost"
     fila.send(name, b"next").ok()
     has(worker.next()["message"], payload=b"next")
 
@@ -94,7 +94,7 @@ def test_shutdown_deadline_cancels_the_handler(connect, fila, broker, name):
     worker = connect.worker(fila, name, concurrency=1)
     job = worker.next()
     worker.stop(timeout_ms=100).outcome()
-    until(lambda: worker.is_cancelled(job), "the handler is cancelled")
+    assert worker.cancel_cause(job) == "shutdown"
     # The SDK may nack the message, requeue it, or let its lease expire.
     counts = broker.api(f"tanda/queues/{name}")["counts"]
     assert counts["depth"] + counts["in_flight"] == 1

@@ -140,3 +140,8 @@ def test_calls_after_closing_fail(fire, broker, name):
     fire.start_subscribe(name)[1].error("closed")
     fire.close().ok()
     broker.wait_for(name, depth=0, active_consumers=0)
+
+
+def test_connection_name(connect, broker, name):
+    connect.fire(broker, name=name)
+    until(lambda: broker.has_connection(name), "the broker lists the name")

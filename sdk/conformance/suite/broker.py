@@ -42,6 +42,8 @@ class Broker:
     ) -> None:
         self.ports: dict[str, int] = {}
         self._directory = directory
+        has_key = any(API_KEY in flag for flag in flags)
+        self._login = {"Authorization": f"Bearer {API_KEY}"} if has_key else {}
         binary = ROOT / os.environ.get("TANDA", CARGO_TARGET / "debug/tanda")
         assert binary.is_file(), f"{binary} does not exist: build the broker, or set TANDA"
         names = ["fila", "firemq", "http", "amqp"]
@@ -69,6 +71,15 @@ class Broker:
         found = re.findall(r"^(.+) listening on \S+:(\d+)", text, re.MULTILINE)
         self.ports = {name.replace(" ", "-"): int(port) for name, port in found}
 
+    def environment(self) -> dict[str, str]:
+        """The environment in which an example uses this broker."""
+        return os.environ | {
+            "TANDA_ADDR": f"127.0.0.1:{self.ports['fila']}",
+            "TANDA_HTTP_URL": f"http://127.0.0.1:{self.ports['http']}",
+            "TANDA_FIREMQ_URL": f"fire://guest:guest@127.0.0.1:{self.ports['firemq']}/",
+            "TANDA_AMQP_URL": f"amqp://guest:guest@127.0.0.1:{self.ports['amqp']}/%2F",
+        }
+
     def kill(self) -> None:
         self.ports = {}
         self.process.kill()
@@ -87,7 +98,7 @@ class Broker:
     def request(self, method: str, path: str, body: Json | None = None) -> tuple[int, Any]:
         connection = http.client.HTTPConnection("127.0.0.1", self.ports["http"], timeout=TIMEOUT_S)
         try:
-            headers = {"Authorization": f"Bearer {API_KEY}", "Content-Type": "application/json"}
+            headers = {"Content-Type": "application/json", **self._login}
             connection.request(method, f"/api/{path}", None if body is None else json.dumps(body), headers)
             response = connection.getresponse()
             return response.status, json.loads(response.read() or "null")
@@ -104,6 +115,9 @@ class Broker:
         status, answer = self.request("GET", f"{kind}/%2F/{name}")
         assert status in (200, 404), answer
         return status == 200
+
+    def has_connection(self, name: str) -> bool:
+        return any(it.get("user_provided_name") == name for it in self.api("connections"))
 
     def wait_for(self, queue: str, **expected: int) -> None:
         """Waits until the queue's counts, such as `depth` and `in_flight`, have these values."""

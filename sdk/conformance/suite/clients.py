@@ -130,14 +130,12 @@ class Fila(Client):
 
 
 class Worker:
-    def __init__(self, client: Fila, queue: str, concurrency: int) -> None:
+    def __init__(self, client: Fila, queue: str, **options: Any) -> None:
         self._driver = client.driver
         self._name = client.driver.handle("worker")
         self._taken = 0
         self.stopping: Reply | None = None
-        self._driver.call(
-            "worker.start", client=client.name, worker=self._name, queue=queue, concurrency=concurrency
-        ).ok()
+        self._driver.call("worker.start", client=client.name, worker=self._name, queue=queue, **options).ok()
 
     def next(self) -> Json:
         """Waits until the next handler starts."""
@@ -149,11 +147,16 @@ class Worker:
         time.sleep(QUIET_S)
         assert self._jobs()[self._taken :] == [], "another handler started"
 
-    def finish(self, job: Json, error: str | None = None) -> None:
-        self._driver.call("worker.finish", job=job["job"], error=error).ok()
+    def finish(self, job: Json, error: str | None = None, permanent: bool | None = None) -> None:
+        self._driver.call("worker.finish", job=job["job"], error=error, permanent=permanent).ok()
 
     def is_cancelled(self, job: Json) -> bool:
         return bool(self._driver.select("cancelled", job=job["job"]))
+
+    def cancel_cause(self, job: Json) -> object:
+        """Waits until the SDK cancels the handler."""
+        events = until(lambda: self._driver.select("cancelled", job=job["job"]), "the handler is cancelled")
+        return events[0].get("cause")
 
     def stop(self, timeout_ms: int = int(TIMEOUT_S * 1000)) -> Reply:
         self.stopping = self._driver.call("worker.stop", worker=self._name, timeout_ms=timeout_ms)
@@ -161,6 +164,17 @@ class Worker:
 
     def _jobs(self) -> list[Json]:
         return self._driver.select("job", worker=self._name)
+
+
+class Management:
+    def __init__(self, driver: Driver, **options: Any) -> None:
+        self._driver = driver
+        self._name = driver.handle("manager")
+        self.opening = driver.call("manage.open", manager=self._name, **options)
+
+    def __call__(self, op: str, queue: str, **arguments: Any) -> Reply:
+        self.opening.ok()
+        return self._driver.call(f"manage.{op}", manager=self._name, queue=queue, **arguments)
 
 
 C = TypeVar("C", bound=Client)
@@ -207,9 +221,16 @@ class Connector:
         port = server.ports[FILA_LISTENERS[self.transport]] if isinstance(server, Broker) else server
         return f"127.0.0.1:{port}"
 
-    def worker(self, client: Fila, queue: str, concurrency: int) -> Worker:
-        self._workers.append(Worker(client, queue, concurrency))
+    def worker(self, client: Fila, queue: str, concurrency: int, **options: Any) -> Worker:
+        self._workers.append(Worker(client, queue, concurrency=concurrency, **options))
         return self._workers[-1]
+
+    def management(self, server: Broker | str, **options: Any) -> Management:
+        if isinstance(server, Broker):
+            tls = options.setdefault("tls", self._options.get("tls"))
+            scheme, listener = ("https", "http-tls") if tls else ("http", "http")
+            server = f"{scheme}://127.0.0.1:{server.ports[listener]}"
+        return Management(self.driver, url=server, **({"api_key": API_KEY} | options))
 
     def proxy(self, broker: Broker, listeners: dict[str, str]) -> Proxy:
         self._proxies.append(Proxy(lambda: broker.ports[listeners[self.transport]]))

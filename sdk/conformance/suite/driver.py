@@ -26,8 +26,10 @@ COMMANDS = {
     "python": [f"{BUILT}/python/driver", "blocking"],
     "python-asyncio": [f"{BUILT}/python/driver", "asyncio"],
 }
-# The only exemption: a platform's WebSocket offers neither TCP nor TLS options.
+# A platform's WebSocket offers neither TCP nor TLS options.
 WEBSOCKET_ONLY = ("typescript-platform", "typescript-chromium")
+# An argument that is sent as null, whereas None omits it.
+NULL = object()
 
 
 class Reply:
@@ -51,7 +53,7 @@ class Reply:
         assert not reply.get("error"), f"{self.op} failed: {reply['error']}"
         return reply.get("ok") or {}
 
-    def error(self, kind: str | None = None, code: int | None = None, **fields: Any) -> Json:
+    def error(self, kind: str | None = None, code: int | str | None = None, **fields: Any) -> Json:
         return failed(self.outcome(), kind, code, **fields)
 
     def assert_pending(self) -> None:
@@ -59,7 +61,7 @@ class Reply:
         assert not self.future.done(), f"{self.op} should still wait, but gave {self.future.result()!r:.500}"
 
 
-def failed(outcome: Json, kind: str | None = None, code: int | None = None, **fields: Any) -> Json:
+def failed(outcome: Json, kind: str | None = None, code: int | str | None = None, **fields: Any) -> Json:
     """Asserts that a reply or an item of `results` is this error, and returns the error."""
     error: Json = outcome.get("error") or {}
     assert error, f"expected an error, got {outcome!r:.500}"
@@ -97,7 +99,7 @@ class Driver:
         number = next(self._ids)
         reply = self._pending[number] = Reply(op)
         command = {"id": number, "op": op} | {k: v for k, v in arguments.items() if v is not None}
-        line = json.dumps(command, default=lambda data: base64.b64encode(data).decode())
+        line = json.dumps(command, default=lambda it: None if it is NULL else base64.b64encode(it).decode())
         self.process.stdin.write(line.encode() + b"\n")
         self.process.stdin.flush()
         return reply

@@ -1,7 +1,6 @@
 """Runs Makefile targets of SDKs against a broker with default settings."""
 
 import argparse
-import os
 import subprocess
 import sys
 import tempfile
@@ -16,13 +15,8 @@ def run(sdk: str, target: str) -> bool:
         broker = Broker(Path(directory), [])
         try:
             broker.wait_until_listening()
-            addresses = {
-                "TANDA_ADDR": f"127.0.0.1:{broker.ports['fila']}",
-                "TANDA_FIREMQ_URL": f"fire://guest:guest@127.0.0.1:{broker.ports['firemq']}/",
-                "TANDA_AMQP_URL": f"amqp://guest:guest@127.0.0.1:{broker.ports['amqp']}/%2F",
-            }
             command = ["make", "-C", str(ROOT / "sdk" / sdk), target]
-            return subprocess.run(command, env=os.environ | addresses, check=False).returncode == 0
+            return subprocess.run(command, env=broker.environment(), check=False).returncode == 0
         finally:
             broker.remove()
 
