@@ -1,10 +1,12 @@
 """What the conformance suite cannot reach of jobs, tracing and the management client."""
 
+import asyncio
 import json
 import struct
 import subprocess
 import sys
 import threading
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -61,6 +63,41 @@ def test_a_worker_stops_while_a_timed_out_thread_is_stuck() -> None:
         worker.wait()
         released.set()
     assert b"time limit of 0.05 s" in nack_of(seen)
+
+
+def test_the_time_limit_ends_the_lease_of_a_handler_that_ignores_a_shutdown() -> None:
+    async def main(address: str) -> None:
+        called = asyncio.Event()
+
+        async def handle(_: object) -> None:
+            called.set()
+            with suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+            await asyncio.to_thread(until, lambda: Op.NACK in dict(seen))
+            ended.append(True)
+
+        async with fila.AsyncClient(address) as client:
+            worker = await client.consumer.work("jobs", handle, timeout=0.3)
+            await called.wait()
+            for job in worker._jobs.values():  # `stop` would race with the time limit.
+                job.cancel("shutdown")
+
+    seen, ended = [], []
+    with peer(broker(seen)) as address:
+        asyncio.run(main(address))
+    assert ended
+
+
+def test_none_never_selects_all_tenants() -> None:
+    with peer() as address:
+        management = Management(f"http://{address}")
+        for call in (
+            lambda: management.pause("jobs", fairness_key=None),
+            lambda: management.resume("jobs", fairness_key=None),
+            lambda: management.remove("jobs", {"state": "ready", "fairness_key": None}),
+        ):
+            with pytest.raises(tanda.InvalidArgumentError, match="fairness_key is None"):
+                call()
 
 
 def test_a_blocking_send_continues_the_callers_trace() -> None:

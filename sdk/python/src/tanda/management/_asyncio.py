@@ -65,8 +65,8 @@ class AsyncManagement:
         dry_run: bool = False,
     ) -> Removal:
         """See `Management.remove`. The wait occupies no thread."""
-        fields = {"filter": filter, "count": count, "rate": rate, "dry_run": dry_run}
-        job = await asyncio.to_thread(self._inner._start_removal, queue, **fields)
+        fields = {"count": count, "rate": rate, "dry_run": dry_run}
+        job = await asyncio.to_thread(self._inner._start_removal, queue, filter, **fields)
         delays = poll_delays()
         while not (removal := await asyncio.to_thread(self._inner._poll_removal, job)):
             await asyncio.sleep(next(delays))

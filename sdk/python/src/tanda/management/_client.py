@@ -8,7 +8,7 @@ from typing import Literal
 from urllib.parse import urlencode
 from uuid import UUID
 
-from .._errors import ManagementError
+from .._errors import InvalidArgumentError, ManagementError
 from .._options import to_millis
 from ._http import Http, login, segment
 from ._records import Filter, MessageInfo, Removal, decode_message_info, decode_removal
@@ -64,15 +64,17 @@ class Management:
         return False
 
     def pause(
-        self, queue: str, *, fairness_key: str | None = None, duration: float | None = None
+        self, queue: str, *, fairness_key: str | EllipsisType = ..., duration: float | None = None
     ) -> None:
         """Stop the deliveries of a queue or of one key, for `duration` or until `resume`."""
         duration_ms = None if duration is None else to_millis(duration)
-        self._control(queue, "pause", _given(fairness_key=fairness_key, duration_ms=duration_ms))
+        self._control(
+            queue, "pause", _selection(fairness_key=fairness_key) | _given(duration_ms=duration_ms)
+        )
 
-    def resume(self, queue: str, *, fairness_key: str | None = None) -> None:
+    def resume(self, queue: str, *, fairness_key: str | EllipsisType = ...) -> None:
         """End a pause. Resuming a queue leaves its keys paused."""
-        self._control(queue, "resume", _given(fairness_key=fairness_key))
+        self._control(queue, "resume", _selection(fairness_key=fairness_key))
 
     def limit_key(
         self,
@@ -113,15 +115,16 @@ class Management:
 
         Messages in flight stay. If the call is interrupted, the broker continues the removal.
         """
-        job = self._start_removal(queue, filter=filter, count=count, rate=rate, dry_run=dry_run)
+        job = self._start_removal(queue, filter, count=count, rate=rate, dry_run=dry_run)
         delays = poll_delays()
         while not (removal := self._poll_removal(job)):
             time.sleep(next(delays))
         return removal
 
-    def _start_removal(self, queue: str, **fields: object) -> str:
+    def _start_removal(self, queue: str, filter: Filter, **fields: object) -> str:
+        body = _given(filter=_selection(**filter), **fields)
         path = f"{self._path(queue)}/removals"
-        job = self._http.fetch("POST", path, lambda it: segment(it["id"]), _given(**fields))
+        job = self._http.fetch("POST", path, lambda it: segment(it["id"]), body)
         return f"{path}/{job}"
 
     def _poll_removal(self, path: str) -> Removal | None:
@@ -149,6 +152,14 @@ def poll_delays() -> Iterator[float]:
     delay = 0.01
     while True:
         yield (delay := min(2 * delay, 1))
+
+
+def _selection(**fields: object) -> dict[str, object]:
+    # A tenant's name that is None by mistake must not select all tenants.
+    for name, value in fields.items():
+        if value is None:
+            raise InvalidArgumentError(f"{name} is None; give it a value, or omit it to select all")
+    return {name: value for name, value in fields.items() if value is not ...}
 
 
 def _given(**fields: object) -> dict[str, object]:
