@@ -93,7 +93,7 @@ def test_the_dead_letters_of_0_1_1_show_their_cause(open_fixture):
             assert (found, len(headers["x-death"])) == (expected, 1)
 
 
-def test_the_settings_and_bound_keys_of_format_5_open(open_fixture, tmp_path):
+def test_the_settings_controls_and_bound_keys_of_format_5_open(open_fixture, tmp_path):
     # The TTLs last less than a day, so the broker must continue from its stored clock.
     with open_fixture("format-5", "--clock-trust-after-reboot=false") as clients:
         for suffix in SUFFIXES:
@@ -112,7 +112,32 @@ def test_the_settings_and_bound_keys_of_format_5_open(open_fixture, tmp_path):
             assert clients.settings(queue)["max-attempts"] == 1
             assert clients.pop(f"parked-{suffix}")["headers"]["x-dead-letter-source"] == queue
 
+            check_controlled(clients, f"controlled-{suffix}")
+
             address = f"127.0.0.1:{clients.broker.ports['fila']}"
             with fila.Client(address, api_key=(tmp_path / f"{suffix}.key").read_text()) as tenant:
                 assert tenant.admin.list_config() == {"tier": suffix}
         assert clients.fila.admin.list_config() == {}
+
+
+def check_controlled(clients, queue):
+    controls = clients.broker.api("GET", f"queues/{queue}/controls")
+    assert controls["pause"]["ends_at_ms"] is not None
+    limited, paused = controls["fairness_keys"]
+    assert (limited["key"], limited["limit"], limited["weight"]) == ("limited", 3, 2)
+    assert (paused["key"], paused["pause"]["ends_at_ms"]) == ("paused", None)
+    assert clients.amqp.basic_get(queue)[0] is None
+    for target, body in [({}, b"released"), ({"fairness_key": "paused"}, b"held")]:
+        clients.http("PUT", f"queues/%2F/{queue}/resume", target)
+        assert clients.get(queue, auto_ack=True)[2] == body
+        assert clients.amqp.basic_get(queue)[0] is None
+    assert clients.broker.api("GET", f"queues/{queue}/explain")["counts"]["delayed"] == 1
+
+
+def test_the_orphans_of_format_5_open(start_broker, tmp_path):
+    unpack("format-5-orphans", "data", tmp_path)
+    with Clients(start_broker("--shards=2")) as clients:
+        _, properties, body = clients.get("target", auto_ack=True)
+        (death,) = properties.headers["x-death"]
+        assert (body, death["queue"], death["reason"]) == (b"waiting", "waiting", "rejected")
+        clients.expect("target")
