@@ -1,7 +1,6 @@
 """What the conformance suite cannot reach of jobs, tracing and the management client."""
 
 import asyncio
-import json
 import struct
 import subprocess
 import sys
@@ -21,13 +20,14 @@ from tanda.fila._wire import Op
 from tanda.management import Management
 
 
-def test_only_the_payloads_json_error_is_permanent() -> None:
-    assert b"tanda:reject:" not in nack_of(work_async(lambda _: json.loads("")))
+def test_a_json_error_is_permanent_only_on_request() -> None:
+    assert b"tanda:reject:" not in (nack := nack_of(work_async(lambda it: it.json())))
+    assert b"JSONDecodeError" in nack
     seen: Requests = []
     with peer(broker(seen)) as address, fila.Client(address) as client:
         delivery = client.consumer.subscribe("jobs").receive(TIMEOUT)
-        with pytest.raises(json.JSONDecodeError), delivery.process():
-            delivery.json()
+        with pytest.raises(fila.PermanentError), delivery.process():
+            delivery.json(permanent=True)
     assert b"tanda:reject:" in nack_of(seen)
 
 

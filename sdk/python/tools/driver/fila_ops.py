@@ -85,7 +85,10 @@ async def extend(context, delivery, by_ms):
 class _Job(Future):
     def __init__(self, context, worker, delivery, json):
         super().__init__()
-        seen = {"json": delivery.json() if json else None, "span_id": trace_ops.current_span_id()}
+        seen = {
+            "json": delivery.json(permanent=True) if json else None,
+            "span_id": trace_ops.current_span_id(),
+        }
         self.set_running_or_notify_cancel()
         self.names = {"worker": worker, "job": next(context.numbers)}
         context.jobs[self.names["job"]] = self

@@ -25,7 +25,6 @@ CancelCause = Literal["timeout", "lease_lost", "shutdown"]
 _TAIL = struct.Struct(">IIIQQQ")
 _MAX_ERROR_LENGTH = 4096
 _REJECT_PREFIX = "tanda:reject:"
-_NOT_JSON = "the payload is not valid JSON"
 
 
 class PermanentError(Exception):
@@ -83,12 +82,13 @@ class Envelope:
         """Decode the payload as UTF-8."""
         return self.payload.decode()
 
-    def json(self) -> Any:
-        """Decode the payload as JSON. A worker treats the error of this call as permanent."""
+    def json(self, *, permanent: bool = False) -> Any:
+        """Decode the payload as JSON. With `permanent`, a failure raises `PermanentError`."""
         try:
             return json.loads(self.payload)
         except (ValueError, RecursionError) as error:
-            error.add_note(_NOT_JSON)  # Callers can still catch the errors of `json` by type.
+            if permanent:
+                raise PermanentError(f"the payload is not valid JSON: {error}") from error
             raise
 
     def __repr__(self) -> str:
@@ -160,8 +160,6 @@ class AsyncDelivery(Envelope):
     async def _fail(self, error: BaseException) -> None:
         if isinstance(error, PermanentError):
             await self.reject(str(error) or type(error).__name__)
-        elif _NOT_JSON in getattr(error, "__notes__", ()):
-            await self.reject(f"{_NOT_JSON}: {error}")
         else:
             await self.nack(_describe(error))
 
