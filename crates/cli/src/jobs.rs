@@ -49,21 +49,14 @@ impl Jobs {
             .api
             .call_recent(Method::POST, &self.path, Some(&json!(start)))
             .await?;
-        // A job does not examine the messages of other fairness keys, so a removal shows its
-        // result.
-        let is_dry_run = decode::<Job>(&response)?.dry_run;
-        let removed = |it: &Value| it.get("removed")?.as_u64().filter(|_| !is_dry_run);
-        let mut progress = Progress::new(removed(&response).map_or("examined", |_| "removed"));
+        let mut progress = Progress::new("examined");
         let mut interval = POLL_INTERVAL_MIN;
         loop {
             let job: Job = decode(&response)?;
             if job.state != State::Running {
                 return Ok(response);
             }
-            match removed(&response) {
-                Some(count) => progress.at(count, None),
-                None => progress.at(job.examined, Some(job.total)),
-            }
+            progress.at(job.examined, Some(job.total));
             tokio::select! {
                 () = &mut stop => return self.api.delete(&self.path_of(&job)).await,
                 () = sleep(interval) => interval = POLL_INTERVAL_MAX.min(2 * interval),

@@ -20,9 +20,7 @@ use crate::{
 #[derive(Args, Debug)]
 #[command(after_help = "\
 A message must match every filter. Removed messages are not dead-lettered, and messages in flight
-stay. Ctrl-C cancels the removal.
-
-`queue purge` removes all waiting messages, and `queue delete` deletes the queue itself.")]
+stay. Ctrl-C cancels the removal.")]
 pub(crate) struct RemoveArgs {
     /// Queue or dead-letter queue name
     #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -51,9 +49,8 @@ pub(crate) struct RemoveArgs {
 
 pub(super) async fn run(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
     if args.filter == FilterArgs::default() && !args.cancel {
-        let text = "select the messages to remove with --fairness-key, --state, --header, \
-                    --contains or --reason; `tanda queue purge` removes all messages, and `tanda \
-                    queue delete` deletes the queue";
+        let text = "this command removes matching messages, not the queue itself; select them with \
+                    --fairness-key, --state, --header, --contains or --reason";
         return Err(Failure::Usage(text.to_owned()));
     }
     let (mut target, name) = (args.target.or(before), args.name);

@@ -211,7 +211,8 @@ fn wrong_input_is_named_and_changes_nothing() {
         ("DELETE messages/ID?by=id&by=message_id", 400, "several"),
         ("DELETE messages/", 405, "method_not_allowed"),
         ("DELETE messages/UNKNOWN", 404, "message_not_found"),
-        ("GET messages/UNKNOWN", 404, "message_not_found"),
+        ("GET messages/UNKNOWN", 404, "no history of it since"),
+        ("GET messages/m?by=message_id", 404, "ID finds its history"),
         (
             "DELETE messages/k?by=idempotency_key",
             409,
@@ -241,7 +242,7 @@ fn wrong_input_is_named_and_changes_nothing() {
         assert_eq!(call(&broker, "POST removals", &body).status, 400, "{body}");
     }
     for (line, code, text) in [
-        ("queue remove q --yes", 2, "queue delete"),
+        ("queue remove q --yes", 2, "not the queue itself"),
         ("queue remove q --contains x", 2, "--yes"),
         ("queue remove q --cancel", 3, "no running removal"),
         ("message cancel q", 2, "<ID>"),

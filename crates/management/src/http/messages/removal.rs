@@ -54,8 +54,7 @@ async fn start(
     let filter = filter::read(start.filter)?;
     if filter == Filter::default() {
         return Err(bad(
-            "the filter is empty; set state, fairness_key, header, contains or reason, or purge \
-             the queue to remove all messages",
+            "the filter is empty; set state, fairness_key, header, contains or reason",
         ));
     }
     if filter.contains.as_deref() == Some("") {

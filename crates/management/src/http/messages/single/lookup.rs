@@ -20,7 +20,7 @@ use crate::http::{
 pub(super) struct Lookup<'a> {
     state: &'a ApiState,
     /// Becomes the broker's ID once that is known, so that later requests find the same message.
-    pub(super) identifier: Identifier,
+    identifier: Identifier,
     deadline: Instant,
 }
 

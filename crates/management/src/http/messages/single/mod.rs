@@ -17,10 +17,7 @@ use tanda_engine::{
     settings::SETTINGS_VERSION,
 };
 
-use self::{
-    lookup::Lookup,
-    options::{Identifier, Options},
-};
+use self::{lookup::Lookup, options::Options};
 use super::{IdPath, QueuePath, ReadableQueue, peek};
 use crate::http::{
     Api, ApiState, auth::AuthContext, body::Json, connections::Clients, peers::Missing,
@@ -148,12 +145,8 @@ impl<'a> MessageRequest<'a> {
         };
         let details = self.state.client.ask(request).await?;
         let details = details.map_err(|QueueNotFound| self.queue.not_found())?;
-        // A dead-letter queue has no index of idempotency keys.
-        let is_key = matches!(self.lookup.identifier, Identifier::IdempotencyKey(_));
-        if let Some(name) = details
-            .dead_letter_queue
-            .filter(|it| !is_key && self.may_consume(it))
-        {
+
+        if let Some(name) = details.dead_letter_queue.filter(|it| self.may_consume(it)) {
             let queue = ReadableQueue {
                 name,
                 ..self.queue.clone()
@@ -167,12 +160,15 @@ impl<'a> MessageRequest<'a> {
         let is_visible = details.parent.is_none_or(|it| self.may_consume(&it));
         match report {
             Some(it) if is_visible && !it.history.events.is_empty() => self.respond(it).await,
-            report => {
-                let since = report.and_then(|it| it.history.since);
-                let since = since.map(|it| format!(" since {}", tanda_text::utc(it.0)));
+            None => Err(self.not_found("if it has left, only the broker's ID finds its history")),
+            Some(it) => {
+                let since = it
+                    .history
+                    .since
+                    .map(|it| format!(" since {}", tanda_text::utc(it.0)));
                 Err(self.not_found(&format!(
-                    "it may have left already: the broker has no history of it{}, and records \
-                     every message only with the setting history=all",
+                    "it may have left: the broker has no history of it{}, and keeps one for every \
+                     message only with the setting history=all",
                     since.unwrap_or_default()
                 )))
             }
