@@ -198,6 +198,37 @@ fn a_slow_removal_is_no_redrive_and_can_be_cancelled() {
 }
 
 #[test]
+fn a_removal_does_not_cascade_through_an_ordering_group() {
+    let broker = Broker::start();
+    for (queue, flags) in [
+        ("whole", "--ordering queue"),
+        ("keyed", "--ordering-key header:g"),
+    ] {
+        broker.ok(&format!("queue create {queue} {flags}"));
+        broker.ok(&format!("send {queue} --header g=1 x y z"));
+    }
+    // The stored messages stay ordered while this change is pending.
+    broker.ok("queue update keyed --unset ordering-key");
+    for queue in ["whole", "keyed"] {
+        for flags in ["ready -y", "delayed -y", "throttled --dry-run"] {
+            fails(
+                &broker,
+                &format!("queue remove {queue} --state {flags}"),
+                1,
+                "is ordered",
+            );
+        }
+        let job = broker.json(&format!(
+            "queue remove {queue} --state waiting-for-order -y"
+        ));
+        assert_eq!(job["removed"], 2);
+    }
+    broker.ok("queue remove whole.dlq --state ready -y");
+    broker.ok("queue create plain");
+    broker.ok("queue remove plain --state ready -y");
+}
+
+#[test]
 fn wrong_input_is_named_and_changes_nothing() {
     let broker = Broker::start();
     broker.ok("queue create q --dedup-key payload");
@@ -233,7 +264,12 @@ fn wrong_input_is_named_and_changes_nothing() {
     }
     for body in [
         json!({}),
-        json!({"filter": {"fairness_key": null, "header": []}}),
+        json!({"filter": {"header": []}}),
+        json!({"filter": {"contains": "x", "fairness_key": null}}),
+        json!({"filter": {"contains": "x", "state": null}}),
+        json!({"filter": {"contains": "x", "reason": null}}),
+        json!({"filter": {"contains": "x", "header": null}}),
+        json!({"filter": {"state": "ready", "contains": null}}),
         json!({"filter": {"contains": ""}}),
         json!({"filter": {"contains": "x", "key": "a"}}),
         json!({"filter": {"contains": "x"}, "to": "other"}),
@@ -265,11 +301,11 @@ fn messages_need_the_permission_to_consume_and_changes_are_audited() {
     admin("queue create q --max-attempts 1");
     let dead = admin("send q x");
     admin("consume q --count 1 --exec false");
-    let id = admin("send q y --delay 1h");
+    let id = admin("send q y --delay 1h --idempotency-key known");
     let [owner, worker, of_dlq] = [
         "owner --grant admin:*,produce:*",
         "worker --grant consume:q",
-        "dlq --grant consume:q.dlq",
+        "dlq --grant consume:q.dlq,admin:q.dlq",
     ]
     .map(|it| admin(&format!("key create {it}")));
     for (line, entry) in [
@@ -306,6 +342,18 @@ fn messages_need_the_permission_to_consume_and_changes_are_audited() {
     );
     assert_eq!(run(&of_dlq, &format!("message show q.dlq {dead}")).code, 0);
     assert_eq!(run(&of_dlq, &format!("message show q.dlq {id}")).code, 3);
+    let [known, unknown] = ["known", "unknown"].map(|it| {
+        run(
+            &of_dlq,
+            &format!("message show q.dlq --idempotency-key {it}"),
+        )
+        .err
+        .replace(it, "")
+    });
+    assert_eq!(known, unknown);
+    let explain = |id| run(&of_dlq, &format!("queue explain q.dlq {id}")).out;
+    assert!(explain(&dead).contains("[last_failure]"));
+    assert!(explain(&id).contains("or was never in this queue"));
     for (message, text) in [(&dead, "[last_failure]"), (&id, "cancelled")] {
         let sees = |key| {
             run(key, &format!("queue explain q {message}"))

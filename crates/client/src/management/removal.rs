@@ -23,10 +23,14 @@ pub struct Remove {
 
 #[derive(Debug, Clone, Default, Serialize)]
 struct Filter {
+    #[serde(skip_serializing_if = "Option::is_none")]
     state: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     fairness_key: Option<String>,
     header: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     contains: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
 }
 

@@ -57,8 +57,14 @@ pub(super) fn last_failure(facts: &Facts<'_>, id: MessageId) -> Option<Finding> 
 
 /// Empty for a caller who may not consume, because an error can quote the payload.
 fn events<'a>(facts: &Facts<'a>) -> &'a [HistoryEvent] {
+    let (name, visibility) = (&facts.queue.name, facts.visibility);
+    // A dead-letter queue shares its parent's history, also of messages that never reached it.
+    let parent = name
+        .strip_suffix(".dlq")
+        .filter(|_| facts.details().is_dead_letter_queue);
+    let sees_all = parent.is_none_or(|it| visibility.can_read(it));
     let report = facts
         .message
-        .filter(|_| facts.visibility.can_read(&facts.queue.name));
+        .filter(|it| visibility.can_read(name) && (sees_all || it.message.is_some()));
     report.map_or(&[], |it| &it.history.events)
 }

@@ -15,7 +15,8 @@ use axum::{extract::Path, http::StatusCode};
 use serde::Deserialize;
 use tanda_api::message::{Get, Got};
 use tanda_engine::{
-    AdminCall, Permission, PurgeQueueError, VhostId, admin_call, manage::browse::BrowseError,
+    AdminCall, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
+    manage::browse::BrowseError,
 };
 use tokio::sync::Semaphore;
 
@@ -116,6 +117,15 @@ impl ReadableQueue {
             vhost_name,
             name,
         })
+    }
+
+    async fn details(&self, state: &ApiState) -> Result<QueueDetails, Problem> {
+        let request = admin_call::InspectQueue {
+            vhost: self.vhost,
+            name: self.name.clone(),
+        };
+        let details = state.client.ask(request).await?;
+        details.map_err(|QueueNotFound| self.not_found())
     }
 
     fn audit_name(&self) -> String {

@@ -1,16 +1,19 @@
 //! `.../queues/{name}/removals`: jobs that discard the messages that match a filter.
 
 use axum::{body::Bytes, extract::RawQuery};
+use serde_json::Value;
 use tanda_api::{
     redrive::{Job, Skipped},
     removal::{Removal, RemovalList, StartRemoval},
 };
 use tanda_engine::{
+    Ordering, QueueNotFound,
     manage::{
-        browse::{BrowseError, Filter},
+        browse::{BrowseError, Filter, MessageState},
         messages::{RemovalProgress, RemovalStep},
+        settings::ShowSettings,
     },
-    settings::SETTINGS_VERSION,
+    settings::{SETTINGS_VERSION, Setting},
 };
 
 use super::{
@@ -18,9 +21,9 @@ use super::{
     jobs::{self, JobKind, Plan, Started, Steps, Window},
 };
 use crate::http::{
-    Api,
+    Api, ApiState,
     auth::AuthContext,
-    body::{Json, bad, no_query},
+    body::{Json, bad, no_query, object},
     peers::Missing,
     principal::Principal,
     problem::Problem,
@@ -52,16 +55,8 @@ async fn start(
     no_query(query)?;
     let start: StartRemoval = jobs::read(JobKind::Removal, &body)?;
     let filter = filter::read(start.filter)?;
-    if filter == Filter::default() {
-        return Err(bad(
-            "the filter is empty; set state, fairness_key, header, contains or reason",
-        ));
-    }
-    if filter.contains.as_deref() == Some("") {
-        return Err(bad(
-            "contains is empty, so it matches every message; give it a text",
-        ));
-    }
+    check_selective(&body, &filter)?;
+    check_ordering(&state, &queue, &filter).await?;
     let plan = Plan {
         audit_object: audit_object(&queue, start.count, &filter),
         steps: RemovalSteps {
@@ -75,6 +70,66 @@ async fn start(
         dry_run: start.dry_run,
     };
     plan.start(state.0, auth, queue).await
+}
+
+/// A client's unset variable must not widen a removal.
+fn check_selective(body: &Bytes, filter: &Filter) -> Result<(), Problem> {
+    let body: Value = object(body)?;
+    let fields = body.get("filter").and_then(Value::as_object);
+    if let Some((name, _)) = fields.into_iter().flatten().find(|it| it.1.is_null()) {
+        return Err(bad(format!(
+            "the filter's {name} is null; give it a value, or omit it"
+        )));
+    }
+    if *filter == Filter::default() {
+        return Err(bad(
+            "the filter is empty; set state, fairness_key, header, contains or reason",
+        ));
+    }
+    if filter.contains.as_deref() == Some("") {
+        return Err(bad(
+            "contains is empty, so it matches every message; give it a text",
+        ));
+    }
+    Ok(())
+}
+
+/// Refuses the states of the heads of ordering groups. A queue's ordering changes only while the
+/// queue is empty, so one check covers the whole job.
+async fn check_ordering(
+    state: &ApiState,
+    queue: &ReadableQueue,
+    filter: &Filter,
+) -> Result<(), Problem> {
+    let Some(wanted @ (MessageState::Ready | MessageState::Delayed | MessageState::Throttled)) =
+        filter.state
+    else {
+        return Ok(());
+    };
+    let request = ShowSettings {
+        vhost: queue.vhost,
+        name: queue.name.clone(),
+    };
+    let report = state.client.ask(request).await?;
+    let report = report.map_err(|QueueNotFound| queue.not_found())?;
+    let is_pending = report
+        .policy
+        .pending
+        .iter()
+        .any(|it| it == Setting::OrderingKey.name());
+    if report.definition.ordering == Ordering::None && !is_pending {
+        return Ok(());
+    }
+    // A dead-letter queue keeps its parent's ordering keys, but delivers without ordering.
+    if queue.details(state).await?.parent.is_some() {
+        return Ok(());
+    }
+    Err(bad(format!(
+        "the queue {:?} is ordered, so removing a {} message can give the next one that state \
+         too; omit the state, and select by fairness key or header",
+        queue.name,
+        filter::api_state(wanted)
+    )))
 }
 
 /// Omits the values of headers and the payload's text, which may be secrets.

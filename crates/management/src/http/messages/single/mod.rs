@@ -12,7 +12,7 @@ use axum::{
 };
 use tanda_api::message::{MessageDetails, MessageEvent, MessageHistory};
 use tanda_engine::{
-    Permission, QueueNotFound, admin_call,
+    Permission,
     manage::messages::{Action, EventKind, HistoryEvent, MessageReport},
     settings::SETTINGS_VERSION,
 };
@@ -139,13 +139,7 @@ impl<'a> MessageRequest<'a> {
 
     /// Shows a message that is not in the queue: in the dead-letter queue, or by its history.
     async fn show_departed(mut self, report: Option<MessageReport>) -> Details {
-        let request = admin_call::InspectQueue {
-            vhost: self.queue.vhost,
-            name: self.queue.name.clone(),
-        };
-        let details = self.state.client.ask(request).await?;
-        let details = details.map_err(|QueueNotFound| self.queue.not_found())?;
-
+        let details = self.queue.details(self.state).await?;
         if let Some(name) = details.dead_letter_queue.filter(|it| self.may_consume(it)) {
             let queue = ReadableQueue {
                 name,
@@ -157,9 +151,13 @@ impl<'a> MessageRequest<'a> {
             }
         }
         // A dead-letter queue shares its parent's history, also of messages that never reached it.
-        let is_visible = details.parent.is_none_or(|it| self.may_consume(&it));
+        if details.parent.is_some_and(|it| !self.may_consume(&it)) {
+            return Err(
+                self.not_found("only consumers of the parent queue see messages that have left")
+            );
+        }
         match report {
-            Some(it) if is_visible && !it.history.events.is_empty() => self.respond(it).await,
+            Some(it) if !it.history.events.is_empty() => self.respond(it).await,
             None => Err(self.not_found("if it has left, only the broker's ID finds its history")),
             Some(it) => {
                 let since = it
