@@ -250,6 +250,7 @@ fn wrong_input_is_named_and_changes_nothing() {
             "keys_not_indexed",
         ),
         ("POST messages/ID/release", 409, "message_not_delayed"),
+        ("POST redrives?dry_run=true", 400, "no query"),
         ("POST removals?dry_run=true", 400, "no query"),
     ] {
         let response = call(

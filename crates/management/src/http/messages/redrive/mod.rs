@@ -4,7 +4,7 @@ mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::body::Bytes;
+use axum::{body::Bytes, extract::RawQuery};
 use tanda_api::redrive::{self, Job, List, Start};
 use tanda_engine::{
     Permission, Reclassify,
@@ -19,7 +19,7 @@ use super::{
 use crate::http::{
     Api,
     auth::AuthContext,
-    body::{Json, bad},
+    body::{Json, bad, no_query},
     peers::Missing,
     principal::Principal,
     problem::Problem,
@@ -38,8 +38,16 @@ pub(super) fn routes(routes: &mut Routes, queue: &str) {
     routes.delete(&one, "Cancel a redrive", jobs::cancel::<RedriveSteps>);
 }
 
-async fn start(state: Api, auth: AuthContext, path: QueuePath, body: Bytes) -> Started<Job> {
+async fn start(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    query: RawQuery,
+    body: Bytes,
+) -> Started<Job> {
     let queue = ReadableQueue::open(&state, &auth, path, "redrive").await?;
+    // Other parameters have always been ignored, but ignoring this one would move the messages.
+    no_query(RawQuery(query.0.filter(|it| it.contains("dry_run"))))?;
     let start: Start = jobs::read(JobKind::Redrive, &body)?;
     if let Some(to) = &start.to {
         auth.require_on_queue(Permission::Produce, &queue.vhost_name, to, "redrive")?;
