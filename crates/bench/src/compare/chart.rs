@@ -2,6 +2,7 @@
 
 use super::broker::Broker;
 use super::results::{Row, rounded};
+use super::workloads::Quantity;
 
 const COLUMNS: usize = 2;
 const PANEL_WIDTH: usize = 420;
@@ -33,10 +34,10 @@ pub(super) fn draw(rows: &[&Row]) -> String {
 }
 
 fn panel(row: &Row) -> String {
-    let unit = if row.is_rate {
-        "messages per second, more is better"
-    } else {
-        "less is better"
+    let unit = match row.quantity {
+        Quantity::Rate => "messages per second, more is better",
+        Quantity::Cost => "less is better",
+        Quantity::Share => "percent",
     };
     let mut svg = format!(
         "<text x='16' y='26' font-weight='bold'>{}</text>\n\

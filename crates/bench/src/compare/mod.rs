@@ -11,6 +11,7 @@ mod results;
 mod servers;
 mod timer;
 mod trial;
+mod worker_time;
 mod workloads;
 
 use std::collections::BTreeSet;
@@ -31,7 +32,7 @@ pub(crate) struct Options {
     /// Measure only these brokers. Their programs must be on the PATH.
     #[arg(long, value_delimiter = ',')]
     brokers: Vec<Broker>,
-    /// Rewrite the tables and charts of comparison.md in this directory.
+    /// Rewrite the measured tables and charts of comparison.md in this directory.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["brokers", "quick"])]
     docs: Option<PathBuf>,
 }

@@ -33,9 +33,16 @@ const CHARTS: [(&str, &[&str]); 2] = [
     ),
 ];
 
-/// Refuses incomplete results, so that no row or broker disappears from the page.
+/// Leaves the tables without results as they are. Refuses an incomplete table or chart, so that no
+/// row or broker disappears from the page, and no chart contradicts its table.
 pub(super) fn write(results: &Results, docs: &Path) -> Result<(), BenchError> {
-    for (name, workload) in SECTIONS.iter().flat_map(Section::named) {
+    let mut charts = CHARTS.to_vec();
+    charts.retain(|(_, names)| names.iter().any(|it| results.workloads.contains_key(*it)));
+    let is_charted = |name: &str| charts.iter().any(|(_, names)| names.contains(&name));
+    let needed = SECTIONS
+        .iter()
+        .filter(|it| results.covers(it) || it.named().any(|(name, _)| is_charted(&name)));
+    for (name, workload) in needed.flat_map(Section::named) {
         let runs = results.workloads.get(&name);
         if !workload
             .brokers
@@ -52,7 +59,7 @@ pub(super) fn write(results: &Results, docs: &Path) -> Result<(), BenchError> {
     fs::write(path, with_tables(page, results)?)
         .map_err(BenchError::io("writing comparison.md"))?;
     let rows: Vec<_> = SECTIONS.iter().flat_map(|it| results.rows(it)).collect();
-    for (file, names) in CHARTS {
+    for (file, names) in charts {
         let shown = names
             .iter()
             .filter_map(|name| rows.iter().find(|it| it.workload == *name));
@@ -63,12 +70,20 @@ pub(super) fn write(results: &Results, docs: &Path) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// Replaces the text between each table's markers.
+/// Replaces the text between the markers of each table that has results.
 fn with_tables(mut page: String, results: &Results) -> Result<String, BenchError> {
+    // The table of brokers describes a run of all workloads.
+    let is_whole = SECTIONS.iter().all(|it| results.covers(it));
+    let note = if is_whole {
+        String::new()
+    } else {
+        separate_run(results)
+    };
     let tables = SECTIONS
         .iter()
-        .map(|it| (it.name, table(&results.rows(it))));
-    for (name, text) in tables.chain([("brokers", brokers(results))]) {
+        .filter(|it| results.covers(it))
+        .map(|it| (it.name, table(&results.rows(it)) + &note));
+    for (name, text) in tables.chain(is_whole.then(|| ("brokers", brokers(results)))) {
         let (open, close) = (format!("<!-- generated: {name} -->"), "<!-- end -->");
         let parts = page
             .split_once(&open)
@@ -96,6 +111,18 @@ pub(super) fn table(rows: &[Row]) -> String {
         text += &format!("| {} | {} |\n", row.title, cells.join(" | "));
     }
     text
+}
+
+fn separate_run(results: &Results) -> String {
+    let versions = results.versions.iter();
+    let versions: Vec<_> = versions
+        .map(|(broker, version)| format!("{} {version}", broker.title()))
+        .collect();
+    format!(
+        "\nThis table is from a separate run on {}: {}.\n",
+        results.machine,
+        versions.join(", ")
+    )
 }
 
 fn brokers(results: &Results) -> String {
@@ -134,7 +161,8 @@ mod tests {
         let names = ["cluster/stream", "cluster/failover"];
         Results {
             workloads: names.map(|it| (it.to_owned(), runs.clone().into())).into(),
-            ..Results::default()
+            machine: "2 cores".to_owned(),
+            versions: [(Broker::Tanda, "1.2.3".to_owned())].into(),
         }
     }
 
@@ -144,18 +172,36 @@ mod tests {
         assert!(page.contains(
             "<!-- generated: cluster -->\n| workload | Tanda | NATS |\n|---|---:|---:|\n\
              | Publish and consume | 2 | **3** |\n\
-             | Leader's SIGKILL to the next confirm, s | **2** | 3 |\n<!-- end -->\n"
+             | Leader's SIGKILL to the next confirm, s | **2** | 3 |\n\n\
+             This table is from a separate run on 2 cores: Tanda 1.2.3.\n<!-- end -->\n"
         ));
         assert_eq!(with_tables(page.clone(), &results()).unwrap(), page);
     }
 
     #[test]
-    fn incomplete_results_change_no_page() {
-        let error = write(&results(), Path::new("missing")).unwrap_err();
-        assert!(
-            error.to_string().contains("throughput/pipelined"),
-            "{error}"
-        );
+    fn tables_without_results_stay() {
+        let page = with_tables(PAGE.to_owned(), &results()).unwrap();
+        let (before, rest) = PAGE.split_once("<!-- generated: cluster -->").unwrap();
+        let (_, after) = rest.split_once("<!-- end -->").unwrap();
+        assert!(page.starts_with(before) && page.ends_with(after));
+    }
+
+    #[test]
+    fn an_incomplete_table_or_chart_changes_no_page() {
+        let cases = [
+            ("keys/get", "keys/set"),
+            ("backlog/million", "backlog/million"),
+            ("latency/tenants", "throughput/pipelined"),
+        ];
+        for (measured, missing) in cases {
+            let runs = [(Broker::Tanda, vec![vec![1.0]])];
+            let results = Results {
+                workloads: [(measured.to_owned(), runs.into())].into(),
+                ..Results::default()
+            };
+            let error = write(&results, Path::new("missing")).unwrap_err();
+            assert!(error.to_string().contains(missing), "{error}");
+        }
     }
 
     #[test]

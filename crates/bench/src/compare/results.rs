@@ -8,7 +8,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::broker::Broker;
-use super::workloads::Section;
+use super::workloads::{Quantity, Section};
 use crate::error::BenchError;
 use crate::report::median;
 
@@ -27,7 +27,7 @@ pub(super) struct Results {
 pub(super) struct Row {
     pub(super) workload: String,
     pub(super) title: &'static str,
-    pub(super) is_rate: bool,
+    pub(super) quantity: Quantity,
     pub(super) values: BTreeMap<Broker, f64>,
 }
 
@@ -51,6 +51,11 @@ impl Results {
             .map_err(BenchError::io("writing the results"))
     }
 
+    /// Whether any workload of the section has been measured.
+    pub(super) fn covers(&self, section: &Section) -> bool {
+        section.named().any(|it| self.workloads.contains_key(&it.0))
+    }
+
     /// The rows of the workloads that have been measured.
     pub(super) fn rows(&self, section: &Section) -> Vec<Row> {
         let mut rows = Vec::new();
@@ -69,7 +74,7 @@ impl Results {
                 rows.push(Row {
                     workload: name.clone(),
                     title,
-                    is_rate: workload.is_rate(),
+                    quantity: workload.quantity(index),
                     values: values.collect(),
                 });
             }
@@ -80,10 +85,12 @@ impl Results {
 
 impl Row {
     pub(super) fn best(&self) -> Option<f64> {
-        self.values
-            .values()
-            .copied()
-            .reduce(if self.is_rate { f64::max } else { f64::min })
+        let values = self.values.values().copied();
+        match self.quantity {
+            Quantity::Rate => values.reduce(f64::max),
+            Quantity::Cost => values.reduce(f64::min),
+            Quantity::Share => None,
+        }
     }
 }
 

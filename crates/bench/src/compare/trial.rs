@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::client::{Client, Endpoint, Headers, Topology};
 use super::load::{Handler, Load, Progress, Publisher};
 use super::servers::Servers;
+use super::worker_time::WorkerTime;
 use crate::error::BenchError;
 use crate::lab::Scale;
 use crate::meter::{as_f64, mib};
@@ -33,6 +34,7 @@ pub(super) enum Scenario {
     RequestReply,
     Latency,
     Tenants,
+    WorkerTime(WorkerTime),
     Backlog,
     Failover,
 }
@@ -84,6 +86,10 @@ impl<C: Client> Trial<C> {
             Scenario::RequestReply => vec![self.request_reply().await?],
             Scenario::Latency => self.latency().await?,
             Scenario::Tenants => self.tenants().await?,
+            Scenario::WorkerTime(it) => {
+                it.run::<C>(&self.servers, self.topology, self.scale)
+                    .await?
+            }
             Scenario::Backlog => self.backlog().await?,
             Scenario::Failover => vec![self.failover().await?],
         })

@@ -6,6 +6,7 @@ use super::load::Publisher;
 use super::method::Method;
 use super::servers::Deployment;
 use super::trial::Scenario;
+use super::worker_time::WorkerTime;
 use crate::keyed::Op;
 
 /// A table of the page.
@@ -26,6 +27,17 @@ pub(super) struct Workload {
     pub(super) deployment: Deployment,
 }
 
+/// What the values of a row are.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Quantity {
+    /// More is better.
+    Rate,
+    /// A time or a size, where less is better.
+    Cost,
+    /// A percentage, where neither is better.
+    Share,
+}
+
 impl Workload {
     const fn new(name: &'static str, rows: &'static [&'static str], method: Method) -> Self {
         let brokers: &[Broker] = match method {
@@ -33,6 +45,8 @@ impl Workload {
             Method::Queues(_, Scenario::Backlog) => {
                 &[Tanda, RabbitQuorum, RabbitClassic, Nats, Redis]
             }
+            Method::Queues(_, Scenario::WorkerTime(it)) if it.policy.is_some() => &[Tanda],
+            Method::Queues(_, Scenario::WorkerTime(_)) => &[Tanda, RabbitQuorum, Nats, Redis],
             Method::Queues(Topology::Topic(_), _) => {
                 &[Tanda, RabbitQuorum, RabbitClassic, Nats, NatsFsync]
             }
@@ -65,14 +79,18 @@ impl Workload {
         }
     }
 
-    /// Whether its values are rates. The others are times and sizes, where less is better.
-    pub(super) const fn is_rate(&self) -> bool {
+    pub(super) const fn quantity(&self, row: usize) -> Quantity {
         use Scenario::{Backlog, Failover, Latency, Tenants};
-        !matches!(
-            self.method,
-            Method::Queues(_, Latency | Tenants | Backlog | Failover)
-        )
+        match (self.method, row) {
+            (Method::Queues(_, Latency | Tenants | Backlog | Failover), _) => Quantity::Cost,
+            (Method::Queues(_, Scenario::WorkerTime(_)), 0) => Quantity::Share,
+            _ => Quantity::Rate,
+        }
     }
+}
+
+const fn worker_time(topology: Topology, policy: Option<&'static str>) -> Method {
+    Method::Queues(topology, Scenario::WorkerTime(WorkerTime { policy }))
 }
 
 const fn queue(scenario: Scenario) -> Method {
@@ -171,6 +189,43 @@ pub(super) const SECTIONS: &[Section] = &[
                     "Small tenant beside a large one, p99, ms",
                 ],
                 queue(Scenario::Tenants),
+            ),
+        ],
+    },
+    Section {
+        name: "worker-time",
+        workloads: &[
+            Workload::new(
+                "shared",
+                &[
+                    "One queue: slow tenant's share, %",
+                    "One queue: fast jobs/s",
+                ],
+                worker_time(Topology::Queue, None),
+            ),
+            Workload::new(
+                "limit",
+                &[
+                    "One queue, limit of 4 per key: slow tenant's share, %",
+                    "One queue, limit of 4 per key: fast jobs/s",
+                ],
+                worker_time(Topology::Queue, Some(r#"{"max-in-flight-per-key": 4}"#)),
+            ),
+            Workload::new(
+                "time",
+                &[
+                    "One queue, time fairness: slow tenant's share, %",
+                    "One queue, time fairness: fast jobs/s",
+                ],
+                worker_time(Topology::Queue, Some(r#"{"fairness": "time"}"#)),
+            ),
+            Workload::new(
+                "separate",
+                &[
+                    "A queue per tenant: slow tenant's share, %",
+                    "A queue per tenant: fast jobs/s",
+                ],
+                worker_time(Topology::Topic(2), None),
             ),
         ],
     },

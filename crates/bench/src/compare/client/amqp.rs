@@ -215,7 +215,7 @@ impl Client for Amqp {
             let select = confirm::Select { no_wait: true };
             encode::write_method(&mut self.socket.output, CHANNEL, &select);
         }
-        if is_first || matches!(message.headers, Headers::Unique) {
+        if is_first || !matches!(message.headers, Headers::None) {
             self.encode_properties(&message);
         }
         let (exchange, keys) = &self.route;

@@ -30,6 +30,15 @@ impl Topology {
             Self::Topic(count) | Self::Fanout(count) => count,
         }
     }
+
+    /// The NATS or Redis stream that holds a queue's messages.
+    const fn stream_of(self, queue: u64) -> u64 {
+        if matches!(self, Self::Topic(_)) {
+            queue
+        } else {
+            0
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +54,8 @@ pub(super) enum Headers {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Message {
     pub(super) number: u64,
-    /// The scheduled send time in nanoseconds, or 0 if the latency is not measured.
+    /// A number in the body: a job's duration in milliseconds, or the scheduled send time in
+    /// nanoseconds, or 0 if the latency is not measured.
     pub(super) stamp: u64,
     pub(super) headers: Headers,
 }
@@ -95,6 +105,11 @@ pub(super) trait Client: Sized + 'static {
 
     /// Starts consuming, with at most `prefetch` messages unacknowledged.
     async fn consume(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError>;
+
+    /// Starts consuming one message at a time from a queue that has other such consumers.
+    async fn consume_singly(&mut self, queue: u64) -> Result<(), BenchError> {
+        self.consume(queue, 1).await
+    }
 
     /// Starts receiving what [`Self::reply`] sends.
     async fn consume_replies(&mut self) -> Result<(), BenchError>;

@@ -16,6 +16,7 @@ use crate::error::BenchError;
 const CONNECT: &str = r#"CONNECT {"verbose":false,"headers":true,"no_responders":true}"#;
 const NO_RESPONDERS: &[u8] = b"NATS/1.0 503";
 const REPLY_SUBJECT: &str = "replies";
+const UNLIMITED: i32 = -1;
 static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) struct Nats {
@@ -28,7 +29,7 @@ pub(crate) struct Nats {
     headers: Vec<u8>,
 }
 
-/// Keeps two pull requests open, so that the server never waits for the next one.
+/// Repeats the pull request after each batch.
 struct Pull {
     request: String,
     batch: u16,
@@ -48,14 +49,6 @@ enum Operation<'a> {
 }
 
 impl Nats {
-    const fn stream_of(&self, queue: u64) -> u64 {
-        if matches!(self.topology, Topology::Topic(_)) {
-            queue
-        } else {
-            0
-        }
-    }
-
     fn request(&self, path: &str, body: &Value) -> String {
         let body = body.to_string();
         format!(
@@ -84,6 +77,33 @@ impl Nats {
         }
     }
 
+    /// Creates the queue's consumer if it does not exist, and returns the request for a batch.
+    async fn subscribe(
+        &mut self,
+        queue: u64,
+        pending: i32,
+        batch: u16,
+    ) -> Result<String, BenchError> {
+        let (stream, name) = (
+            format!("s{}", self.topology.stream_of(queue)),
+            format!("c{queue}"),
+        );
+        let config = json!({
+            "stream_name": stream,
+            "config": {"durable_name": name, "ack_policy": "explicit", "max_ack_pending": pending},
+        });
+        self.call(&format!("CONSUMER.CREATE.{stream}.{name}"), config)
+            .await?;
+        let path = format!("CONSUMER.MSG.NEXT.{stream}.{name}");
+        let request = self.request(&path, &json!({ "batch": batch }));
+        self.pull = Some(Pull {
+            request: request.clone(),
+            batch,
+            received: 0,
+        });
+        Ok(request)
+    }
+
     fn write_body(&mut self, stamp: u64) {
         self.socket.output.extend_from_slice(&body(stamp));
         self.socket.output.extend_from_slice(b"\r\n");
@@ -110,7 +130,7 @@ impl Client for Nats {
 
     async fn declare(&mut self, replicas: usize) -> Result<usize, BenchError> {
         let is_fanout = matches!(self.topology, Topology::Fanout(_));
-        for stream in 0..=self.stream_of(self.topology.queues() - 1) {
+        for stream in 0..=self.topology.stream_of(self.topology.queues() - 1) {
             let config = json!({
                 "name": format!("s{stream}"),
                 "subjects": [format!("jobs.{stream}.*")],
@@ -131,29 +151,25 @@ impl Client for Nats {
     }
 
     async fn depth(&mut self, queue: u64) -> Result<u64, BenchError> {
-        let path = format!("STREAM.INFO.s{}", self.stream_of(queue));
+        let path = format!("STREAM.INFO.s{}", self.topology.stream_of(queue));
         let info = self.call(&path, json!({})).await?;
         let count = info.pointer("/state/messages").and_then(Value::as_u64);
         count.ok_or_else(|| unexpected(info.to_string().as_bytes()))
     }
 
     async fn consume(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError> {
-        let (stream, name) = (format!("s{}", self.stream_of(queue)), format!("c{queue}"));
-        let config = json!({
-            "stream_name": stream,
-            "config": {"durable_name": name, "ack_policy": "explicit", "max_ack_pending": prefetch},
-        });
-        self.call(&format!("CONSUMER.CREATE.{stream}.{name}"), config)
+        // With two requests open, the server never waits for the next one.
+        let request = self
+            .subscribe(queue, prefetch.into(), prefetch.div_ceil(2))
             .await?;
-        let batch = prefetch.div_ceil(2);
-        let path = format!("CONSUMER.MSG.NEXT.{stream}.{name}");
-        let request = self.request(&path, &json!({ "batch": batch }));
         self.socket.output.extend(request.repeat(2).bytes());
-        self.pull = Some(Pull {
-            request,
-            batch,
-            received: 0,
-        });
+        Ok(())
+    }
+
+    /// `max_ack_pending` would limit all workers together, so one open request limits each.
+    async fn consume_singly(&mut self, queue: u64) -> Result<(), BenchError> {
+        let request = self.subscribe(queue, UNLIMITED, 1).await?;
+        self.socket.output.extend(request.bytes());
         Ok(())
     }
 
@@ -168,7 +184,9 @@ impl Client for Nats {
 
     fn publish(&mut self, message: Message) {
         const VERSION: &str = "NATS/1.0\r\n";
-        let stream = self.stream_of(message.number % self.topology.queues());
+        let stream = self
+            .topology
+            .stream_of(message.number % self.topology.queues());
         let (out, inbox, headers) = (&mut self.socket.output, &self.inbox, &mut self.headers);
         headers.clear();
         message.visit_headers(|name, value| {

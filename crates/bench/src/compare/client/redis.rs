@@ -1,4 +1,5 @@
-//! Redis Streams. A queue is a consumer group of one stream. Redis has no topic routing.
+//! Redis Streams. A queue is a consumer group of a stream. Redis has no topic routing, so the
+//! publisher chooses the stream.
 
 use std::collections::VecDeque;
 
@@ -12,19 +13,20 @@ use super::{
 use crate::error::BenchError;
 use crate::keyed::{Dialect, Op, VALUE_BYTES};
 
-const STREAM: &[u8] = b"jobs";
 const REPLY_CHANNEL: &[u8] = b"replies";
 const BODY_FIELD: &[u8] = b"body";
 
 pub(crate) struct Redis {
     socket: Socket,
-    topology: Topology,
+    /// The stream of each queue.
+    streams: Vec<String>,
     group: Option<Group>,
     /// A reused buffer.
     fields: Vec<u8>,
 }
 
 struct Group {
+    stream: String,
     name: String,
     /// The command that reads the next entries.
     read: String,
@@ -85,19 +87,21 @@ impl Client for Redis {
         let socket = Socket::connect(endpoint).await?;
         Ok(Self {
             socket,
-            topology,
+            streams: (0..topology.queues())
+                .map(|it| format!("s{}", topology.stream_of(it)))
+                .collect(),
             group: None,
             fields: Vec::new(),
         })
     }
 
     async fn declare(&mut self, _replicas: usize) -> Result<usize, BenchError> {
-        for queue in 0..self.topology.queues() {
+        for (queue, stream) in self.streams.clone().iter().enumerate() {
             let group = format!("g{queue}");
             self.call(&[
                 b"XGROUP",
                 b"CREATE",
-                STREAM,
+                stream.as_bytes(),
                 group.as_bytes(),
                 b"0",
                 b"MKSTREAM",
@@ -107,15 +111,17 @@ impl Client for Redis {
         Ok(0)
     }
 
-    async fn depth(&mut self, _queue: u64) -> Result<u64, BenchError> {
-        self.call(&[b"XLEN", STREAM]).await
+    async fn depth(&mut self, queue: u64) -> Result<u64, BenchError> {
+        let stream = stream(&self.streams, queue).to_owned();
+        self.call(&[b"XLEN", stream.as_bytes()]).await
     }
 
     async fn consume(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError> {
-        let (name, stream) = (format!("g{queue}"), STREAM.escape_ascii());
+        let (name, stream) = (format!("g{queue}"), stream(&self.streams, queue));
         let read =
             format!("XREADGROUP GROUP {name} c COUNT {prefetch} BLOCK 0 STREAMS {stream} >\r\n");
         self.group = Some(Group {
+            stream: stream.to_owned(),
             name,
             read,
             is_reading: false,
@@ -131,7 +137,8 @@ impl Client for Redis {
     fn publish(&mut self, message: Message) {
         let (fields, mut count) = (&mut self.fields, 5);
         fields.clear();
-        write_words(fields, &[b"XADD", STREAM, b"*"]);
+        let stream = stream(&self.streams, message.number);
+        write_words(fields, &[b"XADD", stream.as_bytes(), b"*"]);
         message.visit_headers(|name, value| {
             write_words(fields, &[name.as_bytes(), value]);
             count += 2;
@@ -181,7 +188,10 @@ impl Group {
     /// up later commands, so it follows the last acknowledgement.
     fn next_entry(&mut self, out: &mut Vec<u8>) -> Option<Event> {
         if let Some((id, event)) = self.entries.pop_front() {
-            write_command(out, &[b"XACK", STREAM, self.name.as_bytes(), &id]);
+            write_command(
+                out,
+                &[b"XACK", self.stream.as_bytes(), self.name.as_bytes(), &id],
+            );
             return Some(event);
         }
         if !std::mem::replace(&mut self.is_reading, true) {
@@ -204,6 +214,12 @@ impl Group {
         }
         Ok(())
     }
+}
+
+/// The stream of the queue or the message with this number.
+fn stream(streams: &[String], number: u64) -> &str {
+    let index = usize::try_from(number).unwrap_or_default() % streams.len();
+    streams.get(index).map_or("", String::as_str)
 }
 
 fn write_command(out: &mut Vec<u8>, words: &[&[u8]]) {
