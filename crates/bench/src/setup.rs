@@ -4,7 +4,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+use tanda_engine::MessageId;
 use tanda_wire::fila::control::{Handshake, HandshakeOk};
+use tanda_wire::fila::enqueue::EnqueueResult;
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{FRAME_OVERHEAD_BYTES, FrameHeader, MAX_FRAME_DEFAULT, write_body};
 use tanda_wire::fila::property_key::PropertyKey;
@@ -90,6 +92,18 @@ impl SetupConn {
         }
     }
 
+    /// Sends an `Enqueue` frame with one message, and returns the message's ID.
+    pub(crate) fn enqueue(&mut self, frame: &[u8]) -> Result<MessageId, BenchError> {
+        self.send_raw(frame)?;
+        let body = self.response(Opcode::EnqueueResult, "a message")?;
+        match EnqueueResult::decode(&body)?.results.as_slice() {
+            [it] if it.error_code.is_ok() => Ok(MessageId::from_bytes(it.message_id)),
+            results => Err(BenchError::Protocol(format!(
+                "the server answered a message with {results:?}"
+            ))),
+        }
+    }
+
     pub(crate) fn send_raw(&mut self, bytes: &[u8]) -> Result<(), BenchError> {
         self.stream
             .write_all(bytes)
@@ -125,6 +139,10 @@ impl SetupConn {
         let mut frame = Vec::new();
         write_body(&mut frame, request_id, 0, request)?;
         self.send_raw(&frame)?;
+        self.response(answer, what)
+    }
+
+    fn response(&mut self, answer: Opcode, what: &'static str) -> Result<Vec<u8>, BenchError> {
         let (header, body) = self.receive()?;
         if header.opcode == answer {
             return Ok(body);

@@ -17,12 +17,14 @@ mod idle;
 pub(crate) mod isolation;
 mod keys;
 mod latency;
+mod lookup;
 mod memory;
 mod monitoring;
 mod scripts;
 mod single;
 mod steady;
 mod throttles;
+mod time_fairness;
 
 use crate::error::BenchError;
 use crate::lab::Lab;
@@ -47,6 +49,8 @@ pub(crate) const ALL: &[Workload] = &[
     steady::WORKLOAD,
     latency::WORKLOAD,
     keys::WORKLOAD,
+    time_fairness::WORKLOAD,
+    lookup::WORKLOAD,
     memory::WORKLOAD,
     half_frames::WORKLOAD,
     beside::WORKLOAD,
