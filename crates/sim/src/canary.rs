@@ -107,6 +107,18 @@ canaries! {
     ForgottenSettings,
     /// A failed delivery of the settings workload is acknowledged instead.
     DiscardedFailures,
+    /// The limit of a fairness key is one higher than requested.
+    RaisedLimits,
+    /// Pauses are confirmed but dropped.
+    ForgottenPauses,
+    /// A consumer of the settings workload gets two messages instead of unlimited credit.
+    UnusedSlots,
+    /// Cancellations are confirmed but dropped.
+    ForgottenCancellations,
+    /// Releases are confirmed but dropped.
+    ForgottenReleases,
+    /// A removal ignores its filter.
+    UnfilteredRemovals,
 }
 
 impl Canary {
@@ -114,7 +126,15 @@ impl Canary {
     pub(crate) const fn draws_settings(self) -> bool {
         matches!(
             self,
-            Self::None | Self::ForgottenSettings | Self::DiscardedFailures
+            Self::None
+                | Self::ForgottenSettings
+                | Self::DiscardedFailures
+                | Self::RaisedLimits
+                | Self::ForgottenPauses
+                | Self::UnusedSlots
+                | Self::ForgottenCancellations
+                | Self::ForgottenReleases
+                | Self::UnfilteredRemovals
         )
     }
 

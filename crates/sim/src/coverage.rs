@@ -53,6 +53,12 @@ skippable! {
     SETTINGS_ACCEPTED "settings_last: accepted changes" (100, 60) (100, 60);
     SETTINGS_LAST "settings_last" (1000, 60) (1000, 50);
     STATISTICS "statistics" (50, 45) (45, 45);
+    JOBS_CANCELLATIONS "jobs/cancellations" (20000, 90) (20000, 90);
+    JOBS_FREE_SLOTS "jobs/free_slots" (300, 15) (60, 10);
+    JOBS_LIMITS "jobs/limits" (400, 8) (400, 8);
+    JOBS_PAUSES "jobs/pauses" (1500, 60) (1500, 50);
+    JOBS_RELEASES "jobs/releases" (80, 25) (20, 5);
+    JOBS_REMOVALS "jobs/removals" (200, 100) (200, 100);
     AMQP_ALL_OR_NOTHING "amqp/all_or_nothing" (1, 100) (1, 10);
     AMQP_COUNTS "amqp/counts" (9, 15) (4, 4);
     AMQP_COUNTS_AT_ONCE "amqp/counts: without a grace period" (10, 100) (10, 50);

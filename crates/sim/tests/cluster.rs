@@ -6,6 +6,8 @@ use tanda_sim::{Canary, Coverage, Options, Report, run};
 
 /// The number of fixed seeds. `tanda-sim --cluster` runs others.
 const SEEDS: u64 = 16;
+/// Few seeds end with messages that only a pause or a limit holds back.
+const HOLDS_MESSAGES: u64 = 22;
 /// Only runs without data groups have clocks that are wrong by hours.
 const SEEDS_WITHOUT_GROUPS: u64 = 4;
 
@@ -19,7 +21,7 @@ fn passes(seed: u64, shards: Option<u8>) -> Report {
     let options = Options {
         shards,
         // A new queue setting must not change the events of the regression seeds.
-        draws_settings: seed < SEEDS,
+        draws_settings: seed < SEEDS || seed == HOLDS_MESSAGES,
         ..Options::for_cluster()
     };
     run(seed, &options).unwrap_or_else(|failure| panic!("{failure}"))
@@ -28,7 +30,9 @@ fn passes(seed: u64, shards: Option<u8>) -> Report {
 #[test]
 fn the_fixed_seeds_hold_every_invariant() {
     let (mut totals, mut coverage) = (BTreeMap::new(), Coverage::default());
-    let with_groups = (0..SEEDS).chain(FOUND_WITH_GROUPS.iter().copied());
+    let with_groups = (0..SEEDS)
+        .chain([HOLDS_MESSAGES])
+        .chain(FOUND_WITH_GROUPS.iter().copied());
     let without = (0..SEEDS_WITHOUT_GROUPS).chain(FOUND.iter().copied());
     let reports = with_groups.map(|seed| passes(seed, None));
     let reports = reports.inspect(|it| coverage.add(&it.coverage));
@@ -66,21 +70,24 @@ const REPEATED_AMQP: &[&str] = &[
 const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::AbruptDrain, 31, &["a drain fails no request"]),
     (Canary::AlteredRecords, 10, &["replicas are equal at equal index"]),
-    (Canary::BackupGaps, 23, &["a backup is one moment"]),
-    (Canary::DiscardedFailures, 2, &["only a setting discards a message"]),
+    (Canary::BackupGaps, 0, &["a backup is one moment"]),
+    (Canary::DiscardedFailures, 8, &["only a setting discards a message"]),
     (Canary::DoubleItems, 34, &["Amaquet"]),
-    (Canary::DoubleRequeues, 26, &["one AMQP message, one place"]),
-    (Canary::DrainedEarly, 10, &["a slow reader costs bounded memory"]),
+    (Canary::DoubleRequeues, 1, &["one AMQP message, one place"]),
+    (Canary::DrainedEarly, 3, &["a slow reader costs bounded memory"]),
     (Canary::DroppedPart, 19, LOST),
     (Canary::EmptiedDisk, 2, &["no effect precedes its commit"]),
     (Canary::FastClock, 5, &["a lease is never shortened"]),
     (Canary::ForgottenAcks, 10, &["acked stays gone"]),
     (Canary::ForgottenAdditions, 34, &["Amaquet"]),
     (Canary::ForgottenAlternates, 26, &["AMQP"]),
-    (Canary::ForgottenBindings, 26, &["AMQP"]),
-    (Canary::ForgottenDecisions, 10, &["scripts are followed"]),
+    (Canary::ForgottenBindings, 1, &["AMQP"]),
+    (Canary::ForgottenCancellations, 21, &["a cancelled message never returns"]),
+    (Canary::ForgottenDecisions, 0, &["scripts are followed"]),
     (Canary::ForgottenMessages, 10, LOST),
+    (Canary::ForgottenPauses, 2, &["no lease starts during a pause"]),
     (Canary::ForgottenPurges, 3, &["a purge is exact"]),
+    (Canary::ForgottenReleases, 8, &["a confirmed release lasts"]),
     (Canary::ForgottenRevocations, 15, &["keys decide who does what"]),
     (Canary::ForgottenSettings, 2, &["confirmed settings last"]),
     (Canary::ForgottenThrottles, 14, &["throttles hold in every window"]),
@@ -94,7 +101,8 @@ const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::LostDeadLetters, 8, LOST_AMQP),
     (Canary::LostRelay, 8, LOST_AMQP),
     (Canary::LostWrites, 2, &["the broker recovers"]),
-    (Canary::NoTimers, 0, &["a peer that is gone is noticed"]),
+    (Canary::NoTimers, 6, &["a peer that is gone is noticed"]),
+    (Canary::RaisedLimits, 8, &["no lease starts above a limit"]),
     (Canary::RepeatedDelivery, 10, &["attempts are counted and limited"]),
     (Canary::RepeatedRelay, 8, REPEATED_AMQP),
     (Canary::ReusedSlot, 14, &["the broker recovers"]),
@@ -104,8 +112,10 @@ const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::SyncLies, 2, &["the broker recovers"]),
     (Canary::TurnedBits, 10, &["what is delivered was sent"]),
     (Canary::UncommittedConfirms, 10, &["no effect precedes its commit"]),
+    (Canary::UnfilteredRemovals, 9, &["a removal takes only what it selects"]),
     (Canary::UnsyncedPages, 10, &["the broker recovers"]),
     (Canary::UnsyncedSnapshots, 2, &["the broker recovers"]),
+    (Canary::UnusedSlots, 21, &["a free slot is used"]),
 ];
 
 /// A cluster commits transient messages and unconfirmed publishes like all others.

@@ -1,5 +1,7 @@
 //! Runs a fixed set of seeds, and checks determinism and the canaries.
 
+use std::ops::Range;
+
 use tanda_sim::{AmaquetCounts, AmqpCounts, Canary, Counts, Coverage, Options, Report, run};
 
 /// The number of fixed seeds. `tanda-sim` runs others.
@@ -216,58 +218,64 @@ const LOST: &[&str] = &[
 ];
 const AMAQUET: &str = "Amaquet's keys, queues and topics are as answered";
 
-/// Each canary, and the number of seeds within which it must be found.
+/// Each canary, and the seeds within which it must be found. The first of them usually suffices.
 #[rustfmt::skip]
-const CANARIES: &[(Canary, u64, Expected)] = &[
-    (Canary::BackupGaps, 20, Expected::Any("a backup is one moment")),
-    (Canary::DiscardedFailures, 40, Expected::First("only a setting discards a message")),
-    (Canary::DoubleItems, 60, Expected::First(AMAQUET)),
-    (Canary::DoubleRequeues, 40, Expected::FirstAmqp(&["one AMQP message, one place"])),
-    (Canary::DrainedEarly, 20, Expected::Any("a slow reader costs bounded memory")),
-    (Canary::EarlyConfirms, 160, Expected::FirstAmqp(LOST)),
-    (Canary::ForgottenAcks, 20, Expected::Any("acked stays gone")),
-    (Canary::ForgottenAdditions, 60, Expected::First(AMAQUET)),
-    (Canary::ForgottenAlternates, 60, Expected::AnyAmqp),
-    (Canary::ForgottenBindings, 40, Expected::AnyAmqp),
-    (Canary::ForgottenDecisions, 20, Expected::Any("scripts are followed")),
-    (Canary::ForgottenMessages, 20, Expected::AtLeast(1)),
-    (Canary::ForgottenPurges, 20, Expected::Any("a purge is exact")),
-    (Canary::ForgottenRevocations, 20, Expected::Any("keys decide who does what")),
-    (Canary::ForgottenSettings, 40, Expected::Any("confirmed settings last")),
-    (Canary::ForgottenThrottles, 20, Expected::Any("throttles hold in every window")),
-    (Canary::FreedSegment, 20, Expected::Any("the broker recovers")),
-    (Canary::FreshFire, 40, Expected::First("redelivered is never missing")),
-    (Canary::IgnoredAnchor, 20, Expected::AtLeast(1)),
-    (Canary::IgnoredScripts, 20, Expected::Any("scripts are followed")),
-    (Canary::ImmortalQueues, 60, Expected::FirstAmqp(&["AMQP queues live as long as declared"])),
-    (Canary::KeptFiles, 20, Expected::Any("a dead log shrinks")),
-    (Canary::LateSettlements, 200, Expected::First("an ended lease settles no other")),
-    (Canary::LostDeadLetters, 40, Expected::FirstAmqp(LOST)),
-    (Canary::LostWrites, 20, Expected::AtLeast(3)),
-    (Canary::NoTimers, 20, Expected::Any("a peer that is gone is noticed")),
-    (Canary::RepeatedDelivery, 20, Expected::Any("attempts are counted and limited")),
-    (Canary::ReusedSlot, 20, Expected::AtLeast(1)),
-    (Canary::SortedDeliveries, 20, Expected::Any("turns are fair in every window")),
-    (Canary::StaleKeys, 20, Expected::Any("keys decide who does what")),
-    (Canary::SyncLies, 20, Expected::AtLeast(3)),
-    (Canary::TransientFire, 80, Expected::AnyAmqp),
-    (Canary::TurnedBits, 20, Expected::Any("what is delivered was sent")),
-    (Canary::UnsyncedPages, 20, Expected::AtLeast(1)),
-    (Canary::UnsyncedSnapshots, 20, Expected::Any("the broker recovers")),
+const CANARIES: &[(Canary, Range<u64>, Expected)] = &[
+    (Canary::BackupGaps, 9..29, Expected::Any("a backup is one moment")),
+    (Canary::DiscardedFailures, 2..42, Expected::First("only a setting discards a message")),
+    (Canary::DoubleItems, 3..63, Expected::First(AMAQUET)),
+    (Canary::DoubleRequeues, 0..40, Expected::FirstAmqp(&["one AMQP message, one place"])),
+    (Canary::DrainedEarly, 0..20, Expected::Any("a slow reader costs bounded memory")),
+    (Canary::EarlyConfirms, 0..160, Expected::FirstAmqp(LOST)),
+    (Canary::ForgottenAcks, 0..20, Expected::Any("acked stays gone")),
+    (Canary::ForgottenAdditions, 3..63, Expected::First(AMAQUET)),
+    (Canary::ForgottenAlternates, 0..60, Expected::AnyAmqp),
+    (Canary::ForgottenBindings, 0..40, Expected::AnyAmqp),
+    (Canary::ForgottenCancellations, 9..200, Expected::Any("a cancelled message never returns")),
+    (Canary::ForgottenDecisions, 4..24, Expected::Any("scripts are followed")),
+    (Canary::ForgottenMessages, 0..20, Expected::AtLeast(1)),
+    (Canary::ForgottenPauses, 2..200, Expected::Any("no lease starts during a pause")),
+    (Canary::ForgottenPurges, 4..24, Expected::Any("a purge is exact")),
+    (Canary::ForgottenReleases, 2..200, Expected::Any("a confirmed release lasts")),
+    (Canary::ForgottenRevocations, 4..24, Expected::Any("keys decide who does what")),
+    (Canary::ForgottenSettings, 2..42, Expected::Any("confirmed settings last")),
+    (Canary::ForgottenThrottles, 0..20, Expected::Any("throttles hold in every window")),
+    (Canary::FreedSegment, 0..20, Expected::Any("the broker recovers")),
+    (Canary::FreshFire, 28..68, Expected::First("redelivered is never missing")),
+    (Canary::IgnoredAnchor, 0..20, Expected::AtLeast(1)),
+    (Canary::IgnoredScripts, 0..20, Expected::Any("scripts are followed")),
+    (Canary::ImmortalQueues, 0..60, Expected::FirstAmqp(&["AMQP queues live as long as declared"])),
+    (Canary::KeptFiles, 0..20, Expected::Any("a dead log shrinks")),
+    (Canary::LateSettlements, 10..200, Expected::First("an ended lease settles no other")),
+    (Canary::LostDeadLetters, 0..40, Expected::FirstAmqp(LOST)),
+    (Canary::LostWrites, 0..20, Expected::AtLeast(3)),
+    (Canary::NoTimers, 0..20, Expected::Any("a peer that is gone is noticed")),
+    (Canary::RaisedLimits, 8..200, Expected::Any("no lease starts above a limit")),
+    (Canary::RepeatedDelivery, 4..24, Expected::Any("attempts are counted and limited")),
+    (Canary::ReusedSlot, 0..20, Expected::AtLeast(1)),
+    (Canary::SortedDeliveries, 2..22, Expected::Any("turns are fair in every window")),
+    (Canary::StaleKeys, 4..24, Expected::Any("keys decide who does what")),
+    (Canary::SyncLies, 0..20, Expected::AtLeast(3)),
+    (Canary::TransientFire, 0..80, Expected::AnyAmqp),
+    (Canary::TurnedBits, 10..30, Expected::Any("what is delivered was sent")),
+    (Canary::UnfilteredRemovals, 2..200, Expected::Any("a removal takes only what it selects")),
+    (Canary::UnsyncedPages, 0..20, Expected::AtLeast(1)),
+    (Canary::UnsyncedSnapshots, 0..20, Expected::Any("the broker recovers")),
+    (Canary::UnusedSlots, 21..200, Expected::Any("a free slot is used")),
 ];
 
 #[test]
 fn every_canary_is_found() {
-    for &(canary, seeds, expected) in CANARIES {
+    for (canary, seeds, expected) in CANARIES.iter().cloned() {
         let options = Options {
             canary,
             ..Options::default()
         };
         let mut seen = Vec::new();
-        let mut found = (0..seeds).filter_map(|seed| {
+        let mut found = seeds.clone().filter_map(|seed| {
             let failure = run(seed, &options).err()?;
             assert!(failure.to_string().starts_with(&format!("seed {seed}")));
-            seen.push(failure.invariant);
+            seen.push((seed, failure.invariant));
             Some(failure.invariant)
         });
         let is_found = match expected {
@@ -280,6 +288,11 @@ fn every_canary_is_found() {
                 .is_some_and(|it| names.contains(&it)),
         };
         assert!(is_found, "{canary:?}: expected {expected:?} in {seen:?}");
+        if let Some((seed, _)) = seen.last().filter(|it| it.0 != seeds.start)
+            && matches!(expected, Expected::Any(_) | Expected::First(_))
+        {
+            println!("{canary:?} now needs seed {seed}; update CANARIES");
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use tanda_engine::{ConnRequest, Millis, Request};
 use crate::invariants::commit_first::CONN_BITS;
 
 /// How long a leader keeps the messages and queues of a connection that is not attached to it.
-pub(super) const GRACE_MS: u64 = 5_000;
+pub(crate) const GRACE_MS: u64 = 5_000;
 
 #[derive(Default)]
 pub(crate) struct Attachments {

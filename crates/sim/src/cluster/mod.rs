@@ -16,6 +16,7 @@ use crate::invariants::commit_first::Commits;
 use crate::invariants::replicas_equal::Digests;
 
 use attachments::Attachments;
+pub(crate) use attachments::GRACE_MS;
 pub(crate) use faults::{ClusterFault, ClusterPlan};
 use links::Links;
 use moved_consumers::MovedConsumers;

@@ -2,8 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::settings::{QueueType, Setting, SettingValue};
+use tanda_engine::manage::browse::Peeked;
 
+use tanda_engine::settings::{QueueType, Setting, SettingValue};
+use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Millis};
+
+use super::TAG_HEADER;
+use super::jobs::{JobHistory, Lease};
+use crate::cluster::GRACE_MS;
 use crate::settings::{Family, Operation};
 
 /// The history of one family of queues. Times are ticks of the run's logical clock.
@@ -16,6 +22,7 @@ pub(crate) struct FamilyHistory {
     pub(crate) created_at: Option<u64>,
     /// The messages for which no acknowledgement was sent, by tag.
     pub(crate) unsettled: BTreeMap<u64, Unsettled>,
+    pub(crate) jobs: JobHistory,
 }
 
 #[derive(Clone, Debug)]
@@ -47,12 +54,13 @@ pub(crate) enum Layer {
 }
 
 impl FamilyHistory {
-    pub(crate) const fn new(family: Family) -> Self {
+    pub(crate) fn new(family: Family) -> Self {
         Self {
             family,
             writes: Vec::new(),
             created_at: None,
             unsettled: BTreeMap::new(),
+            jobs: JobHistory::default(),
         }
     }
 
@@ -86,15 +94,71 @@ impl FamilyHistory {
         values
     }
 
+    /// The values that the queue or its policy may have had from `since` until now.
+    pub(crate) fn given(&self, queue: &str, setting: Setting, since: u64) -> Vec<&SettingValue> {
+        let own = self.possible(queue, Layer::Queue, setting, since);
+        // A policy reaches its queues some time after its confirm.
+        let of_policy = self.possible(queue, Layer::Policy, setting, 0);
+        own.into_iter().chain(of_policy).flatten().collect()
+    }
+
+    pub(crate) fn lease_of(
+        &self,
+        batch: &DeliveryBatch,
+        item: &DeliveryItem,
+        tag: u64,
+        is_cluster: bool,
+    ) -> Lease {
+        let (start, is_timed) = (batch.leased_at, batch.lease_expires_at != Millis::NEVER);
+        let is_committed =
+            *batch.queue == self.family.source && self.is_committed(self.jobs.tick_before(start));
+        Lease {
+            queue: batch.queue.to_string(),
+            key: batch.fairness_key(item).to_owned(),
+            tag,
+            start,
+            // The client does not notice when its node is cut off from the leader.
+            end: if is_cluster && !is_timed {
+                start.after_ms(GRACE_MS)
+            } else {
+                batch.lease_expires_at
+            },
+            is_timed,
+            is_durable: is_timed && (is_cluster || is_committed),
+        }
+    }
+
+    /// The leases that a queue certainly had at the end of the millisecond `time`.
+    pub(crate) fn leases_at(&self, queue: &str, time: Millis) -> Vec<&Lease> {
+        let may_time_out = |lease: &Lease| {
+            let all = self.given(
+                queue,
+                Setting::ConsumerTimeout,
+                self.jobs.tick_before(lease.start),
+            );
+            let timeout_ms = all.into_iter().filter_map(number).min();
+            !lease.is_timed && timeout_ms.is_some_and(|ms| lease.start.after_ms(ms) <= time)
+        };
+        let all = self.jobs.leases.iter().filter(|it| it.queue == queue);
+        all.filter(|it| (it.start..it.end).contains(&time) && !may_time_out(it))
+            .collect()
+    }
+
+    /// Whether the source queue has certainly been `committed` from `since` until now.
+    fn is_committed(&self, since: u64) -> bool {
+        let (source, setting) = (&self.family.source, Setting::Durability);
+        let may_be_default = self
+            .possible(source, Layer::Queue, setting, since)
+            .contains(&None);
+        (self.family.source_type == QueueType::Fila || !may_be_default)
+            && !self.given(source, setting, since).contains(&&"fast".into())
+    }
+
     /// Whether any settings from `since` until now may have let the broker discard a message.
     pub(crate) fn may_discard(&self, since: u64) -> bool {
         use Setting as S;
         let own = |queue: &str, setting| self.possible(queue, Layer::Queue, setting, since);
-        // A policy reaches its queues some time after its confirm.
-        let given = |queue: &str, setting| {
-            let of_policy = self.possible(queue, Layer::Policy, setting, 0);
-            own(queue, setting).into_iter().chain(of_policy).flatten()
-        };
+        let given = |queue: &str, setting| self.given(queue, setting, since).into_iter();
         let is = |queue: &str, setting, value: SettingValue| {
             given(queue, setting).any(|it| *it == value)
         };
@@ -139,7 +203,18 @@ impl FamilyHistory {
     }
 }
 
-/// The tag of a message, from its payload.
-pub(crate) fn tag_of(payload: &[u8]) -> Option<u64> {
-    str::from_utf8(payload).ok()?.trim_end().parse().ok()
+pub(crate) fn number(value: &SettingValue) -> Option<u64> {
+    value.as_integer()?.try_into().ok()
+}
+
+pub(crate) fn tag_in(content: Content<'_>) -> Option<u64> {
+    str::from_utf8(&content.header(TAG_HEADER.as_bytes())?)
+        .ok()?
+        .parse()
+        .ok()
+}
+
+/// `None` if the message is unreadable.
+pub(crate) fn tag_of(message: &Peeked) -> Option<u64> {
+    tag_in(Content::new(message.form, message.content.as_ref()?))
 }

@@ -1,5 +1,8 @@
 //! Canaries: deliberate bugs between the sessions and the node.
 
+use tanda_engine::manage::browse::Filter;
+use tanda_engine::manage::controls::{self, ControlChange};
+use tanda_engine::manage::messages::{self, Action};
 use tanda_engine::{
     AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, CallProbe, ConnId, DeliveryItem, Event, Form,
     GroupRequest, KvInput, KvOp, KvWrite, MessageId, Millis, PublishResult, QueueEvent,
@@ -243,6 +246,7 @@ pub(super) fn taken_back(canary: Canary, conn: u64, event: &Event) -> Option<Req
 /// Applies the canaries that modify requests.
 pub(super) fn strip(canary: Canary, request: &mut Request) {
     strip_settings(canary, request);
+    strip_job_controls(canary, request);
     if canary == Canary::LostDeadLetters
         && let Request::Queue(_, QueueRequest::Settle(batch)) = request
     {
@@ -318,5 +322,44 @@ fn strip_settings(canary: Canary, request: &mut Request) {
                 item.settlement = Settlement::Ack;
             }
         }
+    }
+}
+
+fn strip_job_controls(canary: Canary, request: &mut Request) {
+    if canary == Canary::UnusedSlots
+        && let Request::Sub(_, SubRequest::Subscribe(spec)) = request
+        && spec.queue.starts_with("family")
+    {
+        spec.credit.get_or_insert(2);
+    }
+    let Request::Admin {
+        request: AdminRequest::Manage(request),
+        ..
+    } = request
+    else {
+        return;
+    };
+    if let manage::Request::Controls(controls::Request::SetControl(it)) = &mut **request {
+        match (canary, it.changes.as_mut_slice()) {
+            (Canary::RaisedLimits, [ControlChange::Limit(Some(limit))]) => *limit += 1,
+            (Canary::ForgottenPauses, [ControlChange::Pause(_)]) => it.changes.clear(),
+            _ => {}
+        }
+    }
+    let manage::Request::Messages(request) = &mut **request else {
+        return;
+    };
+    if let messages::Request::OnMessage(it) = request
+        && let (Canary::ForgottenCancellations, Action::Cancel { .. })
+        | (Canary::ForgottenReleases, Action::Release) = (canary, it.action)
+    {
+        it.action = Action::Show {
+            payload_bytes_max: 0,
+        };
+    }
+    if canary == Canary::UnfilteredRemovals
+        && let messages::Request::RemovalStep(it) = request
+    {
+        it.filter = Filter::default();
     }
 }

@@ -1,10 +1,11 @@
 //! Under any combination of settings, a confirmed message stays in its queue or a dead-letter
-//! target until it is acknowledged, unless a setting discards it.
+//! target until it is acknowledged, cancelled or removed, unless a setting discards it.
 //!
 //! Source: `docs/guarantees.md`.
 
 use std::collections::BTreeSet;
 
+use super::jobs::removals;
 use crate::coverage::{CheckCounter, Skippable};
 use crate::failure::{Check, ensure};
 use crate::history::settings::FamilyHistory;
@@ -18,14 +19,22 @@ pub(crate) fn when_listed(
     since: u64,
     found: &BTreeSet<u64>,
 ) -> Check {
+    let mut missing = Vec::new();
     for (tag, message) in &history.unsettled {
         if message.confirmed_at.is_some_and(|at| at <= since)
+            && !history.jobs.may_have_cancelled(*tag)
             && !checks.skips(Skippable::DISCARDS, history.may_discard(message.sent_at))
+            && !found.contains(tag)
         {
-            ensure(found.contains(tag), NAME, || {
-                format!("message {tag} is in no queue of {:?}", history.family)
-            })?;
+            missing.push(*tag);
         }
     }
-    Ok(())
+    let has_removals = removals::effective(&history.jobs).next().is_some();
+    ensure(missing.is_empty() || has_removals, NAME, || {
+        format!(
+            "the messages {missing:?} are in no queue of {:?}",
+            history.family
+        )
+    })?;
+    removals::when_missing(&history.jobs, checks, &missing)
 }

@@ -19,6 +19,7 @@ pub(crate) mod engine_clock;
 pub(crate) mod fair_in_windows;
 pub(crate) mod gone_peers;
 pub(crate) mod handover;
+pub(crate) mod jobs;
 pub(crate) mod late_settlements;
 pub(crate) mod leases;
 pub(crate) mod linearizable;

@@ -1,16 +1,19 @@
-//! A queue has the settings that were confirmed last, after any crash, change of leader, move or
-//! restore. A refused update changes nothing.
+//! A queue has the settings and job controls that were confirmed last, after any crash, change of
+//! leader, move or restore. A refused update changes nothing.
 //!
 //! Source: `docs/guarantees.md`.
 
+use tanda_engine::manage::controls::ControlChange;
 use tanda_engine::manage::settings::{SettingsReport, ShowSettings};
 use tanda_engine::settings::{DefaultValue, Setting, SettingValue, Source};
-use tanda_engine::{AdminCall, AdminReply};
+use tanda_engine::{AdminCall, AdminReply, Millis};
 use tanda_wire::amqp::Table;
 
 use crate::coverage::{CheckCounter, Skippable};
 use crate::failure::{Check, Violation, ensure};
+use crate::history::jobs::JobHistory;
 use crate::history::settings::{FamilyHistory, Layer};
+use crate::settings::{CONTROLLED, Listing};
 
 pub(crate) const NAME: &str = "confirmed settings last";
 
@@ -101,6 +104,35 @@ pub(crate) fn when_idle(
                 )
             },
         )?;
+    }
+    Ok(())
+}
+
+/// Checks the pauses, limits and weights in a listing that was complete at `now`.
+pub(crate) fn of_controls(jobs: &JobHistory, since: u64, now: Millis, listing: &Listing) -> Check {
+    use ControlChange as C;
+    for key in CONTROLLED {
+        let found = listing.controls_of(key);
+        let explains =
+            |&(sent, change): &(Millis, C)| match (change, found.pause.map(|it| it.remaining_ms)) {
+                (C::Pause(Some(ms)), None) => sent.after_ms(ms) <= now,
+                (C::Pause(Some(ms)), Some(Some(left))) => {
+                    left <= ms && sent.after_ms(ms) <= now.after_ms(left)
+                }
+                (C::Pause(ms), left) => left == Some(ms),
+                (C::Resume, left) => left.is_none(),
+                (C::Limit(it), _) => it == found.limit,
+                (C::Weight(it), _) => it == found.weight,
+            };
+        for reset in [C::Resume, C::Limit(None), C::Weight(None)] {
+            let possible = jobs.possible((&listing.queue, key), reset, since);
+            ensure(possible.iter().any(explains), NAME, || {
+                format!(
+                    "{key:?} of {:?} has {found:?} at {now:?}; possible: {possible:?}",
+                    listing.queue
+                )
+            })?;
+        }
     }
     Ok(())
 }

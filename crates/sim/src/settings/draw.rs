@@ -12,6 +12,9 @@ use crate::random::Random;
 
 pub(crate) const TTL_HEADER: &str = "ttl";
 pub(crate) const PRIORITY_HEADER: &str = "priority";
+/// The fairness keys that get controls; `None` is the whole queue.
+pub(crate) const CONTROLLED: [Option<&str>; 5] =
+    [None, Some(""), Some("0"), Some("1"), Some("script-0")];
 
 /// A source queue with its dead-letter targets.
 #[derive(Clone, Debug)]
@@ -43,6 +46,11 @@ impl Family {
         named.set(Setting::MaxAttempts, Some(SettingValue::Integer(-1)));
         named.set(Setting::DeliveryLimit, Some(SettingValue::Integer(-1)));
         let mut values = family.changes(random, source, 4).values();
+        for limit in [Setting::MaxInFlight, Setting::MaxInFlightPerKey] {
+            if random.one_in(4) {
+                values.set(limit, Some(random.between(1, 4).into()));
+            }
+        }
         values.set(Setting::QueueType, Some(source_type.name().into()));
         let target = match is_paired {
             true => target(

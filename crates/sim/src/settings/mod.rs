@@ -2,8 +2,10 @@
 
 mod creator;
 mod draw;
+mod listing;
 mod provision;
 
 pub(crate) use creator::{Creator, EXCHANGE, Operation};
-pub(crate) use draw::{Family, PRIORITY_HEADER, TTL_HEADER};
+pub(crate) use draw::{CONTROLLED, Family, PRIORITY_HEADER, TTL_HEADER};
+pub(crate) use listing::{Ask, Listing};
 pub(crate) use provision::provision;

@@ -1,10 +1,6 @@
 //! Runs the settings workload, and checks its queues on the broker and on copies of its data.
 
-use std::collections::BTreeSet;
-
-use tanda_engine::manage::browse::{Filter, Peek};
-use tanda_engine::manage::settings::ShowSettings;
-use tanda_engine::{AdminCall, AdminReply, AdminRequest, Content, VhostId};
+use tanda_engine::{AdminReply, AdminRequest, Millis, VhostId};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::World;
@@ -12,17 +8,20 @@ use super::examine::{answers, copy_of};
 use super::topology::ask;
 use crate::Options;
 use crate::clients::{Cx, SettingsClient};
-use crate::coverage::CheckCounter;
 use crate::failure::{Check, Violation, ensure};
+use crate::history::History;
 use crate::history::settings::{FamilyHistory, tag_of};
+use crate::invariants::jobs::{self, free_slots, lookups, removals};
 use crate::invariants::{discards, protocol, recovers, settings_last};
 use crate::random::Random;
-use crate::settings::{Operation, provision};
+use crate::settings::{Ask, Listing, Operation, provision};
 
 /// Simulated time limit for the drain: several times the longest default lease and backoff.
 const DRAIN_MS_MAX: u64 = 300_000;
 /// Limit on a client's requests between two waits.
 const ROUNDS_MAX: usize = 1_000;
+/// The actions of each client on the healed broker, each of which is followed by a check.
+const STEPWISE_ACTIONS: usize = 24;
 
 /// The part of a run that draws queue settings.
 #[derive(Default)]
@@ -140,9 +139,8 @@ impl World {
         let now = node.clock_floor().max(self.now).after_ms(1);
         answers(&mut node, now, 0)?;
         for client in &self.settings.clients {
-            inspect(&client.history, &self.history.checks, since, |it| {
-                ask(&mut node, now, it)
-            })?;
+            let listings = list(&client.history, since, &mut |it| ask(&mut node, now, it))?;
+            check(&self.history, &client.history, since, now, &listings)?;
         }
         node.assert_invariants();
         Ok(())
@@ -150,25 +148,33 @@ impl World {
 
     /// Checks, drains and deletes the queues.
     pub(super) fn drain_settings(&mut self) -> Check {
+        if self.settings.clients.is_empty() {
+            return Ok(());
+        }
         self.inspect_settings()?;
+        self.run_stepwise()?;
         self.settings
             .clients
             .iter_mut()
             .for_each(SettingsClient::begin_drain);
         let began = self.now;
         loop {
+            let mut left = None;
             for _ in 0..ROUNDS_MAX {
-                if !self.step_settings()? {
+                if !self.complete_settings_requests()? {
                     break;
                 }
-                self.run_until_idle()?;
+                let all = self.inspect_settings()?;
+                left = Some(
+                    all.iter()
+                        .flatten()
+                        .map(|it| it.messages.len())
+                        .sum::<usize>(),
+                );
+                if !self.unblock(&all) {
+                    break;
+                }
             }
-            let is_idle = self.settings.clients.iter().all(SettingsClient::is_idle);
-            let left = if is_idle {
-                Some(self.inspect_settings()?)
-            } else {
-                None
-            };
             if left == Some(0) {
                 break;
             }
@@ -204,57 +210,142 @@ impl World {
         Ok(())
     }
 
-    /// Checks the idle broker, and returns the number of messages.
-    fn inspect_settings(&mut self) -> Result<usize, Violation> {
+    /// Checks the source queues after each action, because a later one could hide a missed wakeup.
+    fn run_stepwise(&mut self) -> Check {
+        self.settings
+            .clients
+            .iter_mut()
+            .for_each(SettingsClient::begin_stepwise);
+        for action in 1..=STEPWISE_ACTIONS {
+            if action.is_multiple_of(6) {
+                self.complete_settings_requests()?;
+                self.wait()?;
+            }
+            if !self.complete_settings_requests()? {
+                self.wait()?;
+                continue;
+            }
+            let sources = self
+                .settings
+                .clients
+                .iter()
+                .map(|it| it.history.family.source.clone());
+            let listings = Vec::from_iter(sources)
+                .into_iter()
+                .map(|it| Listing::read(&it, &mut |it| self.slow_admin_request(it)));
+            let listings: Vec<_> = listings.collect::<Result<_, _>>()?;
+            let cx = &mut Cx {
+                now: self.now,
+                history: &mut self.history,
+                trace: &mut self.trace,
+            };
+            for (client, listing) in self.settings.clients.iter_mut().zip(&listings) {
+                check_queue(
+                    cx.history,
+                    &client.history,
+                    cx.history.ticks,
+                    cx.now,
+                    listing,
+                )?;
+                free_slots::when_idle(&cx.history.checks, listing)?;
+                removals::when_idle(&client.history, cx.now, listing)?;
+                client.act_once(cx);
+            }
+        }
+        self.complete_settings_requests().map(drop)
+    }
+
+    /// Does not advance time. Returns whether all requests have replies.
+    fn complete_settings_requests(&mut self) -> Result<bool, Violation> {
+        for _ in 0..ROUNDS_MAX {
+            self.run_until_idle()?;
+            if !self.step_settings()? {
+                break;
+            }
+        }
+        Ok(self.settings.clients.iter().all(SettingsClient::is_idle))
+    }
+
+    /// Returns `true` if a client has a pause or a delay to end.
+    fn unblock(&mut self, all: &[Vec<Listing>]) -> bool {
+        let cx = &mut Cx {
+            now: self.now,
+            history: &mut self.history,
+            trace: &mut self.trace,
+        };
+        let mut is_blocked = false;
+        for (client, listings) in self.settings.clients.iter_mut().zip(all) {
+            for listing in listings {
+                is_blocked |= client.unblock(listing, cx);
+            }
+        }
+        is_blocked
+    }
+
+    /// Checks the idle broker, and returns the queues of each client.
+    fn inspect_settings(&mut self) -> Result<Vec<Vec<Listing>>, Violation> {
         let all: Vec<_> = self
             .settings
             .clients
             .iter()
             .map(|it| it.history.clone())
             .collect();
-        let (checks, since) = (self.history.checks.clone(), self.history.ticks);
-        all.iter()
-            .map(|it| inspect(it, &checks, since, |it| self.slow_admin_request(it)))
-            .sum()
+        let since = self.history.ticks;
+        let inspect = |history| {
+            let listings = list(history, since, &mut |it| self.slow_admin_request(it))?;
+            check(&self.history, history, since, self.now, &listings).map(|()| listings)
+        };
+        all.iter().map(inspect).collect()
     }
 }
 
-/// Checks the settings and messages of a family, and returns the number of messages.
-fn inspect(
+/// Reads the queues of a family, if they were created by `since`.
+fn list(history: &FamilyHistory, since: u64, ask: Ask<'_>) -> Result<Vec<Listing>, Violation> {
+    let is_created = history.created_at.is_some_and(|at| at <= since);
+    let read = |queue: &String| {
+        let listing = Listing::read(queue, ask)?;
+        lookups::when_listed(history, &listing, since, ask).map(|()| listing)
+    };
+    history
+        .family
+        .queues()
+        .filter(|_| is_created)
+        .map(read)
+        .collect()
+}
+
+fn check(
+    run: &History,
     history: &FamilyHistory,
-    checks: &CheckCounter,
     since: u64,
-    mut ask: impl FnMut(AdminRequest) -> Result<AdminReply, Violation>,
-) -> Result<usize, Violation> {
-    if history.created_at.is_none_or(|at| at > since) {
-        return Ok(0);
-    }
-    let (vhost, mut found) = (VhostId::DEFAULT, BTreeSet::new());
-    for queue in history.family.queues() {
-        let name = queue.clone();
-        let report =
-            settings_last::report_in(queue, ask(ShowSettings { vhost, name }.into_request())?)?;
-        settings_last::on_report(history, checks, queue, since, &report)?;
-        settings_last::when_idle(history, queue, since, &report)?;
-        let mut next = Some(0);
-        while let Some(from) = next {
-            let peek = Peek {
-                vhost,
-                name: queue.clone(),
-                from,
-                limit: 1_000,
-                filter: Filter::default(),
-                payload_bytes_max: 8,
-            };
-            let page = Peek::from_reply(ask(peek.into_request())?).and_then(Result::ok);
-            let page = page.ok_or_else(|| recovers::stuck("a queue cannot be read"))?;
-            let tags = page.messages.iter().filter_map(|it| {
-                tag_of(Content::new(it.form, it.content.as_ref()?).payload().ok()?)
-            });
-            found.extend(tags);
-            next = page.next;
-        }
-    }
-    discards::when_listed(history, checks, since, &found)?;
-    Ok(found.len())
+    now: Millis,
+    listings: &[Listing],
+) -> Check {
+    listings
+        .iter()
+        .try_for_each(|it| check_queue(run, history, since, now, it))?;
+    let found = listings
+        .iter()
+        .flat_map(|it| &it.messages)
+        .filter_map(tag_of);
+    discards::when_listed(history, &run.checks, since, &found.collect())
+}
+
+fn check_queue(
+    run: &History,
+    history: &FamilyHistory,
+    since: u64,
+    now: Millis,
+    listing: &Listing,
+) -> Check {
+    settings_last::on_report(
+        history,
+        &run.checks,
+        &listing.queue,
+        since,
+        &listing.settings,
+    )?;
+    settings_last::when_idle(history, &listing.queue, since, &listing.settings)?;
+    settings_last::of_controls(&history.jobs, since, now, listing)?;
+    jobs::when_listed(run, &history.jobs, since, listing)
 }

@@ -1,13 +1,14 @@
-//! A client that creates a family of queues, and changes their settings while it publishes,
-//! consumes and redrives. It sends the engine's requests, because no one protocol has all of them.
+//! A client that creates a family of queues, and changes their settings and job controls while it
+//! publishes, consumes and redrives. It sends the engine's requests, because no one protocol has
+//! all of them.
 
+mod operator;
 mod requests;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use tanda_engine::manage::browse::OpenRedrive;
-
 use tanda_engine::manage::settings::ShowSettings;
 use tanda_engine::settings::{Changes, Setting};
 use tanda_engine::{
@@ -16,14 +17,16 @@ use tanda_engine::{
     SettleQueue, Settlement, SubId, SubRequest, UpdateQueueError, VhostId,
 };
 
+use self::operator::{JobOperator, Step, Target};
 use super::Cx;
 use crate::coverage::Skippable;
 use crate::failure::{Check, Violation, ensure};
-use crate::history::settings::{FamilyHistory, Unsettled, Write, WriteState, tag_of};
+use crate::history::jobs::JobRequest;
+use crate::history::settings::{FamilyHistory, Unsettled, Write, WriteState, tag_in};
 use crate::host::Hosts;
-use crate::invariants::{protocol, settings_last};
+use crate::invariants::{jobs, protocol, settings_last};
 use crate::random::Random;
-use crate::settings::{Family, Operation};
+use crate::settings::{Family, Listing, Operation};
 
 const IN_FLIGHT_MAX: usize = 4;
 const MESSAGES_MAX: u64 = 200;
@@ -33,7 +36,8 @@ pub(crate) struct SettingsClient {
     random: Random,
     /// The client avoids settings that discard messages, so that every loss is a violation.
     is_lossless: bool,
-    is_draining: bool,
+    phase: Phase,
+    operator: JobOperator,
     /// Operations that the client repeats until they are confirmed, before it sends anything else.
     required: VecDeque<(String, Operation)>,
     /// The host of `conn`, while that is open.
@@ -44,8 +48,16 @@ pub(crate) struct SettingsClient {
     pending: BTreeMap<u32, Pending>,
     subscriptions: BTreeMap<String, u32>,
     /// The tags of deliveries, and the settlements that the client will send.
-    held: Vec<(Option<u64>, SettleItem)>,
+    held: Vec<(u64, SettleItem)>,
     next_tag: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Faults,
+    /// The consumers have unlimited credit, and the client acts only when the run tells it to.
+    Stepwise,
+    Drain,
 }
 
 #[derive(PartialEq, Eq)]
@@ -55,6 +67,10 @@ enum Pending {
     Publish(Range<u64>),
     /// With the queue, and the tick of the request.
     Show(String, u64),
+    /// With its key in the history of job controls.
+    Call(u64),
+    /// See [`Step::Prepare`].
+    Prepare(String),
     Other,
 }
 
@@ -62,6 +78,7 @@ impl SettingsClient {
     pub(crate) fn new(seed: u64, source: &str) -> Self {
         let mut random = Random::stream(seed, source);
         let is_lossless = random.percent(70);
+        let operator = JobOperator::new(random.draw());
         let (family, required) = loop {
             let (family, operations) = Family::draw(&mut random, source);
             let (mut trial, state) = (FamilyHistory::new(family), WriteState::Confirmed(0));
@@ -79,7 +96,8 @@ impl SettingsClient {
             history: FamilyHistory::new(family),
             random,
             is_lossless,
-            is_draining: false,
+            phase: Phase::Faults,
+            operator,
             required,
             host: None,
             conn: ConnId(0),
@@ -108,13 +126,15 @@ impl SettingsClient {
         };
         let host = &mut hosts[index];
         let mail = host.local_mail.get_mut(&self.conn.0).map(core::mem::take);
-        let Some(mail) = mail.filter(|_| self.is_draining || !self.random.one_in(2_000)) else {
+        let Some(mail) = mail.filter(|_| self.phase != Phase::Faults || !self.random.one_in(2_000))
+        else {
             self.disconnect(hosts, cx);
             return Ok(true);
         };
         let has_mail = !mail.is_empty();
         for event in mail {
             self.on_event(event, cx)?;
+            self.history.jobs.ticks.insert(cx.now, cx.history.ticks);
         }
         if host.accepts_local_requests() && self.pending.len() < IN_FLIGHT_MAX {
             self.act(cx);
@@ -134,11 +154,24 @@ impl SettingsClient {
         self.pending.clear();
         self.subscriptions.clear();
         self.held.clear();
+        self.history.jobs.leases.retain(|it| it.is_durable);
+    }
+
+    pub(crate) const fn begin_stepwise(&mut self) {
+        self.phase = Phase::Stepwise;
+    }
+
+    /// Returns `true` if a pause or a delay had to be ended.
+    pub(crate) fn unblock(&mut self, listing: &Listing, cx: &mut Cx<'_>) -> bool {
+        let steps = operator::unblock(listing);
+        let is_blocked = !steps.is_empty();
+        steps.into_iter().for_each(|it| self.operate(Some(it), cx));
+        is_blocked
     }
 
     /// Removes the settings that can hold messages back for good, and then acknowledges everything.
     pub(crate) fn begin_drain(&mut self) {
-        self.is_draining = true;
+        self.phase = Phase::Drain;
         let family = &self.history.family;
         for name in family.queues() {
             let settings: &[_] = match *name == family.source {
@@ -164,7 +197,7 @@ impl SettingsClient {
             if !self.is_writing() {
                 self.write(next.clone(), cx);
             }
-        } else if self.is_draining {
+        } else if self.phase != Phase::Faults {
             let missing = self
                 .history
                 .family
@@ -172,14 +205,15 @@ impl SettingsClient {
                 .find(|it| !self.subscriptions.contains_key(*it));
             match missing.cloned() {
                 Some(queue) => self.consume(queue),
-                None => self.settle(cx),
+                None if self.phase == Phase::Drain => self.settle(self.held.len(), cx),
+                None => {}
             }
-        } else if self.random.one_in(20) {
-            self.act_randomly(cx);
+        } else if self.random.one_in(12) {
+            self.act_once(cx);
         }
     }
 
-    fn act_randomly(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn act_once(&mut self, cx: &mut Cx<'_>) {
         let (random, family, vhost) = (&mut self.random, &self.history.family, VhostId::DEFAULT);
         let target = family.pick_target(random).clone();
         let name = if random.one_in(4) {
@@ -187,8 +221,9 @@ impl SettingsClient {
         } else {
             family.source.clone()
         };
-        match random.below(14) {
+        match random.below(24) {
             0..=2 if self.next_tag < MESSAGES_MAX => self.publish(cx),
+            0..=5 if self.phase == Phase::Stepwise => self.publish(cx),
             3..=5 => self.consume(name),
             6 | 7 if !self.is_writing() => {
                 let operation = self.history.family.draw_change(&mut self.random, &name);
@@ -203,10 +238,27 @@ impl SettingsClient {
                 self.administer(Pending::Other, request);
             }
             10 => {
-                let request = requests::control(&mut self.random, name);
-                self.administer(Pending::Other, request);
+                let (get, reply) = (
+                    requests::get(&mut self.random, name),
+                    self.expect(Pending::Other),
+                );
+                self.outgoing
+                    .push(Request::Queue(reply, QueueRequest::Get(get)));
             }
-            _ => self.settle(cx),
+            11..=18 => {
+                let step = self.operator.draw(name);
+                self.operate(step, cx);
+            }
+            _ => {
+                let count = self.random.length(32).min(self.held.len());
+                self.settle(count, cx);
+            }
+        }
+    }
+
+    fn operate(&mut self, step: Option<Step>, cx: &mut Cx<'_>) {
+        if let Some((pending, request)) = step.map(|it| it.record(&mut self.history.jobs, cx)) {
+            self.administer(pending, request);
         }
     }
 
@@ -241,7 +293,7 @@ impl SettingsClient {
         self.history
             .unsettled
             .extend(tags.clone().map(|it| (it, message)));
-        let batch = requests::publish(&mut self.random, &self.history.family, tags.clone());
+        let batch = requests::publish(&mut self.random, &mut self.history, tags.clone());
         let reply = self.expect(Pending::Publish(tags));
         self.outgoing
             .push(Request::Queue(reply, QueueRequest::Publish(batch)));
@@ -255,7 +307,7 @@ impl SettingsClient {
         } else {
             self.token += 1;
             self.subscriptions.insert(queue.clone(), self.token);
-            let credit = Some(credit).filter(|_| !self.is_draining);
+            let credit = Some(credit).filter(|_| self.phase == Phase::Faults);
             (
                 self.token,
                 SubRequest::Subscribe(requests::subscription(&mut self.random, queue, credit)),
@@ -266,21 +318,26 @@ impl SettingsClient {
             .push(Request::Sub(SubId { conn, token }, request));
     }
 
-    fn settle(&mut self, cx: &mut Cx<'_>) {
-        if self.held.is_empty() {
+    fn settle(&mut self, count: usize, cx: &mut Cx<'_>) {
+        if count == 0 {
             return;
         }
-        let mut batch = SettleBatch::default();
-        for (tag, item) in self.held.drain(..) {
+        let (mut batch, mut tags) = (SettleBatch::default(), Vec::new());
+        for (tag, item) in self.held.drain(..count) {
             cx.trace.note(cx.now, || {
                 format!("  {}: {tag:?} {item:?}", self.history.family.source)
             });
-            if let (Some(tag), Settlement::Ack) = (tag, item.settlement) {
+            if item.settlement == Settlement::Ack {
                 self.history.unsettled.remove(&tag);
             }
             batch.items.push(item);
+            tags.push(tag);
         }
-        let reply = self.expect(Pending::Other);
+        let tick = cx.history.tick();
+        self.history
+            .jobs
+            .on_sent(tick, cx.now, JobRequest::Settle { tags });
+        let reply = self.expect(Pending::Call(tick));
         self.outgoing
             .push(Request::Queue(reply, QueueRequest::Settle(batch)));
     }
@@ -300,28 +357,43 @@ impl SettingsClient {
     fn on_event(&mut self, event: Event, cx: &mut Cx<'_>) -> Check {
         match event {
             Event::Admin { token, reply } => return self.on_reply(token, *reply, cx),
-            Event::Queue(_, QueueEvent::Delivery(batch)) => self.on_delivery(&batch),
+            Event::Queue(_, QueueEvent::Delivery(batch)) => return self.on_delivery(&batch, cx),
+            Event::Queue(token, QueueEvent::Got(got)) => {
+                self.pending.remove(&token);
+                if let Some(batch) = got.ok().and_then(|it| it.batch) {
+                    return self.on_delivery(&batch, cx);
+                }
+            }
+            Event::Queue(token, QueueEvent::Settled(_)) => {
+                if let Some(Pending::Call(tick)) = self.pending.remove(&token)
+                    && let Some(call) = self.history.jobs.calls.get_mut(&tick)
+                {
+                    call.confirmed_at = Some(cx.history.tick());
+                }
+            }
             Event::Queue(token, QueueEvent::Published(results)) => {
                 self.on_published(token, &results, cx)
             }
             Event::Queue(
                 token,
-                QueueEvent::Settled(_)
-                | QueueEvent::SubscribeFailed(_)
-                | QueueEvent::SubscriptionEnded(_),
+                QueueEvent::SubscribeFailed(_) | QueueEvent::SubscriptionEnded(_),
             )
             | Event::StorageFailed { token }
             | Event::Unavailable { token, .. } => {
                 self.subscriptions.retain(|_, it| *it != token);
-                match (self.pending.remove(&token), event) {
-                    (
-                        Some(Pending::Write),
-                        Event::Unavailable {
-                            outcome: Outcome::NotExecuted,
-                            ..
-                        },
-                    ) => _ = self.history.writes.pop(),
-                    (Some(Pending::Write), _) => self.on_write_lost(cx),
+                let is_refused = matches!(
+                    event,
+                    Event::Unavailable {
+                        outcome: Outcome::NotExecuted,
+                        ..
+                    }
+                );
+                match self.pending.remove(&token) {
+                    Some(Pending::Write) if is_refused => _ = self.history.writes.pop(),
+                    Some(Pending::Write) => self.on_write_lost(cx),
+                    Some(Pending::Call(tick)) if is_refused => {
+                        _ = self.history.jobs.calls.remove(&tick)
+                    }
                     _ => {}
                 }
             }
@@ -338,15 +410,22 @@ impl SettingsClient {
             cx.trace.note(cx.now, || {
                 format!("  {}: {tag} {result:?}", self.history.family.source)
             });
-            if let (Some(message), PublishResult::Stored(_)) =
+            if let (Some(message), &PublishResult::Stored(id)) =
                 (self.history.unsettled.get_mut(&tag), result)
             {
                 message.confirmed_at = Some(cx.history.tick());
+                self.history
+                    .jobs
+                    .published
+                    .entry(tag)
+                    .and_modify(|it| it.id = Some(id));
+                let queue = self.history.family.source.clone();
+                self.operator.known.push(Target { queue, id, tag });
             }
         }
     }
 
-    fn on_delivery(&mut self, batch: &DeliveryBatch) {
+    fn on_delivery(&mut self, batch: &DeliveryBatch, cx: &Cx<'_>) -> Check {
         self.outgoing.push(Request::Conn(
             self.conn,
             ConnRequest::Drained(batch.budget_bytes()),
@@ -356,28 +435,51 @@ impl SettingsClient {
             holder: batch.holder(),
         };
         for item in &batch.items {
-            let settlement = match self.is_draining {
+            let settlement = match self.phase == Phase::Drain {
                 true => Settlement::Ack,
                 false => requests::settlement(
                     &mut self.random,
                     *batch.queue == self.history.family.source,
                 ),
             };
-            let payload = Content::new(item.form, batch.content(item)).payload();
+            let (id, tag) = (
+                item.id,
+                tag_in(Content::new(item.form, batch.content(item))),
+            );
+            let tag = tag.ok_or_else(|| Violation {
+                invariant: protocol::NAME,
+                detail: format!("{item:?} has no tag"),
+            })?;
+            let lease = self
+                .history
+                .lease_of(batch, item, tag, cx.history.leaders.exist);
+            jobs::on_lease(cx.history, &self.history, id, &lease)?;
+            self.history.jobs.on_lease(lease);
             self.held.push((
-                payload.ok().and_then(tag_of),
+                tag,
                 SettleItem {
                     queue,
-                    id: item.id,
+                    id,
                     settlement,
                 },
             ));
+            let queue = batch.queue.to_string();
+            self.operator.known.push(Target { queue, id, tag });
         }
+        Ok(())
     }
 
     fn on_reply(&mut self, token: u32, reply: AdminReply, cx: &mut Cx<'_>) -> Check {
         match self.pending.remove(&token) {
             Some(Pending::Write) => self.on_written(&reply, cx),
+            Some(Pending::Call(tick)) => {
+                operator::on_reply(&mut self.history.jobs, tick, reply, cx)
+            }
+            Some(Pending::Prepare(queue)) => {
+                let step = self.operator.on_prepared(queue, reply);
+                self.operate(step, cx);
+                Ok(())
+            }
             Some(Pending::Show(queue, since)) => {
                 let report = settings_last::report_in(&queue, reply)?;
                 settings_last::on_report(&self.history, &cx.history.checks, &queue, since, &report)

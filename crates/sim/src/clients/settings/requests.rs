@@ -3,22 +3,31 @@
 use core::ops::Range;
 
 use tanda_engine::manage::browse::{Filter, OpenRedrive, RedriveSource, RedriveStep};
-use tanda_engine::manage::controls::{ControlChange, SetControl};
 use tanda_engine::manage::policy::SetPolicy;
 use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, CreateQueueError, Form, LeaseMode, PublishBatch,
-    PublishItem, PublishTarget, Reclassify, Settlement, Span, SubscribeSpec, TopologyCode,
+    AdminCall, AdminReply, AdminRequest, CreateQueueError, Form, GetSpec, LeaseMode, PublishBatch,
+    PublishItem, PublishTarget, Reclassify, Settlement, Span, SubscribeSpec, Take, TopologyCode,
     UpdateQueueError, VhostId,
 };
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 use tanda_wire::fila::enqueue::encode_content;
 
+use crate::history::jobs::{Published, idempotency_key};
+use crate::history::settings::FamilyHistory;
 use crate::history::{GROUP_HEADER, TAG_HEADER};
 use crate::random::Random;
 use crate::settings::{EXCHANGE, Family, PRIORITY_HEADER, TTL_HEADER};
 
+/// Longer than any run, so that only a release ends it.
+pub(super) const LONG_DELAY_MS: u64 = 30 * 86_400_000;
+
 /// Publishes as Fila or AMQP would, and sometimes through the binding of a dead-letter target.
-pub(super) fn publish(random: &mut Random, family: &Family, tags: Range<u64>) -> PublishBatch {
+pub(super) fn publish(
+    random: &mut Random,
+    history: &mut FamilyHistory,
+    tags: Range<u64>,
+) -> PublishBatch {
+    let family = &history.family;
     let mut data = family.source.clone().into_bytes();
     let by_name = PublishTarget::Name(span(0..data.len()));
     let (form, target, address) = match random.below(10) {
@@ -45,20 +54,33 @@ pub(super) fn publish(random: &mut Random, family: &Family, tags: Range<u64>) ->
         }
         let (payload, start) = (format!("{tag:<0$}", random.length(150)), data.len());
         if form == Form::Fila {
-            let encoded = encode_content(
-                &mut data,
-                headers.iter().map(|it| (it.0, &it.1)),
-                payload.as_bytes(),
-            );
-            debug_assert!(encoded.is_ok(), "the simulator's messages are small");
+            encode_fila(&mut data, &headers, payload.as_bytes());
         } else {
             encode_amqp(&mut data, address, &headers, payload.as_bytes());
         }
+        let key = random
+            .pick(&["", "", "0", "1"])
+            .copied()
+            .unwrap_or_default();
+        let group = headers
+            .into_iter()
+            .find(|it| it.0 == GROUP_HEADER)
+            .map(|it| it.1);
+        history.jobs.published.insert(
+            tag,
+            Published {
+                id: None,
+                group,
+                fairness_key: key.to_owned(),
+            },
+        );
         PublishItem {
             target,
             form,
             content: span(start..data.len()),
-            delay_ms: u64::from(random.one_in(8)) * random.below(2_000),
+            fairness_key: append(&mut data, key),
+            idempotency_key: idempotency_key(tag).map(|it| append(&mut data, &it)),
+            delay_ms: delay_ms(random),
             ..PublishItem::default()
         }
     });
@@ -67,6 +89,24 @@ pub(super) fn publish(random: &mut Random, family: &Family, tags: Range<u64>) ->
         data: data.into(),
         ..PublishBatch::default()
     }
+}
+
+fn delay_ms(random: &mut Random) -> u64 {
+    match random.below(16) {
+        0 => LONG_DELAY_MS,
+        1 | 2 => random.below(2_000),
+        _ => 0,
+    }
+}
+
+fn append(out: &mut Vec<u8>, text: &str) -> Span {
+    out.extend(text.bytes());
+    span(out.len() - text.len()..out.len())
+}
+
+fn encode_fila(out: &mut Vec<u8>, headers: &[(&str, String)], payload: &[u8]) {
+    let encoded = encode_content(out, headers.iter().map(|it| (it.0, &it.1)), payload);
+    debug_assert!(encoded.is_ok(), "the simulator's messages are small");
 }
 
 fn encode_amqp(out: &mut Vec<u8>, address: [&str; 2], headers: &[(&str, String)], payload: &[u8]) {
@@ -113,12 +153,31 @@ pub(super) fn subscription(
     }
 }
 
+pub(super) fn get(random: &mut Random, queue: String) -> GetSpec {
+    let take = match random.one_in(2) {
+        true => Take::default(),
+        false => Take::Leased {
+            max: 3,
+            lease_ms: None,
+            wait_ms: 0,
+        },
+    };
+    GetSpec {
+        queue,
+        take,
+        ..GetSpec::default()
+    }
+}
+
 /// Few messages are acknowledged, because only the others can reveal a loss. A rejection in a
 /// dead-letter target would discard the message.
 pub(super) fn settlement(random: &mut Random, is_source: bool) -> Settlement {
     match random.below(10) {
         0 => Settlement::Ack,
-        1 | 2 if is_source => Settlement::Reject,
+        1 if is_source => Settlement::Reject,
+        2 if is_source => Settlement::Abandon {
+            error: Span::default(),
+        },
         3 | 4 => Settlement::Nack {
             requeue: !is_source || random.percent(70),
         },
@@ -147,29 +206,6 @@ pub(super) fn redrive_step(
         dry_run: None,
     };
     step.into_request()
-}
-
-/// Pauses a queue or a key for a time, or overrides a key's limit or weight.
-pub(super) fn control(random: &mut Random, name: String) -> AdminRequest {
-    let number = u32::try_from(random.below(4)).ok().filter(|it| *it > 0);
-    let change = match random.below(4) {
-        0 => ControlChange::Pause(Some(random.between(1, 2_000))),
-        1 => ControlChange::Resume,
-        2 => ControlChange::Limit(number),
-        _ => ControlChange::Weight(number),
-    };
-    let key = random
-        .pick(&[None, Some(""), Some("0"), Some("1")])
-        .copied()
-        .flatten()
-        .map(str::to_owned);
-    SetControl {
-        vhost: VhostId::DEFAULT,
-        name,
-        key,
-        changes: vec![change],
-    }
-    .into_request()
 }
 
 /// Starts either kind of redrive.

@@ -1,0 +1,41 @@
+//! After a confirmed release, the delay that it ended never returns.
+
+use tanda_engine::manage::browse::MessageState;
+use tanda_engine::manage::messages::Action;
+
+use crate::coverage::{CheckCounter, Skippable};
+use crate::failure::{Check, ensure};
+use crate::history::jobs::{JobHistory, JobRequest};
+use crate::settings::Listing;
+
+pub(crate) const NAME: &str = "a confirmed release lasts";
+
+pub(crate) fn when_listed(
+    jobs: &JobHistory,
+    checks: &CheckCounter,
+    since: u64,
+    listing: &Listing,
+) -> Check {
+    for call in jobs.calls.values().filter(|it| it.is_confirmed_by(since)) {
+        if let JobRequest::OnMessage {
+            queue,
+            action: Action::Release,
+            found: Some(old),
+            ..
+        } = &call.request
+            && *queue == listing.queue
+            && let Some(new) = listing.messages.iter().find(|it| it.id == old.id)
+        {
+            let may_have_new_delay =
+                new.deliveries > old.deliveries || new.position != old.position;
+            if !checks.skips(Skippable::JOBS_RELEASES, may_have_new_delay) {
+                ensure(
+                    new.state != MessageState::Delayed || new.due_at < old.due_at,
+                    NAME,
+                    || format!("{new:?} follows {call:?}"),
+                )?;
+            }
+        }
+    }
+    Ok(())
+}
