@@ -194,6 +194,10 @@ impl World {
     /// Crashes the host that has just received a packet of a snapshot, now or in its next disk
     /// operations.
     pub(super) fn interrupt_transfer(&mut self, index: usize) -> Check {
+        // The requests that create the queues before the faults expect a reply.
+        if self.is_healed {
+            return Ok(());
+        }
         self.cluster.counts.interrupted_transfers += 1;
         if self.plan.has_disk_faults() && self.process.one_in(2) {
             self.hosts[index].disk.crash_after(self.process.below(40));
