@@ -64,6 +64,26 @@ impl FamilyHistory {
         }
     }
 
+    pub(crate) fn on_write_lost(&mut self, is_cluster: bool) {
+        // A late creation finds the queue, and changes nothing.
+        if let Some(write) = self.writes.last_mut()
+            && is_cluster
+            && matches!(
+                write.operation,
+                Operation::Update(_) | Operation::Policy(..)
+            )
+        {
+            write.state = WriteState::Delayed;
+        }
+    }
+
+    /// These can never be checked again, and would count as skipped in every round of a drain.
+    pub(crate) fn forget_discardable(&mut self) {
+        let mut all = core::mem::take(&mut self.unsettled);
+        all.retain(|_, it| !self.may_discard(it.sent_at));
+        self.unsettled = all;
+    }
+
     /// The values that a layer may have had from `since` until now.
     pub(crate) fn possible(
         &self,

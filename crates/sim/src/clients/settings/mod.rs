@@ -2,29 +2,30 @@
 //! publishes, consumes and redrives. It sends the engine's requests, because no one protocol has
 //! all of them.
 
+mod connection;
 mod operator;
 mod requests;
+mod worker;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
+use std::collections::VecDeque;
 
 use tanda_engine::manage::browse::OpenRedrive;
 use tanda_engine::manage::settings::ShowSettings;
 use tanda_engine::settings::{Changes, Setting};
 use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, ConnId, ConnRequest, Content, DeliveryBatch, Event,
-    Outcome, PublishResult, QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch, SettleItem,
-    SettleQueue, Settlement, SubId, SubRequest, UpdateQueueError, VhostId,
+    AdminCall, AdminReply, ConnRequest, DeliveryBatch, Event, Outcome, PublishResult, QueueEvent,
+    QueueRequest, Request, Settlement, UpdateQueueError, VhostId,
 };
 
+use self::connection::{Connection, Pending};
 use self::operator::{JobOperator, Step, Target};
+use self::worker::Worker;
 use super::Cx;
 use crate::coverage::Skippable;
 use crate::failure::{Check, Violation, ensure};
-use crate::history::jobs::JobRequest;
-use crate::history::settings::{FamilyHistory, Unsettled, Write, WriteState, tag_in};
+use crate::history::settings::{FamilyHistory, Unsettled, Write, WriteState};
 use crate::host::Hosts;
-use crate::invariants::{jobs, protocol, settings_last};
+use crate::invariants::{protocol, settings_last};
 use crate::random::Random;
 use crate::settings::{Family, Listing, Operation};
 
@@ -42,13 +43,8 @@ pub(crate) struct SettingsClient {
     required: VecDeque<(String, Operation)>,
     /// The host of `conn`, while that is open.
     host: Option<usize>,
-    conn: ConnId,
-    token: u32,
-    outgoing: Vec<Request>,
-    pending: BTreeMap<u32, Pending>,
-    subscriptions: BTreeMap<String, u32>,
-    /// The tags of deliveries, and the settlements that the client will send.
-    held: Vec<(u64, SettleItem)>,
+    conn: Connection,
+    worker: Worker,
     next_tag: u64,
 }
 
@@ -58,20 +54,6 @@ enum Phase {
     /// The consumers have unlimited credit, and the client acts only when the run tells it to.
     Stepwise,
     Drain,
-}
-
-#[derive(PartialEq, Eq)]
-enum Pending {
-    /// The last of the history's writes.
-    Write,
-    Publish(Range<u64>),
-    /// With the queue, and the tick of the request.
-    Show(String, u64),
-    /// With its key in the history of job controls.
-    Call(u64),
-    /// See [`Step::Prepare`].
-    Prepare(String),
-    Other,
 }
 
 impl SettingsClient {
@@ -100,12 +82,8 @@ impl SettingsClient {
             operator,
             required,
             host: None,
-            conn: ConnId(0),
-            token: 0,
-            outgoing: Vec::new(),
-            pending: BTreeMap::new(),
-            subscriptions: BTreeMap::new(),
-            held: Vec::new(),
+            conn: Connection::new(),
+            worker: Worker::default(),
             next_tag: 0,
         }
     }
@@ -120,12 +98,15 @@ impl SettingsClient {
         let Some(index) = self.host else {
             let index = self.random.index(host_count);
             if let Some(conn) = hosts[index].connect_local() {
-                (self.host, self.conn) = (Some(index), conn);
+                (self.host, self.conn.id) = (Some(index), conn);
             }
             return Ok(true);
         };
         let host = &mut hosts[index];
-        let mail = host.local_mail.get_mut(&self.conn.0).map(core::mem::take);
+        let mail = host
+            .local_mail
+            .get_mut(&self.conn.id.0)
+            .map(core::mem::take);
         let Some(mail) = mail.filter(|_| self.phase != Phase::Faults || !self.random.one_in(2_000))
         else {
             self.disconnect(hosts, cx);
@@ -136,24 +117,24 @@ impl SettingsClient {
             self.on_event(event, cx)?;
             self.history.jobs.ticks.insert(cx.now, cx.history.ticks);
         }
-        if host.accepts_local_requests() && self.pending.len() < IN_FLIGHT_MAX {
+        if host.accepts_local_requests() && self.conn.pending.len() < IN_FLIGHT_MAX {
             self.act(cx);
         }
-        let has_sent = !self.outgoing.is_empty();
-        host.channel.extend(self.outgoing.drain(..));
+        let has_sent = !self.conn.outgoing.is_empty();
+        host.channel.extend(self.conn.outgoing.drain(..));
         Ok(has_mail || has_sent)
     }
 
     pub(crate) fn disconnect(&mut self, hosts: &mut Hosts, cx: &Cx<'_>) {
         if let Some(index) = self.host.take() {
-            hosts[index].disconnect_local(self.conn);
+            hosts[index].disconnect_local(self.conn.id);
         }
         if self.is_writing() {
-            self.on_write_lost(cx);
+            self.history.on_write_lost(cx.history.leaders.exist);
         }
-        self.pending.clear();
-        self.subscriptions.clear();
-        self.held.clear();
+        self.conn.pending.clear();
+        self.conn.subscriptions.clear();
+        self.worker = Worker::default();
         self.history.jobs.leases.retain(|it| it.is_durable);
     }
 
@@ -172,6 +153,7 @@ impl SettingsClient {
     /// Removes the settings that can hold messages back for good, and then acknowledges everything.
     pub(crate) fn begin_drain(&mut self) {
         self.phase = Phase::Drain;
+        self.history.forget_discardable();
         let family = &self.history.family;
         for name in family.queues() {
             let settings: &[_] = match *name == family.source {
@@ -185,11 +167,11 @@ impl SettingsClient {
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.required.is_empty() && self.pending.is_empty()
+        self.required.is_empty() && self.conn.pending.is_empty()
     }
 
     fn is_writing(&self) -> bool {
-        self.pending.values().any(|it| *it == Pending::Write)
+        self.conn.pending.values().any(|it| *it == Pending::Write)
     }
 
     fn act(&mut self, cx: &mut Cx<'_>) {
@@ -202,10 +184,10 @@ impl SettingsClient {
                 .history
                 .family
                 .queues()
-                .find(|it| !self.subscriptions.contains_key(*it));
+                .find(|it| !self.conn.subscriptions.contains_key(*it));
             match missing.cloned() {
-                Some(queue) => self.consume(queue),
-                None if self.phase == Phase::Drain => self.settle(self.held.len(), cx),
+                Some(queue) => self.conn.consume(&mut self.random, self.phase, queue),
+                None if self.phase == Phase::Drain => self.settle(usize::MAX, cx),
                 None => {}
             }
         } else if self.random.one_in(12) {
@@ -224,33 +206,30 @@ impl SettingsClient {
         match random.below(24) {
             0..=2 if self.next_tag < MESSAGES_MAX => self.publish(cx),
             0..=5 if self.phase == Phase::Stepwise => self.publish(cx),
-            3..=5 => self.consume(name),
+            3..=5 => self.conn.consume(&mut self.random, self.phase, name),
             6 | 7 if !self.is_writing() => {
                 let operation = self.history.family.draw_change(&mut self.random, &name);
                 self.write((name, operation), cx);
             }
             8 => {
                 let pending = Pending::Show(name.clone(), cx.history.tick());
-                self.administer(pending, ShowSettings { vhost, name }.into_request());
+                self.conn
+                    .administer(pending, ShowSettings { vhost, name }.into_request());
             }
             9 => {
                 let request = requests::redrive(&mut self.random, target);
-                self.administer(Pending::Other, request);
+                self.conn.administer(Pending::Other, request);
             }
             10 => {
-                let (get, reply) = (
-                    requests::get(&mut self.random, name),
-                    self.expect(Pending::Other),
-                );
-                self.outgoing
-                    .push(Request::Queue(reply, QueueRequest::Get(get)));
+                let get = requests::get(&mut self.random, name);
+                self.conn.send(Pending::Other, QueueRequest::Get(get));
             }
             11..=18 => {
                 let step = self.operator.draw(name);
                 self.operate(step, cx);
             }
             _ => {
-                let count = self.random.length(32).min(self.held.len());
+                let count = self.random.length(32);
                 self.settle(count, cx);
             }
         }
@@ -258,7 +237,7 @@ impl SettingsClient {
 
     fn operate(&mut self, step: Option<Step>, cx: &mut Cx<'_>) {
         if let Some((pending, request)) = step.map(|it| it.record(&mut self.history.jobs, cx)) {
-            self.administer(pending, request);
+            self.conn.administer(pending, request);
         }
     }
 
@@ -278,9 +257,9 @@ impl SettingsClient {
             return;
         }
         cx.trace.note(cx.now, || {
-            format!("  c{} sends {:?}", self.conn.0, history.writes.last())
+            format!("  c{} sends {:?}", self.conn.id.0, history.writes.last())
         });
-        self.administer(Pending::Write, request);
+        self.conn.administer(Pending::Write, request);
     }
 
     fn publish(&mut self, cx: &mut Cx<'_>) {
@@ -294,64 +273,13 @@ impl SettingsClient {
             .unsettled
             .extend(tags.clone().map(|it| (it, message)));
         let batch = requests::publish(&mut self.random, &mut self.history, tags.clone());
-        let reply = self.expect(Pending::Publish(tags));
-        self.outgoing
-            .push(Request::Queue(reply, QueueRequest::Publish(batch)));
+        self.conn
+            .send(Pending::Publish(tags), QueueRequest::Publish(batch));
     }
 
-    /// Subscribes, or grants more credit.
-    fn consume(&mut self, queue: String) {
-        let credit = u32::try_from(self.random.length(10)).unwrap_or(1);
-        let (token, request) = if let Some(token) = self.subscriptions.get(&queue) {
-            (*token, SubRequest::Grant(credit))
-        } else {
-            self.token += 1;
-            self.subscriptions.insert(queue.clone(), self.token);
-            let credit = Some(credit).filter(|_| self.phase == Phase::Faults);
-            (
-                self.token,
-                SubRequest::Subscribe(requests::subscription(&mut self.random, queue, credit)),
-            )
-        };
-        let conn = self.conn;
-        self.outgoing
-            .push(Request::Sub(SubId { conn, token }, request));
-    }
-
-    fn settle(&mut self, count: usize, cx: &mut Cx<'_>) {
-        if count == 0 {
-            return;
-        }
-        let (mut batch, mut tags) = (SettleBatch::default(), Vec::new());
-        for (tag, item) in self.held.drain(..count) {
-            cx.trace.note(cx.now, || {
-                format!("  {}: {tag:?} {item:?}", self.history.family.source)
-            });
-            if item.settlement == Settlement::Ack {
-                self.history.unsettled.remove(&tag);
-            }
-            batch.items.push(item);
-            tags.push(tag);
-        }
-        let tick = cx.history.tick();
-        self.history
-            .jobs
-            .on_sent(tick, cx.now, JobRequest::Settle { tags });
-        let reply = self.expect(Pending::Call(tick));
-        self.outgoing
-            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
-    }
-
-    fn administer(&mut self, pending: Pending, request: AdminRequest) {
-        let reply = self.expect(pending);
-        self.outgoing.push(Request::Admin { reply, request });
-    }
-
-    fn expect(&mut self, pending: Pending) -> ReplyTo {
-        self.token += 1;
-        let (conn, token) = (self.conn, self.token);
-        self.pending.insert(token, pending);
-        ReplyTo { conn, token }
+    fn settle(&mut self, most: usize, cx: &mut Cx<'_>) {
+        self.worker
+            .settle(most, &mut self.history, &mut self.conn, cx);
     }
 
     fn on_event(&mut self, event: Event, cx: &mut Cx<'_>) -> Check {
@@ -359,13 +287,13 @@ impl SettingsClient {
             Event::Admin { token, reply } => return self.on_reply(token, *reply, cx),
             Event::Queue(_, QueueEvent::Delivery(batch)) => return self.on_delivery(&batch, cx),
             Event::Queue(token, QueueEvent::Got(got)) => {
-                self.pending.remove(&token);
+                self.conn.pending.remove(&token);
                 if let Some(batch) = got.ok().and_then(|it| it.batch) {
                     return self.on_delivery(&batch, cx);
                 }
             }
             Event::Queue(token, QueueEvent::Settled(_)) => {
-                if let Some(Pending::Call(tick)) = self.pending.remove(&token)
+                if let Some(Pending::Call(tick)) = self.conn.pending.remove(&token)
                     && let Some(call) = self.history.jobs.calls.get_mut(&tick)
                 {
                     call.confirmed_at = Some(cx.history.tick());
@@ -380,7 +308,7 @@ impl SettingsClient {
             )
             | Event::StorageFailed { token }
             | Event::Unavailable { token, .. } => {
-                self.subscriptions.retain(|_, it| *it != token);
+                self.conn.subscriptions.retain(|_, it| *it != token);
                 let is_refused = matches!(
                     event,
                     Event::Unavailable {
@@ -388,9 +316,9 @@ impl SettingsClient {
                         ..
                     }
                 );
-                match self.pending.remove(&token) {
+                match self.conn.pending.remove(&token) {
                     Some(Pending::Write) if is_refused => _ = self.history.writes.pop(),
-                    Some(Pending::Write) => self.on_write_lost(cx),
+                    Some(Pending::Write) => self.history.on_write_lost(cx.history.leaders.exist),
                     Some(Pending::Call(tick)) if is_refused => {
                         _ = self.history.jobs.calls.remove(&tick)
                     }
@@ -403,7 +331,7 @@ impl SettingsClient {
     }
 
     fn on_published(&mut self, token: u32, results: &[PublishResult], cx: &mut Cx<'_>) {
-        let Some(Pending::Publish(tags)) = self.pending.remove(&token) else {
+        let Some(Pending::Publish(tags)) = self.conn.pending.remove(&token) else {
             return;
         };
         for (tag, result) in tags.zip(results) {
@@ -426,51 +354,24 @@ impl SettingsClient {
     }
 
     fn on_delivery(&mut self, batch: &DeliveryBatch, cx: &Cx<'_>) -> Check {
-        self.outgoing.push(Request::Conn(
-            self.conn,
-            ConnRequest::Drained(batch.budget_bytes()),
-        ));
-        let queue = SettleQueue::Held {
-            queue: batch.queue_id,
-            holder: batch.holder(),
+        let drained = ConnRequest::Drained(batch.budget_bytes());
+        self.conn
+            .outgoing
+            .push(Request::Conn(self.conn.id, drained));
+        let is_source = *batch.queue == self.history.family.source;
+        let choose = || match self.phase == Phase::Drain {
+            true => Settlement::Ack,
+            false => requests::settlement(&mut self.random, is_source),
         };
-        for item in &batch.items {
-            let settlement = match self.phase == Phase::Drain {
-                true => Settlement::Ack,
-                false => requests::settlement(
-                    &mut self.random,
-                    *batch.queue == self.history.family.source,
-                ),
-            };
-            let (id, tag) = (
-                item.id,
-                tag_in(Content::new(item.form, batch.content(item))),
-            );
-            let tag = tag.ok_or_else(|| Violation {
-                invariant: protocol::NAME,
-                detail: format!("{item:?} has no tag"),
-            })?;
-            let lease = self
-                .history
-                .lease_of(batch, item, tag, cx.history.leaders.exist);
-            jobs::on_lease(cx.history, &self.history, id, &lease)?;
-            self.history.jobs.on_lease(lease);
-            self.held.push((
-                tag,
-                SettleItem {
-                    queue,
-                    id,
-                    settlement,
-                },
-            ));
-            let queue = batch.queue.to_string();
-            self.operator.known.push(Target { queue, id, tag });
-        }
+        let targets = self
+            .worker
+            .on_delivery(&mut self.history, batch, choose, cx)?;
+        self.operator.known.extend(targets);
         Ok(())
     }
 
     fn on_reply(&mut self, token: u32, reply: AdminReply, cx: &mut Cx<'_>) -> Check {
-        match self.pending.remove(&token) {
+        match self.conn.pending.remove(&token) {
             Some(Pending::Write) => self.on_written(&reply, cx),
             Some(Pending::Call(tick)) => {
                 operator::on_reply(&mut self.history.jobs, tick, reply, cx)
@@ -487,7 +388,7 @@ impl SettingsClient {
             Some(Pending::Other | Pending::Publish(_)) | None => {
                 if let Some(Ok(from)) = OpenRedrive::from_reply(reply) {
                     let step = requests::redrive_step(&mut self.random, &self.history.family, from);
-                    self.administer(Pending::Other, step);
+                    self.conn.administer(Pending::Other, step);
                 }
                 Ok(())
             }
@@ -523,18 +424,5 @@ impl SettingsClient {
             history.created_at.get_or_insert(tick);
         }
         Ok(())
-    }
-
-    fn on_write_lost(&mut self, cx: &Cx<'_>) {
-        // A late creation finds the queue, and changes nothing.
-        if let Some(write) = self.history.writes.last_mut()
-            && cx.history.leaders.exist
-            && matches!(
-                write.operation,
-                Operation::Update(_) | Operation::Policy(..)
-            )
-        {
-            write.state = WriteState::Delayed;
-        }
     }
 }

@@ -5,7 +5,7 @@ use tanda_engine::manage::controls::{ControlChange, SetControl};
 use tanda_engine::manage::messages::{Action, OnMessage, RemovalStep, Selector};
 use tanda_engine::{AdminCall, AdminReply, AdminRequest, MessageId, VhostId};
 
-use super::Pending;
+use super::connection::Pending;
 use super::requests::LONG_DELAY_MS;
 use crate::clients::Cx;
 use crate::failure::{Check, ensure};
