@@ -83,12 +83,7 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
         status.contains("rebalancing is paused").then_some(())
     });
     assert!(node.ok("cluster finalize").contains("version 2 already"));
-    wait_for("a directory that release 0.1.1 refuses", || {
-        let identity = std::fs::read_to_string(cluster.data_dir(0).join("identity")).unwrap();
-        identity
-            .starts_with("tanda data directory, version 5\nlog ")
-            .then_some(())
-    });
+    wait_for_new_identity(&cluster);
     assert!(
         node.ok("cluster status")
             .contains(env!("CARGO_PKG_VERSION"))
@@ -150,4 +145,13 @@ fn a_single_node_says_that_it_is_no_cluster() {
     assert!(node.ok("cluster finalize").contains("single node"));
     assert!(get(&node, "/readyz").is_some());
     node.ok("health --wait-to-stop");
+}
+
+fn wait_for_new_identity(cluster: &Cluster) {
+    wait_for("a directory that release 0.1.1 refuses", || {
+        let identity = std::fs::read_to_string(cluster.data_dir(0).join("identity")).unwrap();
+        identity
+            .starts_with("tanda data directory, version 5\nlog ")
+            .then_some(())
+    });
 }
