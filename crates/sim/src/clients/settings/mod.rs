@@ -9,6 +9,7 @@ mod worker;
 
 use std::collections::VecDeque;
 
+use tanda_engine::SubscriptionEnd::AckTimedOut;
 use tanda_engine::manage::browse::OpenRedrive;
 use tanda_engine::manage::settings::ShowSettings;
 use tanda_engine::settings::{Changes, Setting};
@@ -308,6 +309,10 @@ impl SettingsClient {
             )
             | Event::StorageFailed { token }
             | Event::Unavailable { token, .. } => {
+                // The timeout of one delivery ends all leases of its consumer.
+                if let Event::Queue(_, QueueEvent::SubscriptionEnded(AckTimedOut { .. })) = event {
+                    self.history.jobs.leases.retain(|it| it.is_timed);
+                }
                 self.conn.subscriptions.retain(|_, it| *it != token);
                 let is_refused = matches!(
                     event,

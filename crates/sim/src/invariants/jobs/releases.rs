@@ -26,8 +26,10 @@ pub(crate) fn when_listed(
             && *queue == listing.queue
             && let Some(new) = listing.messages.iter().find(|it| it.id == old.id)
         {
-            let may_have_new_delay =
-                new.deliveries > old.deliveries || new.position != old.position;
+            // A fast queue can forget a delivery in a crash, but not its failure.
+            let may_have_new_delay = new.failures > old.failures
+                || new.deliveries > old.deliveries
+                || new.position != old.position;
             if !checks.skips(Skippable::JOBS_RELEASES, may_have_new_delay) {
                 ensure(
                     new.state != MessageState::Delayed || new.due_at < old.due_at,
