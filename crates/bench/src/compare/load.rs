@@ -11,6 +11,7 @@ use super::client::{Client, Event, Headers, Message};
 use super::timer::Timer;
 use crate::counters::Latencies;
 use crate::error::BenchError;
+use crate::meter::as_f64;
 
 /// When a publisher sends.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +23,9 @@ pub(super) struct Publisher {
     /// With an interval, it sends on a schedule, and latency counts from the scheduled time.
     pub(super) interval: Option<Duration>,
     pub(super) headers: Headers,
+    pub(super) is_large: bool,
+    /// The only queue of a topic that it publishes to.
+    pub(super) queue: Option<u64>,
 }
 
 impl Publisher {
@@ -31,11 +35,25 @@ impl Publisher {
         total: u64::MAX,
         interval: None,
         headers: Headers::None,
+        is_large: false,
+        queue: None,
     };
     pub(super) const SEQUENTIAL: Self = Self {
         in_flight_max: 1,
         ..Self::PIPELINED
     };
+    pub(super) const LARGE: Self = Self {
+        in_flight_max: 256,
+        is_large: true,
+        ..Self::PIPELINED
+    };
+
+    pub(super) const fn of(total: u64) -> Self {
+        Self {
+            total,
+            ..Self::PIPELINED
+        }
+    }
 }
 
 /// What a consumer does with a message, besides acknowledging it.
@@ -58,6 +76,8 @@ pub(super) struct Progress {
     pub(super) latencies: RefCell<Latencies>,
     on_delivery: Notify,
 }
+
+pub(super) type Counter = fn(&Progress) -> &Cell<u64>;
 
 /// Dropping it stops the tasks.
 pub(super) struct Load {
@@ -101,6 +121,52 @@ impl Load {
         }
     }
 
+    /// The growth of a counter per second during `time`.
+    pub(super) async fn rate(
+        &mut self,
+        counter: Counter,
+        time: Duration,
+    ) -> Result<f64, BenchError> {
+        let (began, before) = (Instant::now(), counter(&self.progress).get());
+        self.run_for(time).await?;
+        Ok(per_second(counter(&self.progress).get() - before, began))
+    }
+
+    pub(super) async fn warm_up(
+        &mut self,
+        counter: Counter,
+        time: Duration,
+    ) -> Result<(), BenchError> {
+        self.run_until(|it| counter(it).get() > 0).await?;
+        self.run_for(time).await
+    }
+
+    /// Publishes on a schedule for `time`. Returns the median and the 99th percentile of the
+    /// latencies in milliseconds, once all messages have arrived.
+    pub(super) async fn probe(
+        &mut self,
+        client: impl Client,
+        interval: Duration,
+        headers: Headers,
+        time: Duration,
+    ) -> Result<[f64; 2], BenchError> {
+        let total = u64::try_from(time.as_micros() / interval.as_micros()).unwrap_or(u64::MAX);
+        let publisher = Publisher {
+            total,
+            interval: Some(interval),
+            headers,
+            queue: Some(0),
+            ..Publisher::PIPELINED
+        };
+        self.progress.latencies.borrow_mut().clear();
+        self.add_publisher(client, publisher);
+        self.run_for(time).await?;
+        self.run_until(|it| it.latencies.borrow().count() >= total)
+            .await?;
+        let latencies = self.progress.latencies.borrow();
+        Ok([50.0, 99.0].map(|it| latencies.micros(it) / 1000.0))
+    }
+
     pub(super) async fn run_until(
         &mut self,
         is_done: impl Fn(&Progress) -> bool,
@@ -129,12 +195,17 @@ async fn publish(
             };
             due += plan.interval.unwrap_or_default();
             client.publish(Message {
-                number: sent,
+                number: plan.queue.unwrap_or(sent),
                 stamp,
                 headers: plan.headers,
+                is_large: plan.is_large,
             });
             sent += 1;
             progress.published.update(|it| it + 1);
+            if plan.is_large {
+                // The buffer then stays in the CPU's cache.
+                client.socket().flush().await?;
+            }
         }
         // Created before the first await, so that it misses no delivery.
         let delivery = progress.on_delivery.notified();
@@ -197,4 +268,8 @@ impl Progress {
             self.latencies.borrow_mut().record(latency);
         }
     }
+}
+
+pub(super) fn per_second(count: u64, since: Instant) -> f64 {
+    as_f64(count) / since.elapsed().as_secs_f64()
 }

@@ -10,8 +10,9 @@ use super::client::amqp::Amqp;
 use super::client::nats::Nats;
 use super::client::redis::Redis;
 use super::client::{BODY_BYTES, Client, Endpoint, Topology};
+use super::load::per_second;
 use super::servers::{Servers, output_of};
-use super::trial::{Scenario, Trial, per_second, within};
+use super::trial::{Scenario, Trial, within};
 use crate::error::BenchError;
 use crate::keyed::amaquet::Amaquet;
 use crate::keyed::{Connections, Dialect, Op};
@@ -34,8 +35,19 @@ pub(super) enum Method {
 }
 
 impl Method {
+    /// Whether the broker's servers serve all runs. RabbitMQ takes longer to start than to measure,
+    /// but is not kept once a run has killed a node or left it gigabytes to clean up.
+    pub(super) const fn keeps(self, broker: Broker) -> bool {
+        use Scenario::{Backlog, Deletion, Failover, Large};
+        let Self::Queues(_, scenario) = self else {
+            return false;
+        };
+        matches!(broker, Broker::RabbitQuorum | Broker::RabbitClassic)
+            && !matches!(scenario, Backlog | Deletion | Failover | Large)
+    }
+
     /// Measures once.
-    pub(super) fn run(self, servers: Servers, scale: Scale) -> Result<Vec<f64>, BenchError> {
+    pub(super) fn run(self, servers: &mut Servers, scale: Scale) -> Result<Vec<f64>, BenchError> {
         let endpoint = servers.endpoint()?;
         let rate = match self {
             Self::Queues(topology, scenario) => {
@@ -48,9 +60,9 @@ impl Method {
             }
             Self::ExclusiveQueues => block_on(scale, exclusive_queues(&endpoint, scale)),
             Self::Keys { op, in_flight } if endpoint.broker == Broker::Redis => {
-                keys::<Redis>(&servers, op, in_flight, scale)
+                keys::<Redis>(servers, op, in_flight, scale)
             }
-            Self::Keys { op, in_flight } => keys::<Amaquet>(&servers, op, in_flight, scale),
+            Self::Keys { op, in_flight } => keys::<Amaquet>(servers, op, in_flight, scale),
             Self::PerfTest(arguments) => perf_test(&endpoint, arguments, scale),
         };
         Ok(vec![rate?])
@@ -58,16 +70,19 @@ impl Method {
 }
 
 fn queues<C: Client>(
-    servers: Servers,
+    servers: &mut Servers,
     topology: Topology,
     scenario: Scenario,
     scale: Scale,
 ) -> Result<Vec<f64>, BenchError> {
     block_on(scale, async {
-        Trial::<C>::new(servers, topology, scale)
-            .await?
-            .run(scenario)
-            .await
+        let is_kept = Method::Queues(topology, scenario).keeps(servers.endpoint()?.broker);
+        let mut trial = Trial::<C>::new(servers, topology, scale).await?;
+        let values = trial.run(scenario).await?;
+        if is_kept {
+            trial.clear().await?;
+        }
+        Ok(values)
     })
 }
 

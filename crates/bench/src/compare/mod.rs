@@ -4,6 +4,7 @@
 mod broker;
 mod chart;
 mod client;
+mod disk;
 mod load;
 mod method;
 mod page;
@@ -14,13 +15,13 @@ mod trial;
 mod worker_time;
 mod workloads;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::time::{Duration, Instant};
 
 use self::broker::Broker;
 use self::results::{Results, Runs};
-use self::servers::{Servers, output_of};
+use self::servers::{Servers, version};
 use self::workloads::{SECTIONS, Section, Workload};
 use crate::error::BenchError;
 use crate::lab::Lab;
@@ -35,6 +36,12 @@ pub(crate) struct Options {
     /// Rewrite the measured tables and charts of comparison.md in this directory.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["brokers", "quick"])]
     docs: Option<PathBuf>,
+    /// Measure each rate for this long, instead of 2,000 ms.
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(100..=30_000))]
+    rate_ms: Option<u64>,
+    /// Skip the workloads that the file of --json has for all of their brokers.
+    #[arg(long, requires = "json")]
+    resume: bool,
 }
 
 pub(crate) struct Comparison<'a> {
@@ -50,22 +57,26 @@ pub(crate) struct Comparison<'a> {
 impl Comparison<'_> {
     /// Returns the number of workloads that failed.
     pub(crate) fn run(&self) -> Result<u32, BenchError> {
-        let workloads = self.workloads()?;
+        let mut workloads = self.workloads()?;
         let mut results = self
             .json
             .map(Results::load)
             .transpose()?
             .unwrap_or_default();
+        workloads.retain(|(name, it)| !(self.options.resume && results.has(name, it)));
+        for (name, _) in &workloads {
+            results.workloads.remove(name);
+        }
+        results.set_method(self.method()?)?;
         let Machine { cores, cpu, kernel } = Machine::detect();
         let kernel = kernel.split('-').next().unwrap_or_default();
         results.machine = format!("{cores} cores ({cpu}) and Linux {kernel}");
         let brokers = workloads.iter().flat_map(|(_, it)| self.brokers(it));
         for broker in brokers.collect::<BTreeSet<_>>() {
-            results.versions.insert(broker, self.version(broker)?);
+            results.versions.insert(broker, version(self.lab, broker)?);
         }
         let mut failed = 0;
         for (name, workload) in workloads {
-            results.workloads.remove(&name);
             match self.measure(&name, workload) {
                 Ok(runs) => drop(results.workloads.insert(name, runs)),
                 Err(error) => {
@@ -114,31 +125,51 @@ impl Comparison<'_> {
 
     /// The brokers take turns, so that a slow period of the machine affects all of them.
     fn measure(&self, name: &str, workload: &Workload) -> Result<Runs, BenchError> {
-        let mut runs = Runs::new();
-        for run in 1..=self.runs {
+        let (mut runs, mut kept, mut scale) = (Runs::new(), BTreeMap::new(), self.lab.scale);
+        if workload.is_short_rate() {
+            scale.measure = self.rate_time();
+        }
+        for run in 1..=if workload.runs_once() { 1 } else { self.runs } {
             for broker in self.brokers(workload) {
                 eprint_text(&format!("{name}, run {run}, {}: ", broker.title()));
-                let servers = Servers::start(self.lab, broker, workload.deployment)?;
-                let values = workload.method.run(servers, self.lab.scale)?;
-                eprint_text(&format!("{values:.2?}\n"));
+                let began = Instant::now();
+                // This broker's syncs must not wait for what the previous one has left unwritten.
+                rustix::fs::sync();
+                let start = || Servers::start(self.lab, broker, workload.deployment);
+                let mut servers = kept.remove(&broker).map_or_else(start, Ok)?;
+                let values = workload.method.run(&mut servers, scale)?;
+                kept.extend(workload.method.keeps(broker).then_some((broker, servers)));
+                eprint_text(&format!("{values:.2?} in {:.1?}\n", began.elapsed()));
                 runs.entry(broker).or_default().push(values);
             }
         }
         Ok(runs)
     }
 
-    fn version(&self, broker: Broker) -> Result<String, BenchError> {
-        let (program, argument) = match broker {
-            Broker::Tanda => (self.lab.binary()?, "--version"),
-            Broker::RabbitQuorum | Broker::RabbitClassic => (Path::new("rabbitmqctl"), "version"),
-            Broker::Nats | Broker::NatsFsync => (Path::new("nats-server"), "--version"),
-            Broker::Redis => (Path::new("redis-server"), "--version"),
+    fn rate_time(&self) -> Duration {
+        self.options
+            .rate_ms
+            .map_or(self.lab.scale.measure, Duration::from_millis)
+    }
+
+    /// The options that affect the values, as sentences for the page.
+    fn method(&self) -> Result<String, BenchError> {
+        // Cargo names the directory after the profile.
+        let dir = self.lab.binary()?.parent().and_then(Path::file_name);
+        let profile = match dir.and_then(|it| it.to_str()) {
+            Some(name @ ("release" | "quick")) => format!("the `{name}`"),
+            _ => "an unknown".to_owned(),
         };
-        let output = output_of(Command::new(program).arg(argument))?;
-        let mut numbers = output.split(|it: char| !it.is_ascii_digit() && it != '.');
-        Ok(numbers
-            .find(|it| it.matches('.').count() == 2)
-            .unwrap_or("unknown")
-            .to_owned())
+        let runs = match self.runs {
+            1 => "from one run".to_owned(),
+            runs => format!("the median of {runs} runs"),
+        };
+        Ok(format!(
+            "Tanda was built with {profile} [profile](benchmarks.md#build-profiles). Unless its \
+             section says otherwise, a value is {runs},\nand a rate is measured for {} s after \
+             {} s of warm-up.",
+            self.rate_time().as_secs_f64(),
+            self.lab.scale.warm_up.as_secs_f64()
+        ))
     }
 }

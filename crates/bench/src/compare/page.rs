@@ -33,27 +33,49 @@ const CHARTS: [(&str, &[&str]); 2] = [
     ),
 ];
 
-/// Leaves the tables without results as they are. Refuses an incomplete table or chart, so that no
-/// row or broker disappears from the page, and no chart contradicts its table.
+/// Writes the complete tables and charts, and then fails if another is incomplete.
 pub(super) fn write(results: &Results, docs: &Path) -> Result<(), BenchError> {
-    let mut charts = CHARTS.to_vec();
-    charts.retain(|(_, names)| names.iter().any(|it| results.workloads.contains_key(*it)));
-    let is_charted = |name: &str| charts.iter().any(|(_, names)| names.contains(&name));
-    let needed = SECTIONS
-        .iter()
-        .filter(|it| results.covers(it) || it.named().any(|(name, _)| is_charted(&name)));
-    for (name, workload) in needed.flat_map(Section::named) {
-        let runs = results.workloads.get(&name);
-        if !workload
-            .brokers
+    let (complete, missing) = complete_part(results);
+    if !complete.workloads.is_empty() {
+        write_complete(&complete, docs)?;
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(BenchError::Usage(format!(
+        "some tables were not written, because they need {} for all brokers; add --resume",
+        Vec::from_iter(missing).join(", ")
+    )))
+}
+
+/// Returns the results of the complete tables, and the workloads that the others lack. Tables that
+/// share a chart are complete only together, so that no chart contradicts its table.
+fn complete_part(results: &Results) -> (Results, BTreeSet<String>) {
+    let chart = |section: &Section| {
+        let shows = |names: &[&str]| section.named().any(|it| names.contains(&it.0.as_str()));
+        CHARTS
             .iter()
-            .all(|broker| runs.is_some_and(|it| it.contains_key(broker)))
-        {
-            return Err(BenchError::Usage(format!(
-                "the page needs results of {name} for all of its brokers; measure that first"
-            )));
+            .find(|it| shows(it.1))
+            .map_or(section.name, |it| it.0)
+    };
+    let (mut complete, mut missing) = (results.clone(), BTreeSet::new());
+    for section in SECTIONS.iter().filter(|it| results.covers(it)) {
+        let needed = SECTIONS.iter().filter(|it| chart(it) == chart(section));
+        for (name, workload) in needed.flat_map(Section::named) {
+            if !results.has(&name, workload) {
+                missing.insert(name);
+                section
+                    .named()
+                    .for_each(|it| drop(complete.workloads.remove(&it.0)));
+            }
         }
     }
+    (complete, missing)
+}
+
+fn write_complete(results: &Results, docs: &Path) -> Result<(), BenchError> {
+    let mut charts = CHARTS.to_vec();
+    charts.retain(|(_, names)| names.iter().any(|it| results.workloads.contains_key(*it)));
     let path = docs.join("comparison.md");
     let page = fs::read_to_string(&path).map_err(BenchError::io("reading comparison.md"))?;
     fs::write(path, with_tables(page, results)?)
@@ -119,17 +141,18 @@ fn separate_run(results: &Results) -> String {
         .map(|(broker, version)| format!("{} {version}", broker.title()))
         .collect();
     format!(
-        "\nThis table is from a separate run on {}: {}.\n",
+        "\nThis table is from a separate run on {}: {}.\n{}\n",
         results.machine,
-        versions.join(", ")
+        versions.join(", "),
+        results.method
     )
 }
 
 fn brokers(results: &Results) -> String {
     let mut text = format!(
-        "The machine has {}.\n\n\
+        "The machine has {}.\n{}\n\n\
          | broker | version | settings | a confirmed message |\n|---|---|---|---|\n",
-        results.machine
+        results.machine, results.method
     );
     for (broker, version) in &results.versions {
         let guarantee = if broker.syncs() {
@@ -162,6 +185,7 @@ mod tests {
         Results {
             workloads: names.map(|it| (it.to_owned(), runs.clone().into())).into(),
             machine: "2 cores".to_owned(),
+            method: "One run.".to_owned(),
             versions: [(Broker::Tanda, "1.2.3".to_owned())].into(),
         }
     }
@@ -173,7 +197,7 @@ mod tests {
             "<!-- generated: cluster -->\n| workload | Tanda | NATS |\n|---|---:|---:|\n\
              | Publish and consume | 2 | **3** |\n\
              | Leader's SIGKILL to the next confirm, s | **2** | 3 |\n\n\
-             This table is from a separate run on 2 cores: Tanda 1.2.3.\n<!-- end -->\n"
+             This table is from a separate run on 2 cores: Tanda 1.2.3.\nOne run.\n<!-- end -->\n"
         ));
         assert_eq!(with_tables(page.clone(), &results()).unwrap(), page);
     }
@@ -202,6 +226,23 @@ mod tests {
             let error = write(&results, Path::new("missing")).unwrap_err();
             assert!(error.to_string().contains(missing), "{error}");
         }
+    }
+
+    #[test]
+    fn a_failed_workload_keeps_only_its_table_from_the_page() {
+        let mut results = Results::default();
+        for (name, workload) in SECTIONS.iter().flat_map(Section::named) {
+            let runs = workload.brokers.iter().map(|it| (*it, Vec::new()));
+            results.workloads.insert(name, runs.collect());
+        }
+        results.workloads.remove("keys/get");
+        let (complete, missing) = complete_part(&results);
+        assert_eq!(Vec::from_iter(missing), ["keys/get"]);
+        assert!(
+            SECTIONS
+                .iter()
+                .all(|it| complete.covers(it) == (it.name != "keys"))
+        );
     }
 
     #[test]

@@ -8,16 +8,18 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::broker::Broker;
-use super::workloads::{Quantity, Section};
+use super::workloads::{Quantity, Section, Workload};
 use crate::error::BenchError;
 use crate::report::median;
 
 /// For each broker and run, one value per row of a workload.
 pub(super) type Runs = BTreeMap<Broker, Vec<Vec<f64>>>;
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Results {
     pub(super) machine: String,
+    #[serde(default)]
+    pub(super) method: String,
     pub(super) versions: BTreeMap<Broker, String>,
     pub(super) workloads: BTreeMap<String, Runs>,
 }
@@ -49,6 +51,24 @@ impl Results {
         let json = serde_json::to_vec_pretty(self).map_err(io::Error::from);
         json.and_then(|it| fs::write(path, it))
             .map_err(BenchError::io("writing the results"))
+    }
+
+    /// Refuses to mix methods, because the page states only one.
+    pub(super) fn set_method(&mut self, method: String) -> Result<(), BenchError> {
+        if method != self.method && !self.workloads.is_empty() {
+            return Err(BenchError::Usage(format!(
+                "the saved results have another method, {:?}; use its options or a new --json file",
+                self.method
+            )));
+        }
+        self.method = method;
+        Ok(())
+    }
+
+    /// Whether a workload has been measured on all of its brokers.
+    pub(super) fn has(&self, name: &str, workload: &Workload) -> bool {
+        let runs = self.workloads.get(name);
+        runs.is_some_and(|runs| workload.brokers.iter().all(|it| runs.contains_key(it)))
     }
 
     /// Whether any workload of the section has been measured.
@@ -109,6 +129,15 @@ pub(super) fn rounded(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn results_of_different_methods_are_not_mixed() {
+        let mut results = Results::default();
+        results.set_method("one".to_owned()).unwrap();
+        results.workloads.insert("a".to_owned(), Runs::new());
+        results.set_method("one".to_owned()).unwrap();
+        results.set_method("two".to_owned()).unwrap_err();
+    }
 
     #[test]
     fn values_have_two_significant_digits() {

@@ -1,24 +1,27 @@
 //! One measurement of a queue workload on one broker.
 
-use std::cell::Cell;
 use std::marker::PhantomData;
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::client::{Client, Endpoint, Headers, Topology};
-use super::load::{Handler, Load, Progress, Publisher};
+use super::broker::Broker;
+use super::client::{Client, Endpoint, Headers, LARGE_BODY_BYTES, Topology};
+use super::disk;
+use super::load::{Counter, Handler, Load, Publisher, per_second};
 use super::servers::Servers;
 use super::worker_time::WorkerTime;
 use crate::error::BenchError;
 use crate::lab::Scale;
-use crate::meter::{as_f64, mib};
+use crate::meter::mib;
 use crate::process::Process;
 
-const PREFETCH: u16 = 1000;
+pub(super) const PREFETCH: u16 = 1000;
 /// How far a publisher may be ahead of consumers that should keep up.
 const LAG_MAX: u64 = 2000;
+/// The interval between the messages whose latency is measured.
+const PACE: Duration = Duration::from_millis(1);
 /// The pause between attempts to use a broker that is not ready.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -29,34 +32,42 @@ pub(super) enum Scenario {
         connections: usize,
         publisher: Publisher,
     },
-    Drain,
+    Exchange {
+        in_flight: u64,
+    },
+    Large,
+    Drain {
+        prefetch: u16,
+    },
     Stream(Headers),
+    Sustained,
     RequestReply,
     Latency,
+    Deletion,
     Tenants,
     WorkerTime(WorkerTime),
     Backlog,
     Failover,
 }
 
-pub(super) struct Trial<C> {
-    servers: Servers,
+pub(super) struct Trial<'a, C> {
+    servers: &'a mut Servers,
     topology: Topology,
     scale: Scale,
     client: PhantomData<C>,
 }
 
-impl<C: Client> Trial<C> {
+impl<'a, C: Client> Trial<'a, C> {
     /// Declares the topology, and selects the node that leads it.
     pub(super) async fn new(
-        mut servers: Servers,
+        servers: &'a mut Servers,
         topology: Topology,
         scale: Scale,
     ) -> Result<Self, BenchError> {
         let endpoint = servers.endpoint()?;
         // A NATS cluster ignores requests until it has a leader.
-        let patience = if servers.count() > 1 {
-            Duration::from_secs(3)
+        let patience = if servers.count() > 1 && endpoint.broker == Broker::Nats {
+            Duration::from_millis(700)
         } else {
             scale.step_max
         };
@@ -75,24 +86,39 @@ impl<C: Client> Trial<C> {
     }
 
     /// Returns one value for each row of the workload.
-    pub(super) async fn run(mut self, scenario: Scenario) -> Result<Vec<f64>, BenchError> {
+    pub(super) async fn run(&mut self, scenario: Scenario) -> Result<Vec<f64>, BenchError> {
         Ok(match scenario {
             Scenario::Confirm {
                 connections,
                 publisher,
             } => vec![self.confirm(connections, publisher).await?],
-            Scenario::Drain => vec![self.drain().await?],
-            Scenario::Stream(headers) => vec![self.stream(headers).await?],
+            Scenario::Exchange { in_flight } => self.exchange(in_flight).await?,
+            Scenario::Large => self.large().await?,
+            Scenario::Drain { prefetch } => vec![self.drain(prefetch).await?],
+            Scenario::Sustained => self.sustained().await?,
+            Scenario::Deletion => vec![self.deletion().await?],
+            Scenario::Stream(headers) => vec![
+                self.rate(&mut self.stream(headers).await?, |it| &it.delivered)
+                    .await?,
+            ],
             Scenario::RequestReply => vec![self.request_reply().await?],
             Scenario::Latency => self.latency().await?,
             Scenario::Tenants => self.tenants().await?,
             Scenario::WorkerTime(it) => {
-                it.run::<C>(&self.servers, self.topology, self.scale)
-                    .await?
+                it.run::<C>(self.servers, self.topology, self.scale).await?
             }
             Scenario::Backlog => self.backlog().await?,
             Scenario::Failover => vec![self.failover().await?],
         })
+    }
+
+    /// Deletes the queues, so that the servers can take another trial.
+    pub(super) async fn clear(&self) -> Result<(), BenchError> {
+        let mut client = self.connect().await?;
+        for queue in 0..self.topology.queues() {
+            client.delete(queue).await?;
+        }
+        Ok(())
     }
 
     async fn confirm(&self, connections: usize, publisher: Publisher) -> Result<f64, BenchError> {
@@ -112,23 +138,54 @@ impl<C: Client> Trial<C> {
         Ok(rate)
     }
 
-    async fn drain(&self) -> Result<f64, BenchError> {
-        let stored = self
-            .fill(self.scale.backlog, self.scale.measure * 2)
-            .await?;
+    /// One publisher on each node publishes straight to the queue, and then through the exchange.
+    async fn exchange(&self, in_flight_max: u64) -> Result<Vec<f64>, BenchError> {
+        let publisher = Publisher {
+            in_flight_max,
+            ..Publisher::PIPELINED
+        };
+        let (mut rates, mut confirmed) = ([0.0; 2], 0);
+        for (rate, route) in rates.iter_mut().zip([Topology::Queue, self.topology]) {
+            let mut load = Load::new(1)?;
+            for node in 0..self.servers.count() {
+                let client = C::connect(&self.servers.endpoint_of(node)?, route).await?;
+                load.add_publisher(client, publisher);
+            }
+            *rate = self.rate(&mut load, |it| &it.confirmed).await?;
+            confirmed += load.progress.confirmed.get();
+        }
+        self.await_stored(confirmed).await?;
+        let [direct, routed] = rates;
+        Ok(vec![direct, routed, 100.0 * routed / direct])
+    }
+
+    async fn large(&self) -> Result<Vec<f64>, BenchError> {
+        let disk = disk::synced_rate(&self.servers.dir, self.scale.measure);
+        let disk = disk.map_err(BenchError::io("measuring the disk"))?;
+        let rate = self.confirm(1, Publisher::LARGE).await? * mib(LARGE_BODY_BYTES as u64);
+        Ok(vec![rate, disk, 100.0 * rate / disk])
+    }
+
+    async fn drain(&self, prefetch: u16) -> Result<f64, BenchError> {
+        // A consumer with a small prefetch is much slower than the publisher.
+        let Scale {
+            backlog, measure, ..
+        } = self.scale;
+        let total = backlog.min(backlog / 20 * u64::from(prefetch));
+        let time_max = measure * if prefetch < PREFETCH { 1 } else { 2 };
+        let stored = self.fill(total, time_max).await?;
         let mut load = Load::new(1)?;
-        load.add_consumer(self.consumer(0, PREFETCH).await?, Handler::Count);
+        load.add_consumer(self.consumer(0, prefetch).await?, Handler::Count);
         // The first deliveries need no acknowledgement, so they do not count.
-        load.run_until(|it| it.delivered.get() >= u64::from(PREFETCH).min(stored / 4))
+        load.run_until(|it| it.delivered.get() >= u64::from(prefetch).min(stored / 4))
             .await?;
         let (began, before) = (Instant::now(), load.progress.delivered.get());
-        let time_max = self.scale.measure;
-        load.run_until(|it| it.delivered.get() >= stored || began.elapsed() > time_max)
+        load.run_until(|it| it.delivered.get() >= stored || began.elapsed() > measure)
             .await?;
         Ok(per_second(load.progress.delivered.get() - before, began))
     }
 
-    async fn stream(&self, headers: Headers) -> Result<f64, BenchError> {
+    async fn stream(&self, headers: Headers) -> Result<Load, BenchError> {
         let mut load = Load::new(self.topology.queues())?;
         for queue in 0..self.topology.queues() {
             load.add_consumer(self.consumer(queue, PREFETCH).await?, Handler::Count);
@@ -139,7 +196,22 @@ impl<C: Client> Trial<C> {
             ..Publisher::PIPELINED
         };
         load.add_publisher(self.connect().await?, publisher);
-        self.rate(&mut load, |it| &it.delivered).await
+        Ok(load)
+    }
+
+    /// The mean and the lowest rate of 60 intervals, which are seconds at full scale.
+    async fn sustained(&self) -> Result<Vec<f64>, BenchError> {
+        const INTERVALS: u32 = 60;
+        let mut load = self.stream(Headers::None).await?;
+        load.warm_up(|it| &it.delivered, self.scale.warm_up).await?;
+        let (mut sum, mut lowest) = (0.0, f64::MAX);
+        for _ in 0..INTERVALS {
+            let rate = load
+                .rate(|it| &it.delivered, self.scale.measure / 2)
+                .await?;
+            (sum, lowest) = (sum + rate, lowest.min(rate));
+        }
+        Ok(vec![sum / f64::from(INTERVALS), lowest])
     }
 
     async fn request_reply(&self) -> Result<f64, BenchError> {
@@ -156,13 +228,49 @@ impl<C: Client> Trial<C> {
     }
 
     async fn latency(&self) -> Result<Vec<f64>, BenchError> {
+        let (mut load, client) = self.warm_probe().await?;
+        Ok(load
+            .probe(client, PACE, Headers::None, self.scale.measure)
+            .await?
+            .to_vec())
+    }
+
+    /// The 99th percentile of queue 0's latency after queue 1 was deleted with its backlog.
+    async fn deletion(&self) -> Result<f64, BenchError> {
+        // That is 1,000 MiB at full scale.
+        let total = self.scale.backlog * 16 / 1000;
+        let publisher = Publisher {
+            total,
+            queue: Some(1),
+            ..Publisher::LARGE
+        };
+        fill::<C>(
+            self.servers.endpoint()?,
+            self.topology,
+            publisher,
+            Duration::MAX,
+        )
+        .await?;
+        let (mut load, mut client) = self.warm_probe().await?;
+        client.delete(1).await?;
+        let [_, p99] = load
+            .probe(client, PACE, Headers::None, self.scale.measure)
+            .await?;
+        Ok(p99)
+    }
+
+    /// A warmed-up consumer of queue 0, and a connection for its publisher.
+    async fn warm_probe(&self) -> Result<(Load, C), BenchError> {
         let mut load = Load::new(1)?;
         load.add_consumer(self.consumer(0, PREFETCH).await?, Handler::Count);
-        let interval = Duration::from_millis(1);
-        self.probe(&mut load, interval, Headers::None, self.scale.warm_up)
-            .await?;
-        self.probe(&mut load, interval, Headers::None, self.scale.measure)
-            .await
+        load.probe(
+            self.connect().await?,
+            PACE,
+            Headers::None,
+            self.scale.warm_up,
+        )
+        .await?;
+        Ok((load, self.connect().await?))
     }
 
     async fn tenants(&self) -> Result<Vec<f64>, BenchError> {
@@ -177,8 +285,8 @@ impl<C: Client> Trial<C> {
         let work = Handler::Work(Duration::from_millis(1));
         load.add_consumer(self.consumer(0, 10).await?, work);
         let (interval, small) = (Duration::from_millis(10), Headers::Tenant("small"));
-        self.probe(&mut load, interval, small, self.scale.measure)
-            .await
+        let probe = load.probe(self.connect().await?, interval, small, self.scale.measure);
+        Ok(probe.await?.to_vec())
     }
 
     async fn backlog(&mut self) -> Result<Vec<f64>, BenchError> {
@@ -201,7 +309,8 @@ impl<C: Client> Trial<C> {
         // A broker may hold, refuse or drop a publish meanwhile, so the attempts overlap.
         let mut attempts = JoinSet::new();
         loop {
-            attempts.spawn_local(fill::<C>(self.servers.endpoint()?, 1, Duration::MAX));
+            let (endpoint, one) = (self.servers.endpoint()?, Publisher::of(1));
+            attempts.spawn_local(fill::<C>(endpoint, self.topology, one, Duration::MAX));
             sleep(RETRY_PAUSE).await;
             if std::iter::from_fn(|| attempts.try_join_next()).any(|it| matches!(it, Ok(Ok(_)))) {
                 let seconds = began.elapsed().as_secs_f64();
@@ -220,47 +329,14 @@ impl<C: Client> Trial<C> {
     }
 
     async fn fill(&self, total: u64, time_max: Duration) -> Result<u64, BenchError> {
-        fill::<C>(self.servers.endpoint()?, total, time_max).await
+        let endpoint = self.servers.endpoint()?;
+        fill::<C>(endpoint, self.topology, Publisher::of(total), time_max).await
     }
 
     /// The growth of a counter per second, after the warm-up.
-    async fn rate(
-        &self,
-        load: &mut Load,
-        counter: fn(&Progress) -> &Cell<u64>,
-    ) -> Result<f64, BenchError> {
-        load.run_until(|it| counter(it).get() > 0).await?;
-        load.run_for(self.scale.warm_up).await?;
-        let (began, before) = (Instant::now(), counter(&load.progress).get());
-        load.run_for(self.scale.measure).await?;
-        Ok(per_second(counter(&load.progress).get() - before, began))
-    }
-
-    /// Publishes on a schedule for `time`. Returns the median and the 99th percentile of the
-    /// latencies in milliseconds, once all messages have arrived.
-    async fn probe(
-        &self,
-        load: &mut Load,
-        interval: Duration,
-        headers: Headers,
-        time: Duration,
-    ) -> Result<Vec<f64>, BenchError> {
-        let total = u64::try_from(time.as_micros() / interval.as_micros()).unwrap_or(u64::MAX);
-        let publisher = Publisher {
-            total,
-            interval: Some(interval),
-            headers,
-            ..Publisher::PIPELINED
-        };
-        load.progress.latencies.borrow_mut().clear();
-        load.add_publisher(self.connect().await?, publisher);
-        load.run_for(time).await?;
-        load.run_until(|it| it.latencies.borrow().count() >= total)
-            .await?;
-        let latencies = load.progress.latencies.borrow();
-        Ok([50.0, 99.0]
-            .map(|it| latencies.micros(it) / 1000.0)
-            .to_vec())
+    async fn rate(&self, load: &mut Load, counter: Counter) -> Result<f64, BenchError> {
+        load.warm_up(counter, self.scale.warm_up).await?;
+        load.rate(counter, self.scale.measure).await
     }
 
     /// Waits until the broker reports that its queues hold the confirmed messages.
@@ -280,22 +356,16 @@ impl<C: Client> Trial<C> {
     }
 }
 
-/// Publishes `total` messages, or as many as `time_max` allows. Returns how many were confirmed.
+/// Publishes until the publisher is done or `time_max` is over. Returns how many were confirmed.
 async fn fill<C: Client>(
     endpoint: Endpoint,
-    total: u64,
+    topology: Topology,
+    publisher: Publisher,
     time_max: Duration,
 ) -> Result<u64, BenchError> {
     let (mut load, began) = (Load::new(1)?, Instant::now());
-    let client = C::connect(&endpoint, Topology::Queue).await?;
-    load.add_publisher(
-        client,
-        Publisher {
-            total,
-            ..Publisher::PIPELINED
-        },
-    );
-    load.run_until(|it| it.confirmed.get() >= total || began.elapsed() > time_max)
+    load.add_publisher(C::connect(&endpoint, topology).await?, publisher);
+    load.run_until(|it| it.confirmed.get() >= publisher.total || began.elapsed() > time_max)
         .await?;
     Ok(load.progress.confirmed.get())
 }
@@ -324,8 +394,4 @@ pub(super) async fn within<T>(
         )))
     };
     timeout(time, work).await.unwrap_or_else(late)
-}
-
-pub(super) fn per_second(count: u64, since: Instant) -> f64 {
-    as_f64(count) / since.elapsed().as_secs_f64()
 }

@@ -83,6 +83,7 @@ async fn store_jobs(mut client: impl Client, time: Duration) -> Result<(), Bench
                 number,
                 stamp,
                 headers,
+                is_large: false,
             });
         }
         let mut confirmed = 0;

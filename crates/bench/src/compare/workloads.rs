@@ -5,7 +5,7 @@ use super::client::{Headers, Topology};
 use super::load::Publisher;
 use super::method::Method;
 use super::servers::Deployment;
-use super::trial::Scenario;
+use super::trial::{PREFETCH, Scenario};
 use super::worker_time::WorkerTime;
 use crate::keyed::Op;
 
@@ -34,7 +34,7 @@ pub(super) enum Quantity {
     Rate,
     /// A time or a size, where less is better.
     Cost,
-    /// A percentage, where neither is better.
+    /// A percentage or a reference value, where neither is better.
     Share,
 }
 
@@ -46,7 +46,14 @@ impl Workload {
                 &[Tanda, RabbitQuorum, RabbitClassic, Nats, Redis]
             }
             Method::Queues(_, Scenario::WorkerTime(it)) if it.policy.is_some() => &[Tanda],
-            Method::Queues(_, Scenario::WorkerTime(_)) => &[Tanda, RabbitQuorum, Nats, Redis],
+            Method::Queues(
+                _,
+                Scenario::WorkerTime(_)
+                | Scenario::Large
+                | Scenario::Deletion
+                | Scenario::Sustained,
+            ) => &[Tanda, RabbitQuorum, Nats, Redis],
+            Method::Queues(Topology::Transient, _) => &[Tanda, RabbitClassic, Nats],
             Method::Queues(Topology::Topic(_), _) => {
                 &[Tanda, RabbitQuorum, RabbitClassic, Nats, NatsFsync]
             }
@@ -79,11 +86,27 @@ impl Workload {
         }
     }
 
+    /// Whether a run takes too long to repeat.
+    pub(super) const fn runs_once(&self) -> bool {
+        matches!(
+            self.method,
+            Method::Queues(_, Scenario::Backlog | Scenario::Sustained) | Method::PerfTest(_)
+        )
+    }
+
+    /// Whether `--rate-ms` applies.
+    pub(super) const fn is_short_rate(&self) -> bool {
+        matches!(self.quantity(0), Quantity::Rate) && !self.runs_once()
+    }
+
     pub(super) const fn quantity(&self, row: usize) -> Quantity {
-        use Scenario::{Backlog, Failover, Latency, Tenants};
-        match (self.method, row) {
-            (Method::Queues(_, Latency | Tenants | Backlog | Failover), _) => Quantity::Cost,
-            (Method::Queues(_, Scenario::WorkerTime(_)), 0) => Quantity::Share,
+        use Scenario::{Backlog, Deletion, Exchange, Failover, Large, Latency, Tenants};
+        let Method::Queues(_, scenario) = self.method else {
+            return Quantity::Rate;
+        };
+        match (scenario, row) {
+            (Latency | Deletion | Tenants | Backlog | Failover, _) => Quantity::Cost,
+            (Scenario::WorkerTime(_), 0) | (Large, 1..) | (Exchange { .. }, 2) => Quantity::Share,
             _ => Quantity::Rate,
         }
     }
@@ -138,7 +161,22 @@ pub(super) const SECTIONS: &[Section] = &[
             Workload::new(
                 "drain",
                 &["Drain, one ack per message"],
-                queue(Scenario::Drain),
+                queue(Scenario::Drain { prefetch: PREFETCH }),
+            ),
+            Workload::new(
+                "prefetch-ten",
+                &["Drain, prefetch of 10"],
+                queue(Scenario::Drain { prefetch: 10 }),
+            ),
+            Workload::new(
+                "prefetch-one",
+                &["Drain, prefetch of 1"],
+                queue(Scenario::Drain { prefetch: 1 }),
+            ),
+            Workload::new(
+                "prefetch-one-transient",
+                &["The same with transient messages"],
+                Method::Queues(Topology::Transient, Scenario::Drain { prefetch: 1 }),
             ),
             STREAM,
             Workload::new(
@@ -181,6 +219,11 @@ pub(super) const SECTIONS: &[Section] = &[
                 "paced",
                 &["1,000 messages/s, p50, ms", "1,000 messages/s, p99, ms"],
                 queue(Scenario::Latency),
+            ),
+            Workload::new(
+                "deletion",
+                &["The same after a backlog was deleted, p99, ms"],
+                Method::Queues(Topology::Topic(2), Scenario::Deletion),
             ),
             Workload::new(
                 "tenants",
@@ -244,6 +287,26 @@ pub(super) const SECTIONS: &[Section] = &[
             CONCURRENT.clustered(),
             STREAM.clustered(),
             Workload::new(
+                "exchange-1",
+                &[
+                    "A publisher per node, 1 in flight: to the queue",
+                    "A publisher per node, 1 in flight: through an exchange",
+                    "A publisher per node, 1 in flight: exchange / queue, %",
+                ],
+                Method::Queues(Topology::Topic(1), Scenario::Exchange { in_flight: 1 }),
+            )
+            .clustered(),
+            Workload::new(
+                "exchange-500",
+                &[
+                    "A publisher per node, 500 in flight: to the queue",
+                    "A publisher per node, 500 in flight: through an exchange",
+                    "A publisher per node, 500 in flight: exchange / queue, %",
+                ],
+                Method::Queues(Topology::Topic(1), Scenario::Exchange { in_flight: 500 }),
+            )
+            .clustered(),
+            Workload::new(
                 "failover",
                 &["Leader's SIGKILL to the next confirm, s"],
                 queue(Scenario::Failover),
@@ -265,6 +328,29 @@ pub(super) const SECTIONS: &[Section] = &[
                 keys(Op::Publish, 16),
             ),
         ],
+    },
+    Section {
+        name: "large",
+        workloads: &[Workload::new(
+            "confirms",
+            &[
+                "Confirms of 64 KiB messages, MiB/s",
+                "The disk's synced writes, MiB/s",
+                "Confirms / disk, %",
+            ],
+            queue(Scenario::Large),
+        )],
+    },
+    Section {
+        name: "sustained",
+        workloads: &[Workload::new(
+            "minute",
+            &[
+                "Deliveries per second, mean",
+                "Deliveries in the slowest second",
+            ],
+            queue(Scenario::Sustained),
+        )],
     },
     Section {
         name: "perf-test",

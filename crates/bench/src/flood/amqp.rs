@@ -1,4 +1,4 @@
-//! AMQP 0-9-1 for the load generator: one channel, the default exchange.
+//! AMQP 0-9-1 for the load generator, on one channel.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -269,7 +269,7 @@ impl Dialect for Amqp {
 
     fn publishes(queue: &QueueShape, payload: &[u8], _: bool, count: usize) -> Vec<u8> {
         let publish = basic::Publish {
-            exchange: ShortStr::clip(""),
+            exchange: ShortStr::clip(queue.exchange),
             routing_key: ShortStr::clip(&queue.name),
             mandatory: false,
             immediate: false,

@@ -41,6 +41,7 @@ fn publish(scale: Scale, load: Load) -> Result<CaseResult, BenchError> {
     let queue = QueueShape {
         name: "queue".to_owned(),
         durable: false,
+        exchange: "",
     };
     let publisher = Publisher::new(Amqp::connect(addr)?, &queue, load)?;
     let flood = Flood::new(u64::MAX, u64::MAX);

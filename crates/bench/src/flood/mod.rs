@@ -28,6 +28,8 @@ pub(crate) struct QueueShape {
     pub(crate) name: String,
     /// Whether the queue and its messages survive a restart.
     pub(crate) durable: bool,
+    /// The AMQP exchange to publish to, with the queue's name as the routing key.
+    pub(crate) exchange: &'static str,
 }
 
 /// How a consumer settles.

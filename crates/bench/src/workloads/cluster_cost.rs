@@ -2,10 +2,17 @@
 //! deletes.
 
 use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use super::{Workload, steady};
-use crate::cluster::Cluster;
+use tanda_wire::amqp::{ShortStr, Table, queue};
+
+use super::{Workload, flood, steady};
+use crate::cluster::{Cluster, poll, queue_leader, status};
 use crate::error::BenchError;
+use crate::flood::amqp::Amqp;
+use crate::flood::publisher::Load;
+use crate::flood::{Dialect, Flood, QueueShape, Settling, Workers};
 use crate::lab::{Lab, settle};
 use crate::meter::as_f64;
 use crate::pump::Goal;
@@ -18,6 +25,12 @@ pub(super) const WORKLOAD: Workload = Workload {
     run,
 };
 
+/// The AMQP cases and their exchanges.
+const ROUTES: [(&str, &str); 2] = [
+    ("amqp, to the queue", ""),
+    ("amqp, topic exchange", "amq.topic"),
+];
+
 /// The use of resources so far, or per message.
 #[derive(Clone, Copy)]
 struct Usage {
@@ -28,18 +41,25 @@ struct Usage {
 }
 
 fn cases(lab: &Lab) -> Vec<String> {
-    let points = steady::points().filter(|_| lab.starts_servers());
-    points.map(|it| steady::name(it.0, it.1)).collect()
+    let fila = steady::points().map(|it| steady::name(it.0, it.1));
+    let all = fila.chain(ROUTES.map(|it| it.0.to_owned()));
+    all.filter(|_| lab.starts_servers()).collect()
 }
 
 fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
-    let Some(point) = steady::points().find(|it| steady::name(it.0, it.1) == case) else {
+    let (single, leader, follower);
+    if let Some(point) = steady::points().find(|it| steady::name(it.0, it.1) == case) {
+        [single] = fila(lab, [&lab.server()?], point)?;
+        let cluster = Cluster::start(lab, &[])?;
+        [leader, follower] = fila(lab, [&cluster.leader, &cluster.followers[0]], point)?;
+    } else if let Some((_, exchange)) = ROUTES.into_iter().find(|it| it.0 == case) {
+        [single] = amqp(lab, [&lab.server()?], exchange)?;
+        let cluster = Cluster::start(lab, &[])?;
+        // The measured follower leads the meta group, so any work of that role shows.
+        [leader, follower] = amqp(lab, [&cluster.followers[0], &cluster.leader], exchange)?;
+    } else {
         return Ok(Vec::new());
-    };
-    let [single] = measure(lab, [&lab.server()?], point)?;
-    let cluster = Cluster::start(lab, &[])?;
-    let [follower, _] = &cluster.followers;
-    let [leader, follower] = measure(lab, [&cluster.leader, follower], point)?;
+    }
     let mut result = CaseResult::new(case);
     result.push("one_node_cpu_us", single.cpu_us);
     result.push("leader_cpu_us", leader.cpu_us);
@@ -53,17 +73,73 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
 }
 
 /// Loads the first node, and returns each node's use per message.
-fn measure<const N: usize>(
+fn fila<const N: usize>(
     lab: &Lab,
     nodes: [&Server; N],
     (batch, payload_bytes): (u32, usize),
 ) -> Result<[Usage; N], BenchError> {
-    let unreadable = || BenchError::Stuck("a node's counters in /proc cannot be read".to_owned());
     let first = nodes.first().ok_or_else(unreadable)?;
     let mut pump = steady::warm_up(lab, first, batch, payload_bytes)?;
     let (acked, before) = (pump.counters.acked, nodes.map(usage));
     pump.run(lab.scale.measure, Goal::Time)?;
-    let messages = as_f64(pump.counters.acked - acked).max(1.0);
+    let each = per_message(nodes, before, pump.counters.acked - acked);
+    settle(lab, &mut pump)?;
+    each
+}
+
+/// Like [`fila`], with one AMQP publisher and one consumer of a queue that the first node leads.
+fn amqp<const N: usize>(
+    lab: &Lab,
+    nodes: [&Server; N],
+    exchange: &'static str,
+) -> Result<[Usage; N], BenchError> {
+    let first = nodes.first().ok_or_else(unreadable)?;
+    let mut setup = Amqp::connect(first.endpoint("amqp")?)?;
+    // New queues go to the nodes in turn.
+    let queue = poll(lab, || {
+        let queue = QueueShape {
+            name: lab.fresh_name("q"),
+            durable: true,
+            exchange,
+        };
+        setup.declare(&queue)?;
+        let is_led = N == 1 || queue_leader(first, &queue.name)? == status(first, "node_id")?;
+        is_led
+            .then_some(queue)
+            .ok_or_else(|| BenchError::Stuck("the node leads no new queue".to_owned()))
+    })?;
+    if !exchange.is_empty() {
+        setup.send_method(&queue::Bind {
+            queue: ShortStr::clip(&queue.name),
+            exchange: ShortStr::clip(exchange),
+            routing_key: ShortStr::clip("*"),
+            no_wait: false,
+            arguments: Table::default(),
+        })?;
+        setup.count(&queue.name)?;
+    }
+    let counters = Flood::new(steady::LAG_MAX, u64::MAX);
+    let mut workers = Workers::new(Arc::clone(&counters));
+    let load = Load {
+        payload_bytes: 100,
+        window: Some(1000),
+    };
+    flood::consume::<Amqp>(&mut workers, first, "amqp", &queue, Settling::Window(8000))?;
+    flood::publish::<Amqp>(&mut workers, first, "amqp", &queue, load)?;
+    let delivered = |it: &Flood| it.delivered.load(Ordering::Relaxed);
+    workers.wait(delivered, 1, lab.scale.step_max)?;
+    workers.sleep(lab.scale.warm_up)?;
+    let (earlier, before) = (delivered(&counters), nodes.map(usage));
+    workers.sleep(lab.scale.measure)?;
+    per_message(nodes, before, delivered(&counters) - earlier)
+}
+
+fn per_message<const N: usize>(
+    nodes: [&Server; N],
+    before: [Option<Usage>; N],
+    messages: u64,
+) -> Result<[Usage; N], BenchError> {
+    let messages = as_f64(messages).max(1.0);
     let each = nodes.into_iter().zip(before).map(|(node, before)| {
         let (before, after) = (before?, usage(node)?);
         Some(Usage {
@@ -73,9 +149,12 @@ fn measure<const N: usize>(
         })
     });
     let each: Option<Vec<_>> = each.collect();
-    settle(lab, &mut pump)?;
     each.and_then(|it| it.try_into().ok())
         .ok_or_else(unreadable)
+}
+
+fn unreadable() -> BenchError {
+    BenchError::Stuck("a node's counters in /proc cannot be read".to_owned())
 }
 
 fn usage(node: &Server) -> Option<Usage> {

@@ -68,10 +68,11 @@ fn queue_of(lab: &Lab, durable: bool) -> QueueShape {
     QueueShape {
         name: lab.fresh_name("q"),
         durable,
+        exchange: "",
     }
 }
 
-fn publish<D: Dialect>(
+pub(super) fn publish<D: Dialect>(
     workers: &mut Workers,
     server: &Server,
     endpoint: &str,
@@ -89,7 +90,7 @@ fn publish<D: Dialect>(
     })
 }
 
-fn consume<D: Dialect>(
+pub(super) fn consume<D: Dialect>(
     workers: &mut Workers,
     server: &Server,
     endpoint: &str,

@@ -93,6 +93,7 @@ fn publish_and_get(amqp: &mut Amqp, name: &str) -> Result<(), BenchError> {
     let queue = QueueShape {
         name: name.to_owned(),
         durable: false,
+        exchange: "",
     };
     amqp.send(&Amqp::publishes(&queue, b"body", false, MESSAGES))?;
     let get = basic::Get {

@@ -18,7 +18,7 @@ pub(super) const WORKLOAD: Workload = Workload {
 };
 
 /// Messages sent and not yet acked.
-const LAG_MAX: u64 = 20_000;
+pub(super) const LAG_MAX: u64 = 20_000;
 const CONSUMERS: u32 = 2;
 const BATCHES: &[u32] = &[1, 100];
 const PAYLOADS: &[usize] = &[100, 1024];

@@ -102,7 +102,7 @@ impl Amqp {
         });
         let ids = [message.id(0), message.id(1)];
         let all = [
-            Property::DeliveryMode(2),
+            Property::DeliveryMode(1 + u8::from(self.topology != Topology::Transient)),
             Property::Headers(Table::new(&self.headers).unwrap_or_default()),
             Property::MessageId(ShortStr::clip(ascii(&ids[0]))),
             Property::CorrelationId(ShortStr::clip(ascii(&ids[1]))),
@@ -124,7 +124,7 @@ impl Client for Amqp {
             broker: endpoint.broker,
             topology,
             route: match topology {
-                Topology::Queue => ("", vec!["q0".to_owned()]),
+                Topology::Queue | Topology::Transient => ("", vec!["q0".to_owned()]),
                 Topology::Fanout(_) => ("amq.fanout", vec![String::new()]),
                 Topology::Topic(queues) => (
                     "amq.topic",
@@ -172,12 +172,23 @@ impl Client for Amqp {
                 ..declaration(&name)
             };
             self.call(CHANNEL, &declare).await?;
-            if self.topology != Topology::Queue {
+            if !self.route.0.is_empty() {
                 self.bind(&name, self.route.0, &format!("jobs.{queue}.*"))
                     .await?;
             }
         }
         Ok(0)
+    }
+
+    async fn delete(&mut self, queue: u64) -> Result<(), BenchError> {
+        let name = format!("q{queue}");
+        let delete = queue::Delete {
+            queue: ShortStr::clip(&name),
+            if_unused: false,
+            if_empty: false,
+            no_wait: false,
+        };
+        self.call(CHANNEL, &delete).await.map(drop)
     }
 
     async fn depth(&mut self, queue: u64) -> Result<u64, BenchError> {
@@ -222,8 +233,9 @@ impl Client for Amqp {
         let index = usize::try_from(message.number).unwrap_or_default() % keys.len();
         let publish = publication(exchange, keys.get(index).map_or("", String::as_str));
         let properties = Properties::decode(&self.properties).unwrap_or_default();
-        let (out, body) = (&mut self.socket.output, body(message.stamp));
-        encode::write_content(out, CHANNEL, &publish, properties, &body, FRAME_MAX);
+        let buffer = &mut [0; _];
+        let (out, body) = (&mut self.socket.output, message.body(buffer));
+        encode::write_content(out, CHANNEL, &publish, properties, body, FRAME_MAX);
     }
 
     fn reply(&mut self, stamp: u64) {

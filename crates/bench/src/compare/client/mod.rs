@@ -12,11 +12,14 @@ pub(super) use socket::{Endpoint, Socket};
 use crate::error::BenchError;
 
 pub(super) const BODY_BYTES: usize = 100;
+pub(super) const LARGE_BODY_BYTES: usize = 64 << 10;
 
 /// The durable queues of a workload, which are numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topology {
     Queue,
+    /// One queue, whose messages need not survive a restart.
+    Transient,
     /// Each message goes to one of this many queues, by a wildcard pattern.
     Topic(u64),
     /// Each message goes to all of this many queues.
@@ -26,7 +29,7 @@ pub(super) enum Topology {
 impl Topology {
     pub(super) const fn queues(self) -> u64 {
         match self {
-            Self::Queue => 1,
+            Self::Queue | Self::Transient => 1,
             Self::Topic(count) | Self::Fanout(count) => count,
         }
     }
@@ -50,7 +53,7 @@ pub(super) enum Headers {
     Tenant(&'static str),
 }
 
-/// A persistent message.
+/// A message, which is persistent unless the topology is transient.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Message {
     pub(super) number: u64,
@@ -58,9 +61,17 @@ pub(super) struct Message {
     /// nanoseconds, or 0 if the latency is not measured.
     pub(super) stamp: u64,
     pub(super) headers: Headers,
+    /// The body has [`LARGE_BODY_BYTES`], and no stamp.
+    pub(super) is_large: bool,
 }
 
 impl Message {
+    fn body<'a>(&self, buffer: &'a mut [u8; BODY_BYTES]) -> &'a [u8] {
+        static LARGE: [u8; LARGE_BODY_BYTES] = [b'x'; LARGE_BODY_BYTES];
+        *buffer = body(self.stamp);
+        if self.is_large { &LARGE } else { buffer }
+    }
+
     /// Passes the name and value of each header to `visit`.
     fn visit_headers(&self, mut visit: impl FnMut(&str, &[u8])) {
         match self.headers {
@@ -99,6 +110,9 @@ pub(super) trait Client: Sized + 'static {
 
     /// Creates the topology, and returns the index of the node that leads queue 0.
     async fn declare(&mut self, replicas: usize) -> Result<usize, BenchError>;
+
+    /// Deletes a queue with its messages.
+    async fn delete(&mut self, queue: u64) -> Result<(), BenchError>;
 
     /// The number of messages in a queue that nothing has consumed from.
     async fn depth(&mut self, queue: u64) -> Result<u64, BenchError>;

@@ -104,8 +104,8 @@ impl Nats {
         Ok(request)
     }
 
-    fn write_body(&mut self, stamp: u64) {
-        self.socket.output.extend_from_slice(&body(stamp));
+    fn write_body(&mut self, body: &[u8]) {
+        self.socket.output.extend_from_slice(body);
         self.socket.output.extend_from_slice(b"\r\n");
     }
 }
@@ -135,7 +135,7 @@ impl Client for Nats {
                 "name": format!("s{stream}"),
                 "subjects": [format!("jobs.{stream}.*")],
                 "retention": if is_fanout { "interest" } else { "workqueue" },
-                "storage": "file",
+                "storage": if self.topology == Topology::Transient { "memory" } else { "file" },
                 "num_replicas": replicas,
             });
             self.call(&format!("STREAM.CREATE.s{stream}"), config)
@@ -148,6 +148,11 @@ impl Client for Nats {
         let info = self.call("STREAM.INFO.s0", json!({})).await?;
         let leader = info.pointer("/cluster/leader").and_then(Value::as_str);
         number(leader.unwrap_or("no leader").as_bytes())
+    }
+
+    async fn delete(&mut self, queue: u64) -> Result<(), BenchError> {
+        let path = format!("STREAM.DELETE.s{}", self.topology.stream_of(queue));
+        self.call(&path, json!({})).await.map(drop)
     }
 
     async fn depth(&mut self, queue: u64) -> Result<u64, BenchError> {
@@ -188,6 +193,8 @@ impl Client for Nats {
             .topology
             .stream_of(message.number % self.topology.queues());
         let (out, inbox, headers) = (&mut self.socket.output, &self.inbox, &mut self.headers);
+        let buffer = &mut [0; _];
+        let body = message.body(buffer);
         headers.clear();
         message.visit_headers(|name, value| {
             for part in [name.as_bytes(), b": ", value, b"\r\n"] {
@@ -197,19 +204,19 @@ impl Client for Nats {
         if headers.is_empty() {
             append(
                 out,
-                format_args!("PUB jobs.{stream}.new {inbox} {BODY_BYTES}\r\n"),
+                format_args!("PUB jobs.{stream}.new {inbox} {}\r\n", body.len()),
             );
         } else {
             headers.extend_from_slice(b"\r\n");
             let length = VERSION.len() + headers.len();
-            let total = length + BODY_BYTES;
+            let total = length + body.len();
             append(
                 out,
                 format_args!("HPUB jobs.{stream}.new {inbox} {length} {total}\r\n{VERSION}"),
             );
             out.extend_from_slice(headers);
         }
-        self.write_body(message.stamp);
+        self.write_body(body);
     }
 
     fn reply(&mut self, stamp: u64) {
@@ -217,7 +224,7 @@ impl Client for Nats {
             &mut self.socket.output,
             format_args!("PUB {REPLY_SUBJECT} {BODY_BYTES}\r\n"),
         );
-        self.write_body(stamp);
+        self.write_body(&body(stamp));
     }
 
     fn next_event(&mut self) -> Result<Option<Event>, BenchError> {

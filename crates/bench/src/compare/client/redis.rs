@@ -111,6 +111,11 @@ impl Client for Redis {
         Ok(0)
     }
 
+    async fn delete(&mut self, queue: u64) -> Result<(), BenchError> {
+        let stream = stream(&self.streams, queue).to_owned();
+        self.call(&[b"UNLINK", stream.as_bytes()]).await.map(drop)
+    }
+
     async fn depth(&mut self, queue: u64) -> Result<u64, BenchError> {
         let stream = stream(&self.streams, queue).to_owned();
         self.call(&[b"XLEN", stream.as_bytes()]).await
@@ -143,7 +148,7 @@ impl Client for Redis {
             write_words(fields, &[name.as_bytes(), value]);
             count += 2;
         });
-        write_words(fields, &[BODY_FIELD, &body(message.stamp)]);
+        write_words(fields, &[BODY_FIELD, message.body(&mut [0; _])]);
         append(&mut self.socket.output, format_args!("*{count}\r\n"));
         self.socket.output.extend_from_slice(fields);
     }

@@ -3,6 +3,7 @@
 mod certificate;
 mod daemon;
 mod launcher;
+mod version;
 
 use std::fs;
 use std::net::SocketAddr;
@@ -12,6 +13,7 @@ use self::certificate::Certificate;
 pub(super) use self::daemon::output_of;
 use self::daemon::{Daemon, free_addr};
 use self::launcher::Launcher;
+pub(super) use self::version::version;
 use super::broker::Broker;
 use super::client::Endpoint;
 use crate::cluster::{self, Cluster};
@@ -33,7 +35,7 @@ pub(super) struct Servers {
     nodes: Vec<Node>,
     epmd: Option<Daemon>,
     certificate: Option<Certificate>,
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
 }
 
 enum Node {
@@ -93,8 +95,12 @@ impl Servers {
 
     /// The listener for queues on the first node.
     pub(super) fn endpoint(&self) -> Result<Endpoint, BenchError> {
+        self.endpoint_of(0)
+    }
+
+    pub(super) fn endpoint_of(&self, node: usize) -> Result<Endpoint, BenchError> {
         let tls = self.certificate.as_ref().map(|it| it.connector.clone());
-        let addr = self.addr(if tls.is_some() { "amqp tls" } else { "amqp" })?;
+        let addr = self.addr_of(node, if tls.is_some() { "amqp tls" } else { "amqp" })?;
         Ok(Endpoint {
             broker: self.broker,
             addr,
@@ -104,10 +110,14 @@ impl Servers {
 
     /// The first node's only listener, or Tanda's of that name.
     pub(super) fn addr(&self, listener: &str) -> Result<SocketAddr, BenchError> {
-        match self.nodes.first() {
+        self.addr_of(0, listener)
+    }
+
+    fn addr_of(&self, node: usize, listener: &str) -> Result<SocketAddr, BenchError> {
+        match self.nodes.get(node) {
             Some(Node::Tanda(it)) => it.endpoint(listener),
             Some(Node::Other(it)) => Ok(it.addr),
-            None => Err(BenchError::Server("no node is running".to_owned())),
+            None => Err(BenchError::Server(format!("node {node} is not running"))),
         }
     }
 
@@ -141,8 +151,6 @@ impl Drop for Servers {
     fn drop(&mut self) {
         self.nodes.clear();
         drop(fs::remove_dir_all(&self.dir));
-        // The next broker's syncs must not wait for what this one has left unwritten.
-        rustix::fs::sync();
     }
 }
 

@@ -41,6 +41,7 @@ impl Bystander {
         let queue = QueueShape {
             name: "bystander".to_owned(),
             durable: true,
+            exchange: "",
         };
         amqp.declare(&queue)?;
         let mut publisher = Publisher::new(amqp, &queue.name, &BACKLOG)?;

@@ -1,0 +1,26 @@
+//! The rate at which the disk itself takes synced writes.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use super::load::per_second;
+
+const MIB_PER_SYNC: u64 = 16;
+
+/// Appends to a new file in `dir` for `time`, and returns the MiB per second. The file stays,
+/// because freeing its blocks would slow the measurement that follows.
+pub(super) fn synced_rate(dir: &Path, time: Duration) -> io::Result<f64> {
+    let (mut file, mib) = (
+        File::create_new(dir.join("disk-rate"))?,
+        vec![b'x'; 1 << 20],
+    );
+    let (began, mut written) = (Instant::now(), 0);
+    while began.elapsed() < time {
+        (0..MIB_PER_SYNC).try_for_each(|_| file.write_all(&mib))?;
+        file.sync_data()?;
+        written += MIB_PER_SYNC;
+    }
+    Ok(per_second(written, began))
+}
