@@ -3,7 +3,7 @@
 
 use tanda_engine::{
     AdminReply, CALLS, ConnId, Event, GroupId, GroupReply, GroupRequest, Millis, NodeId, OwnState,
-    ReplyTo, Request, Return,
+    QueueRequest, ReplyTo, Request, Return,
 };
 use tanda_forward::{CallOrigin, Leader, Multiplexer};
 use tanda_wal::Disk;
@@ -14,6 +14,7 @@ use crate::leadership::Leadership;
 use crate::membership::GroupMembership;
 use crate::packet::{Body, Outbox};
 use crate::published::PublishedState;
+use crate::role::Role;
 
 pub(crate) struct Forwarding {
     /// Unused in a data group, which has no connections.
@@ -22,6 +23,8 @@ pub(crate) struct Forwarding {
     pub(crate) meta_link: Option<MetaLink>,
     /// The gateway may have requests for the engine, or the engine has work.
     pub(crate) has_requests: bool,
+    /// This is the meta group's member, and there are data groups.
+    routes_publishes: bool,
     /// The engine's events; empty between calls.
     events: Vec<(ConnId, Event)>,
 }
@@ -33,6 +36,7 @@ impl Forwarding {
             multiplexer: Multiplexer::new(config.seed, config.node.engine.has_groups),
             meta_link: group.map(|it| MetaLink::new(it, config.info.host)),
             has_requests: false,
+            routes_publishes: group.is_none() && config.node.engine.has_groups,
             events: Vec::new(),
         }
     }
@@ -59,6 +63,25 @@ impl Forwarding {
             let leader = own_id.and_then(|id| published.hosting.leader(group, id));
             self.multiplexer.set_leader(now, group, leader);
         }
+    }
+
+    pub(crate) fn on_request<D: Disk>(
+        &mut self,
+        now: Millis,
+        request: Request,
+        membership: Option<&GroupMembership<D>>,
+        role: &Role<D>,
+    ) {
+        if let Request::Queue(_, QueueRequest::Publish(_)) = request
+            && let Some(it) = membership
+            && let Some(routes) = it
+                .route_lease
+                .current(now, it.group().term(), &it.lease, role)
+            && let Request::Queue(reply, QueueRequest::Publish(batch)) = request
+        {
+            return self.multiplexer.on_publish(now, reply, batch, routes);
+        }
+        self.multiplexer.on_request(now, request);
     }
 
     pub(crate) fn on_handoff<D: Disk>(
@@ -104,6 +127,11 @@ impl Forwarding {
             it.node.drain_released(&mut self.events);
             rewrite(&mut self.events);
             self.send_calls(now, it.term, out);
+            if self.routes_publishes && membership.configuration.version >= 2 {
+                it.routes
+                    .follow(now, it.term, &it.node, &membership.peers, out);
+                it.routes.hold(now, &mut self.events, &membership.peers);
+            }
             it.release_events(now, &mut self.events, &membership.peers);
         }
         for gateway in ended

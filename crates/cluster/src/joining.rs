@@ -119,6 +119,8 @@ impl Joining {
             | Body::Digest(..)
             | Body::Heard(_)
             | Body::Graces(..)
+            | Body::Routes(..)
+            | Body::RoutesSeen(_)
             | Body::OtherCluster(_) => {}
         }
         None

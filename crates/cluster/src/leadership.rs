@@ -19,6 +19,7 @@ use crate::groups::GroupPlan;
 use crate::lease::LEASE_MS;
 use crate::packet::{Body, Outbox, TrafficClass};
 use crate::peers::{Peer, Peers};
+use crate::route_notifier::RouteNotifier;
 use tanda_engine::{
     CALLS, ClusterChange, GroupHint, GroupReply, GroupRequest, GroupView, RemainingGraces,
 };
@@ -30,8 +31,6 @@ const HANDOVER_STEP_MS: u64 = 1_000;
 
 /// A leader that commits nothing for this long is stalled.
 const STALL_MS: u64 = 3_000;
-/// Allowance for clocks that run at different rates during a lease.
-const DRIFT_MS: u64 = 100;
 /// The bits of a script job's ticket from this position up hold the term. Each engine counts from
 /// 0, so the results for an earlier engine could otherwise be mistaken for its own.
 const TICKET_TERM_SHIFT: u32 = 48;
@@ -41,6 +40,7 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) term: u32,
     pub(crate) gateway: Gateway,
     pub(crate) changes: Changes,
+    pub(crate) routes: RouteNotifier,
     since: Millis,
     backlog_bytes_max: usize,
     /// The commit index, and the time when it last advanced or covered the whole log.
@@ -114,6 +114,7 @@ impl<D: Disk> Leadership<D> {
             term,
             gateway: Gateway::new(term.into()),
             changes: Changes::default(),
+            routes: RouteNotifier::default(),
             since: now,
             backlog_bytes_max: config.backlog_bytes_max,
             progress: (0, now),
@@ -200,15 +201,9 @@ impl<D: Disk> Leadership<D> {
     ) {
         let since = self.since;
         let has_spread = |(index, at): (u64, Millis)| {
-            let has_expired = |from: Millis| from.min(at).after_ms(LEASE_MS + DRIFT_MS) <= now;
-            let is_safe = |peer: &Peer| {
-                // The previous leader may have granted a lease until this one's term began.
-                peer.status.as_ref().is_some_and(|it| it.applied >= index)
-                    || has_expired(peer.asked_at.map_or(since, |it| it.max(since)))
-            };
-            // A node keeps its lease when it is removed.
-            peers.removed_at.is_none_or(has_expired)
-                && peers.ids().filter_map(|id| peers.get(id)).all(is_safe)
+            let has_applied =
+                |peer: &Peer| peer.status.as_ref().is_some_and(|it| it.applied >= index);
+            peers.all_know(now, since..at, LEASE_MS, has_applied)
         };
         self.table_change.take_if(|change| has_spread(*change));
         while let Some((_, conn, event)) = self.held.pop_front_if(|it| has_spread(it.0)) {
@@ -362,7 +357,12 @@ impl<D: Disk> Leadership<D> {
         }
         let entries = self.node.store().entries();
         let is_committed = entries.is_some_and(|it| it.applied() == it.last());
-        if it.is_committing && is_committed && self.node.is_drained() && self.held.is_empty() {
+        if it.is_committing
+            && is_committed
+            && self.node.is_drained()
+            && self.held.is_empty()
+            && self.routes.is_idle()
+        {
             self.gateway.close(now);
             let engine_ms = now
                 .0

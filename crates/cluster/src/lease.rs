@@ -77,9 +77,14 @@ impl NodeLease {
         self.offered = Some((id, digest));
     }
 
-    pub(crate) fn on_answer(&mut self, now: Millis, id: ReadId, index: u64, own: &PublishedState) {
+    /// The time of a request, unless another process sent it.
+    pub(crate) fn asked_at(&self, now: Millis, id: ReadId) -> Option<Millis> {
         let asked_at = u64::try_from(id ^ (u128::from(self.prefix) << 64)).map(Millis);
-        let Some(asked_at) = asked_at.ok().filter(|at| *at <= now) else {
+        asked_at.ok().filter(|at| *at <= now)
+    }
+
+    pub(crate) fn on_answer(&mut self, now: Millis, id: ReadId, index: u64, own: &PublishedState) {
+        let Some(asked_at) = self.asked_at(now, id) else {
             return;
         };
         if self.ask_at == asked_at.after_ms(RETRY_MS) {

@@ -39,6 +39,8 @@ mod relay;
 mod released_packets;
 mod replication;
 mod role;
+mod route_lease;
+mod route_notifier;
 mod stage;
 mod transfer;
 mod view;

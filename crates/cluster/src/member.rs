@@ -186,9 +186,11 @@ impl<D: Disk> Member<D> {
     }
 
     /// Accepts a request from one of this node's connections, and forwards it to the leader.
+    /// `now` must have been read after the request arrived, because it is compared with a lease.
     pub fn on_request(&mut self, now: Millis, request: Request) {
         self.now = self.now.max(now);
-        self.forwarding.multiplexer.on_request(self.now, request);
+        self.forwarding
+            .on_request(self.now, request, self.stage.membership(), &self.role);
     }
 
     /// Whether the caller should stop taking requests from its connections.
@@ -525,6 +527,7 @@ impl<D: Disk> Member<D> {
         Probe {
             role: &mut self.role,
             stage: &self.stage,
+            routed_messages: self.forwarding.multiplexer.routed_messages(),
         }
     }
 }

@@ -25,6 +25,7 @@ use crate::peers::{Peers, Status};
 use crate::relay::Reachability;
 use crate::replication::Replication;
 use crate::role::Role;
+use crate::route_lease::RouteLease;
 use crate::transfer::{CatchUp, SnapshotSender};
 use crate::{MemberConfig, view};
 
@@ -43,6 +44,7 @@ pub(crate) struct GroupMembership<D: Disk> {
     pub(crate) replication: Replication,
     pub(crate) peers: Peers,
     pub(crate) lease: NodeLease,
+    pub(crate) route_lease: RouteLease,
     pub(crate) reporter: StatusReporter,
     pub(crate) engine_clock: EngineClock,
     pub(crate) catch_up: CatchUp,
@@ -81,6 +83,7 @@ impl<D: Disk> GroupMembership<D> {
             configuration_index: entries.configuration().0,
             peers,
             lease: NodeLease::new(config.seed ^ (id.0 << 56), config.group()),
+            route_lease: RouteLease::default(),
             reporter: StatusReporter::default(),
             engine_clock: EngineClock::default(),
             is_view_outdated: false,
@@ -151,7 +154,8 @@ impl<D: Disk> GroupMembership<D> {
         };
         if let Raft::ReadIndex(id) = message.body {
             peer.asked_at = Some(cx.now);
-            if cx.role.leadership().is_some() {
+            if let Some(it) = cx.role.leadership() {
+                it.routes.on_lease_request(from, id, &self.peers, cx.out);
                 let digest = Body::Digest(id, cx.published.digest());
                 self.peers.send(cx.out, from, digest);
             }

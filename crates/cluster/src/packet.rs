@@ -11,6 +11,7 @@ use tanda_forward::{Downstream, Upstream};
 use crate::configuration::ClusterConfiguration;
 use crate::groups::{Handoff, HandoffBody};
 use crate::peers::Status;
+use crate::route_lease::{RouteNotice, RouteRevision};
 use tanda_engine::GroupId;
 
 /// The version of the link protocol. Links reject a peer with another version, so adjacent releases
@@ -110,6 +111,10 @@ pub(crate) enum Body {
     /// The term and remaining grace periods that a leader sends to its successor before a handover.
     /// Needs cluster version 2.
     Graces(u32, RemainingGraces),
+    /// From the meta leader, with the request for a lease that it answers. Needs cluster version 2.
+    Routes(Option<ReadId>, RouteNotice),
+    /// Acknowledges a `Routes` that answered no request.
+    RoutesSeen(RouteRevision),
 }
 
 /// A node without a cluster.
@@ -231,6 +236,8 @@ impl Outbox {
             | Body::OtherVersion(_)
             | Body::Heard(_)
             | Body::Graces(..)
+            | Body::Routes(..)
+            | Body::RoutesSeen(_)
             | Body::OtherCluster(_) => TrafficClass::Control,
         };
 

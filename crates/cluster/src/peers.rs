@@ -1,6 +1,7 @@
 //! What a member knows about the others, from the status that each sends to all.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,10 +11,13 @@ use tanda_engine::{Millis, NodeId, NodeInfo, NodeRole};
 use crate::configuration::{ClusterConfiguration, NODES_MAX};
 use crate::groups::LedGroup;
 use crate::packet::{Body, Outbox};
+use crate::route_lease::RouteRevision;
 use tanda_engine::GroupId;
 
 /// A node that has sent nothing for this long is unreachable.
 const REACHABLE_MS: u64 = 2_000;
+/// Allowance for clocks that run at different rates during a lease.
+const DRIFT_MS: u64 = 100;
 
 /// A node's shortages, for which every node should block its publishers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +86,8 @@ pub(crate) struct Peer {
     pub(crate) engine_offset_ms: Option<i64>,
     /// When the node last asked this one for a lease.
     pub(crate) asked_at: Option<Millis>,
+    /// The newest notice that the node has acknowledged.
+    pub(crate) routes: RouteRevision,
 }
 
 /// The other members, and nodes whose membership this one has not applied yet.
@@ -182,6 +188,32 @@ impl Peers {
     pub(crate) fn alarms(&self, now: Millis) -> PeerAlarms {
         let statuses = self.ids().filter_map(|id| self.live_status(now, id));
         statuses.fold(PeerAlarms::default(), |all, it| all.or(it.alarms))
+    }
+
+    /// Whether each peer `knows` of a change, or has no lease from before it. `led` is the time from
+    /// the start of this node's leadership to the change.
+    pub(crate) fn all_know(
+        &self,
+        now: Millis,
+        led: Range<Millis>,
+        lease_ms: u64,
+        knows: impl Fn(&Peer) -> bool,
+    ) -> bool {
+        let has_expired = |from: Millis| from.min(led.end).after_ms(lease_ms + DRIFT_MS) <= now;
+        // The previous leader may have granted a lease until this one's term began.
+        let granted_at = |peer: &Peer| peer.asked_at.map_or(led.start, |it| it.max(led.start));
+        // A node keeps its lease when it is removed.
+        self.removed_at.is_none_or(has_expired)
+            && self
+                .all
+                .values()
+                .all(|it| knows(it) || has_expired(granted_at(it)))
+    }
+
+    pub(crate) fn on_routes_seen(&mut self, id: NodeId, revision: RouteRevision) {
+        if let Some(peer) = self.all.get_mut(&id) {
+            peer.routes = peer.routes.max(revision);
+        }
     }
 
     pub(crate) fn has_heard_any(&self) -> bool {

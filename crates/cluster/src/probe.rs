@@ -11,6 +11,8 @@ use crate::stage::Stage;
 pub struct Probe<'a, D: Disk> {
     pub(crate) role: &'a mut Role<D>,
     pub(crate) stage: &'a Stage<D>,
+    /// The number of messages that the node has routed without the meta leader.
+    pub routed_messages: u64,
 }
 
 impl<D: Disk> Probe<'_, D> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tanda_consensus::ReadId;
 use tanda_engine::{Millis, NodeId, OwnState};
 use tanda_forward::Multiplexer;
 use tanda_node::{BackgroundJob, BackgroundOutcome, Base, Follower};
@@ -15,6 +16,7 @@ use crate::joining::{Joined, Joining};
 use crate::membership::{Cx, GroupMembership, REMOVED};
 use crate::packet::{Applicant, Body, Envelope};
 use crate::role::Role;
+use crate::route_lease::RouteNotice;
 
 /// A member stops if only nodes of another cluster have answered it for this long after its start.
 const OTHER_CLUSTER_MS: u64 = 3_000;
@@ -265,6 +267,8 @@ fn receive<D: Disk>(
         }
         Body::Heard(nodes) if is_member => it.reachability.on_report(cx.now, from, nodes),
         Body::Graces(term, graces) if is_member => it.graces = Some((term, graces)),
+        Body::Routes(id, notice) if is_member => on_routes(it, cx, from, id, notice),
+        Body::RoutesSeen(revision) if is_member => it.peers.on_routes_seen(from, revision),
         Body::Transfer(transfer) if is_member => {
             it.on_transfer(cx, from, transfer, rest, !context.has_backup)?
         }
@@ -292,9 +296,26 @@ fn receive<D: Disk>(
         | Body::OtherVersion(_)
         | Body::Heard(_)
         | Body::Graces(..)
+        | Body::Routes(..)
+        | Body::RoutesSeen(_)
         | Body::OtherCluster(_) => {}
     }
     Ok(())
+}
+
+fn on_routes<D: Disk>(
+    it: &mut GroupMembership<D>,
+    cx: &mut Cx<'_, D>,
+    from: NodeId,
+    id: Option<ReadId>,
+    notice: RouteNotice,
+) {
+    if id.is_none() {
+        it.peers
+            .send(cx.out, from, Body::RoutesSeen(notice.revision));
+    }
+    let asked_at = id.and_then(|id| it.lease.asked_at(cx.now, id));
+    it.route_lease.on_notice(notice, asked_at);
 }
 
 /// Answers a request to join. A leader also queues the applicant for admission.

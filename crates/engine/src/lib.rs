@@ -19,11 +19,13 @@ mod storage;
 mod throttle;
 
 pub use tanda_model::*;
+pub use tanda_routing::RouteTables;
 
 pub use leader::cleanup::Garbage;
 pub use leader::engine::Engine;
 pub use leader::host::conditions::Conditions;
 pub use leader::host::pickup::Pickup;
+pub use leader::host::routes::RouteState;
 pub use leader::host::status::Status;
 pub use leader::paging::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use leader::policy::preview::PolicyPreview;

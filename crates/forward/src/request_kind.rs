@@ -56,6 +56,10 @@ impl RequestKind {
         matches!(self, Self::Publish | Self::Transaction | Self::Settle)
     }
 
+    pub(crate) const fn may_change_routes(self) -> bool {
+        matches!(self, Self::Admin | Self::Watch)
+    }
+
     const fn of_reply(event: &QueueEvent) -> Option<Self> {
         Some(match event {
             QueueEvent::Published(_) => Self::Publish,

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::call::{Call, Return};
+use crate::ids::ExchangeId;
+use crate::local_routes::RoutedTraffic;
 use crate::manage::{self, browse, consumers, monitor};
 use crate::{AdminRequest, ConnId, NodeId, QueueId, QueueRequest, Request, SubRequest, VhostId};
 
@@ -143,6 +145,9 @@ pub enum GroupRequest {
     RenewGraces(Vec<crate::AttachedConsumer>),
     /// From the engine's own node after a handover. It has no reply.
     ResumeGraces(crate::RemainingGraces),
+    /// Adds the publishes that a node has routed to the meta leader's statistics. Needs cluster
+    /// version 2.
+    CountRouted(Vec<(ExchangeId, RoutedTraffic)>),
 }
 
 /// The reply to a [`GroupRequest`].
@@ -165,6 +170,8 @@ pub enum GroupReply {
     Return(Return),
     /// The answer to `RenewGraces`: those of the queues that this group serves.
     Served(Vec<QueueId>),
+    /// The answer to `CountRouted`.
+    Counted,
 }
 
 /// Where queues are.
@@ -230,6 +237,10 @@ impl GroupRequest {
             Self::Locate(keys) => keys.len() * 128,
             Self::RenewGraces(all) => all.iter().map(|it| 256 + it.held.len() * 32).sum(),
             Self::ResumeGraces(it) => it.weight_bytes(),
+            Self::CountRouted(all) => all
+                .iter()
+                .map(|it| 128 + it.1.unroutable_keys.len() * 320)
+                .sum(),
             Self::Call(call) => call.weight_bytes(),
             Self::Return(result) => result.as_ref().map_or(0, Return::weight_bytes),
             Self::ListHomes(_) | Self::QueuesByGroup | Self::Move { .. } | Self::Hold(_) => 0,
@@ -246,7 +257,7 @@ impl GroupReply {
             Self::Served(queues) => size_of_val(queues.as_slice()),
             Self::Call(_, call) => call.weight_bytes(),
             Self::Return(result) => result.weight_bytes(),
-            Self::QueuesByGroup(_) | Self::MoveGroup(..) | Self::Held(_) => 0,
+            Self::QueuesByGroup(_) | Self::MoveGroup(..) | Self::Held(_) | Self::Counted => 0,
         }
     }
 }

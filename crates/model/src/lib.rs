@@ -25,6 +25,7 @@ pub mod ids;
 pub mod key_hash;
 pub mod kv;
 pub mod limit;
+pub mod local_routes;
 pub mod manage;
 pub mod memory;
 pub mod meter;

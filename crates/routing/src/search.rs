@@ -98,8 +98,9 @@ impl<D: Destinations> RouteSearch<'_, D> {
         route
     }
 
-    /// Searches the bindings for an item's route, and returns the steps that this took.
-    fn search_route(
+    /// Searches the bindings for an item's route within `steps_max` steps, and returns the steps
+    /// that this took.
+    pub fn search_route(
         &mut self,
         batch: &PublishBatch,
         item: &PublishItem,

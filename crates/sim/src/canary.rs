@@ -103,6 +103,8 @@ canaries! {
     RepeatedRelay,
     /// A data group confirms relayed dead letters without storing them.
     LostRelay,
+    /// The meta leader confirms an unbind while nodes may still use the binding.
+    EarlyUnbinds,
     /// An update is confirmed without the last of its changes.
     ForgottenSettings,
     /// A failed delivery of the settings workload is acknowledged instead.

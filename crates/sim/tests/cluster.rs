@@ -76,6 +76,7 @@ const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::DoubleRequeues, 1, &["one AMQP message, one place"]),
     (Canary::DrainedEarly, 3, &["a slow reader costs bounded memory"]),
     (Canary::DroppedPart, 19, LOST),
+    (Canary::EarlyUnbinds, 0, &["a confirmed binding applies on every node"]),
     (Canary::EmptiedDisk, 2, &["no effect precedes its commit"]),
     (Canary::FastClock, 5, &["a lease is never shortened"]),
     (Canary::ForgottenAcks, 10, &["acked stays gone"]),

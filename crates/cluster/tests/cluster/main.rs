@@ -18,5 +18,6 @@ mod membership;
 mod net;
 mod partial_failures;
 mod recovery;
+mod routes;
 mod upgrade;
 mod votes;

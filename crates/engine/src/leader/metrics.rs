@@ -1,6 +1,7 @@
 //! Counters and rates of queues and of the broker. They are leader state and never logged.
 
 use ahash::RandomState;
+use tanda_model::local_routes::RoutedTraffic;
 
 use crate::leader::deferred::{DIVERTED, UNDECIDED};
 use crate::leader::queue::Queue;
@@ -100,6 +101,16 @@ impl Metrics {
         if batch.confirm {
             self.confirm.add(self.now, accepted);
         }
+    }
+
+    /// Counts the unroutable messages of a node's report, which reach no group.
+    pub(crate) fn on_routed_elsewhere(&mut self, report: &RoutedTraffic) {
+        let counts = report.counts;
+        self.returned.add(self.now, counts.returned);
+        self.dropped.add(self.now, counts.dropped);
+        self.publish
+            .add(self.now, counts.returned.saturating_add(counts.dropped));
+        self.confirm.add(self.now, report.confirmed_unroutable);
     }
 
     pub(crate) fn on_declared(&mut self) {

@@ -136,6 +136,12 @@ impl Replica {
         self.state.topology.vhosts().keys().copied()
     }
 
+    /// The state with which this node routes publishes.
+    #[must_use]
+    pub fn route_tables(&self) -> &dyn crate::RouteTables {
+        &self.state
+    }
+
     /// Approximate memory used, as of the last complete sweep.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {

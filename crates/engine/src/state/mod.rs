@@ -23,6 +23,8 @@ pub(crate) mod users;
 use std::sync::Arc;
 
 use tanda_kv::Keyspaces;
+use tanda_model::QueueId;
+use tanda_routing::RouteTables;
 
 use self::api_keys::ApiKeys;
 use self::messages::MessageChange;
@@ -64,6 +66,21 @@ pub(crate) struct State<Q> {
 pub(crate) enum Change<'a> {
     Catalog(CatalogRecord),
     Message(QueueIndex, MessageChange<'a>),
+}
+
+impl<Q: QueueRole> RouteTables for State<Q> {
+    fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    fn queue_by_id(&self, id: QueueId) -> Option<QueueIndex> {
+        self.queues.index_of(id)
+    }
+
+    fn queue_of_data_group(&self, index: QueueIndex) -> Option<QueueId> {
+        let queue = self.queues.get(index)?.state();
+        (!queue.placement().is_here()).then(|| queue.identity().id)
+    }
 }
 
 impl<Q: QueueRole> State<Q> {

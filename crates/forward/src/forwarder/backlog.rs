@@ -5,6 +5,8 @@ use tanda_model::{AttachedConsumer, ConnRequest, SubId, SubRequest};
 
 use tanda_model::{Millis, Request};
 
+use crate::request_kind::RequestKind;
+
 /// From this size on, the node takes no more requests from its connections.
 const BYTES_MAX: usize = 8 << 20;
 
@@ -25,28 +27,37 @@ impl Unsent {
             is_uncertain: false,
         }
     }
+
+    fn may_change_routes(&self) -> bool {
+        RequestKind::of_request(&self.request).is_some_and(RequestKind::may_change_routes)
+    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     requests: VecDeque<Unsent>,
     bytes: usize,
+    /// The number of requests that may change routes.
+    route_changes: usize,
 }
 
 impl Backlog {
     pub(super) fn push_back(&mut self, unsent: Unsent) {
         self.bytes += unsent.request.weight_bytes();
+        self.route_changes += usize::from(unsent.may_change_routes());
         self.requests.push_back(unsent);
     }
 
     pub(super) fn push_front(&mut self, unsent: Unsent) {
         self.bytes += unsent.request.weight_bytes();
+        self.route_changes += usize::from(unsent.may_change_routes());
         self.requests.push_front(unsent);
     }
 
     pub(super) fn pop_front(&mut self) -> Option<Unsent> {
         let unsent = self.requests.pop_front()?;
         self.bytes -= unsent.request.weight_bytes();
+        self.route_changes -= usize::from(unsent.may_change_routes());
         Some(unsent)
     }
 
@@ -80,6 +91,10 @@ impl Backlog {
 
     pub(super) fn is_empty(&self) -> bool {
         self.requests.is_empty()
+    }
+
+    pub(super) const fn may_change_routes(&self) -> bool {
+        self.route_changes > 0
     }
 
     pub(super) const fn is_full(&self) -> bool {

@@ -31,7 +31,7 @@ pub(super) struct ConnectionMirror {
     unattached_bytes: u64,
     consumers: Consumers,
     watches: BTreeMap<u32, AttachedWatch>,
-    pending: PendingRequests,
+    pub(super) pending: PendingRequests,
 }
 
 impl ConnectionMirror {

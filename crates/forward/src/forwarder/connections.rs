@@ -41,6 +41,14 @@ impl Connections {
         }
     }
 
+    pub(super) fn may_change_routes(&self, conn: ConnId) -> bool {
+        self.backlog.may_change_routes()
+            || self
+                .all
+                .get(&conn)
+                .is_some_and(|it| it.pending.may_change_routes())
+    }
+
     /// The next request of the current session.
     pub(super) fn next_request(&mut self, now: Millis) -> Option<Request> {
         while let Some(conn) = self.unattached.pop() {

@@ -125,6 +125,11 @@ impl Forwarder {
         }
     }
 
+    /// False only if the connection has no unanswered request that may change routes.
+    pub(crate) fn may_change_routes(&self, conn: ConnId) -> bool {
+        self.connections.may_change_routes(conn)
+    }
+
     /// Answers all unsent requests with `Unavailable`.
     pub fn refuse_waiting(&mut self, now: Millis) {
         self.connections.refuse_backlog(now);

@@ -126,6 +126,10 @@ impl PendingRequests {
         self.all.is_empty()
     }
 
+    pub(super) fn may_change_routes(&self) -> bool {
+        self.all.keys().any(|it| it.1.may_change_routes())
+    }
+
     pub(super) fn only_blocks(&self) -> bool {
         self.all.values().all(|it| it.retry.is_blocking)
     }

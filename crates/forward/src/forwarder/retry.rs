@@ -133,9 +133,10 @@ fn is_idempotent(request: &AdminRequest) -> bool {
         // first is deleted with the connection.
         AdminRequest::DeclareQueue(it) => !it.name.is_empty() || it.exclusive || it.passive,
         AdminRequest::Manage(request) => is_read(request),
-        AdminRequest::Group(request) => {
-            !matches!(**request, GroupRequest::Call(_) | GroupRequest::Return(_))
-        }
+        AdminRequest::Group(request) => !matches!(
+            **request,
+            GroupRequest::Call(_) | GroupRequest::Return(_) | GroupRequest::CountRouted(_)
+        ),
         AdminRequest::VhostConfig(_, request) => request.is_read(),
         AdminRequest::CheckScripts { .. }
         | AdminRequest::CheckVhostScripts { .. }

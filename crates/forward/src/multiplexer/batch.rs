@@ -1,6 +1,6 @@
 //! A publish, a settlement or a transaction, split into one sub-batch per group.
 //!
-//! Items whose group is unknown go to the meta group first, which replies with their queues. A
+//! Items that the node cannot route go to the meta group first, which replies with their queues. A
 //! transaction sends its settlements only after every group has stored its publishes. If it spans
 //! groups, it first checks that its leases still exist, so that a late commit publishes nothing.
 
@@ -14,6 +14,7 @@ use tanda_model::{
 };
 
 use super::item_queues::{queue_name, settle_key};
+use super::local_router::RoutedItems;
 use super::places::Places;
 use super::sub_batch::{Failure, SubBatch, joined};
 use crate::request_kind::RequestKind;
@@ -51,6 +52,7 @@ impl SplitBatch {
     /// Returns the batch, and its request for the meta group if it has one.
     pub(super) fn start(
         request: QueueRequest,
+        routed: RoutedItems,
         places: &Places,
     ) -> Option<(Self, Option<QueueRequest>)> {
         let (kind, publish, settle) = match request {
@@ -68,7 +70,7 @@ impl SplitBatch {
             publish,
             settle,
             reasons: Reasons::default(),
-            copies: Vec::new(),
+            copies: routed.copies,
             unrouted: Vec::new(),
             settlements: Vec::new(),
             sub_batches: BTreeMap::new(),
@@ -77,16 +79,21 @@ impl SplitBatch {
             failure: None,
             placed: BTreeMap::new(),
         };
-        let sub_batch = batch.meta_sub_batch(places);
-        let is_needed =
-            !sub_batch.items.is_empty() || !sub_batch.settlements.is_empty() || !batch.has_unsent();
+        let sub_batch = batch.meta_sub_batch(&routed.items, places);
+        let is_needed = !sub_batch.items.is_empty()
+            || !sub_batch.settlements.is_empty()
+            || !batch.has_unsent() && routed.items.is_empty();
         let request = is_needed.then(|| batch.send(GroupId::META, sub_batch, None));
         Some((batch, request))
     }
 
-    fn meta_sub_batch(&mut self, places: &Places) -> SubBatch {
+    fn meta_sub_batch(&mut self, mut routed: &[u32], places: &Places) -> SubBatch {
         let (mut sub_batch, mut last) = (SubBatch::default(), None);
         for (at, item) in (0..).zip(&self.publish.items) {
+            if let Some(rest) = routed.strip_prefix(&[at]) {
+                routed = rest;
+                continue;
+            }
             let name = queue_name(&self.publish, item);
             let is_known = match last {
                 Some((known, is_known)) if known == name => is_known,

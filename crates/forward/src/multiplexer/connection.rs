@@ -6,15 +6,17 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::{
-    AdminRequest, AttachedConsumer, ConnLimits, ConnRequest, Event, GroupId, Located, ReplyTo,
-    Request, SubId, SubRequest,
+    AdminRequest, AttachedConsumer, ConnId, ConnLimits, ConnRequest, Event, GroupId, Located,
+    QueueRequest, ReplyTo, Request, SubId, SubRequest,
 };
 
 use super::batch::SplitBatch;
 use super::dispatcher::Dispatcher;
 use super::forwarders::Cx;
 use super::gather;
+use super::local_router::RoutedItems;
 use super::operation::{Gather, Single, Work};
+use crate::Forwarder;
 use crate::request_kind::RequestKind;
 
 /// The delay before a failed lookup is retried.
@@ -26,6 +28,8 @@ pub(super) struct MultiplexedConnection {
     /// An unanswered declaration or deletion. Later requests wait in `held` until it completes.
     barrier: Option<u64>,
     held: VecDeque<Request>,
+    /// The connection may have an unanswered request that changes routes.
+    may_change_routes: bool,
 }
 
 impl MultiplexedConnection {
@@ -34,6 +38,7 @@ impl MultiplexedConnection {
             dispatcher: Dispatcher::new(limits),
             barrier: None,
             held: VecDeque::new(),
+            may_change_routes: false,
         }
     }
 
@@ -41,9 +46,21 @@ impl MultiplexedConnection {
         if let Request::Conn(_, ConnRequest::Disconnect) = request {
             self.dispatcher.flow.is_closed = true;
         } else {
+            self.may_change_routes |=
+                RequestKind::of_request(&request).is_some_and(RequestKind::may_change_routes);
             self.held.push_back(request);
             self.advance(cx);
         }
+    }
+
+    /// Whether the node may route the next publish. One that follows an unanswered bind must go to
+    /// the meta leader, which handles both in order.
+    pub(super) fn may_route(&mut self, conn: ConnId, meta: &Forwarder) -> bool {
+        if self.barrier.is_some() || !self.held.is_empty() {
+            return false;
+        }
+        self.may_change_routes = self.may_change_routes && meta.may_change_routes(conn);
+        !self.may_change_routes
     }
 
     pub(super) fn migrating(&self) -> impl Iterator<Item = &AttachedConsumer> {
@@ -97,20 +114,7 @@ impl MultiplexedConnection {
         match request {
             Request::Conn(_, request) => self.accept_conn(cx, request),
             Request::Queue(reply, request) => {
-                let Some((batch, first)) = SplitBatch::start(request, &self.dispatcher.places)
-                else {
-                    return;
-                };
-                let is_waiting = batch.is_waiting();
-                let number =
-                    self.dispatcher
-                        .pipeline
-                        .add(cx.now, token, Work::Batch(Box::new(batch)));
-                self.dispatcher.pipeline.set_waiting(number, is_waiting);
-                if let Some(request) = first {
-                    let request = Request::Queue(reply, request);
-                    self.dispatcher.send(cx, GroupId::META, number, request);
-                }
+                self.accept_batch(cx, reply, request, RoutedItems::default())
             }
             Request::Sub(sub, change) => self.accept_change(cx, sub, change),
             Request::Admin { reply, request } => self.accept_admin(cx, reply, request),
@@ -118,6 +122,26 @@ impl MultiplexedConnection {
                 self.dispatcher.flow.send(cx, GroupId::META, request);
             }
         }
+    }
+
+    pub(super) fn accept_batch(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        request: QueueRequest,
+        routed: RoutedItems,
+    ) {
+        let Some((batch, first)) = SplitBatch::start(request, routed, &self.dispatcher.places)
+        else {
+            return;
+        };
+        let work = Work::Batch(Box::new(batch));
+        let number = self.dispatcher.pipeline.add(cx.now, reply.token, work);
+        if let Some(request) = first {
+            let request = Request::Queue(reply, request);
+            self.dispatcher.send(cx, GroupId::META, number, request);
+        }
+        self.dispatcher.advance_batch(cx, number);
     }
 
     fn accept_conn(&mut self, cx: &mut Cx<'_>, request: ConnRequest) {

@@ -186,7 +186,7 @@ impl Dispatcher {
     }
 
     /// Replies to the client if the batch is complete, and otherwise updates whether it waits.
-    fn advance_batch(&mut self, cx: &mut Cx<'_>, number: u64) {
+    pub(super) fn advance_batch(&mut self, cx: &mut Cx<'_>, number: u64) {
         let Some(Work::Batch(batch)) = self.pipeline.get(number).map(|it| &it.work) else {
             return;
         };

@@ -18,6 +18,7 @@ pub(super) enum Requester {
     Engine(CallOrigin),
     Connection(ConnId),
     Renewal,
+    Report,
 }
 
 #[derive(Debug)]

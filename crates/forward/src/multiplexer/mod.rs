@@ -12,6 +12,7 @@ mod flow;
 mod forwarders;
 mod gather;
 mod item_queues;
+mod local_router;
 mod operation;
 mod pipeline;
 mod places;
@@ -23,9 +24,10 @@ mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::local_router::LocalRouter;
 use tanda_model::{
-    AdminReply, Call, ConnId, ConnRequest, Event, GroupId, GroupReply, GroupRequest, Millis,
-    NodeId, QueueRequest, Request, Return, SettleQueue, Settlement,
+    AdminReply, AdminRequest, Call, ConnId, ConnRequest, Event, GroupId, GroupReply, GroupRequest,
+    Millis, NodeId, PublishBatch, QueueRequest, ReplyTo, Request, Return, SettleQueue, Settlement,
 };
 
 use self::connection::MultiplexedConnection;
@@ -33,6 +35,8 @@ use self::forwarders::{Cx, Forwarders, OWN, Requester};
 use self::receipts::Receipts;
 use self::renewal::Renewal;
 use crate::{Downstream, Leader, Upstream};
+
+pub use local_router::CurrentRoutes;
 
 /// The forwarders of one node, one for each group.
 #[derive(Debug)]
@@ -43,6 +47,7 @@ pub struct Multiplexer {
     cluster_version: u16,
     receipts: Receipts,
     renewal: Renewal,
+    router: LocalRouter,
     connections: BTreeMap<ConnId, MultiplexedConnection>,
     /// Connections that must retry a lookup, by due time.
     retries: BTreeSet<(Millis, ConnId)>,
@@ -72,6 +77,7 @@ impl Multiplexer {
             cluster_version: 1,
             receipts: Receipts::new(incarnation),
             renewal: Renewal::default(),
+            router: LocalRouter::default(),
             connections: BTreeMap::new(),
             retries: BTreeSet::new(),
             events: Vec::new(),
@@ -101,6 +107,14 @@ impl Multiplexer {
         let Some(conn) = request.conn().filter(|_| self.has_groups) else {
             return self.forwarders.send(now, GroupId::META, request);
         };
+        if let Request::Admin {
+            request: AdminRequest::Manage(_) | AdminRequest::Explain { .. },
+            ..
+        } = request
+        {
+            // The statistics that a node reads include its own publishes.
+            self.router.report(now, &mut self.forwarders);
+        }
         if let Request::Conn(_, ConnRequest::Connect(limits)) = request {
             self.connections
                 .entry(conn)
@@ -110,6 +124,34 @@ impl Multiplexer {
             true => self.with_connection(now, conn, |it, cx| it.on_request(cx, request)),
             false => self.forwarders.send(now, GroupId::META, request),
         }
+    }
+
+    /// Like [`Self::on_request`] for a publish, which the node routes itself if it can.
+    pub fn on_publish(
+        &mut self,
+        now: Millis,
+        reply: ReplyTo,
+        batch: PublishBatch,
+        routes: CurrentRoutes<'_>,
+    ) {
+        let connection = self.connections.get_mut(&reply.conn);
+        let meta = self.forwarders.existing(GroupId::META);
+        if !connection
+            .zip(meta)
+            .is_some_and(|(it, meta)| it.may_route(reply.conn, meta))
+        {
+            return self.on_request(now, Request::Queue(reply, QueueRequest::Publish(batch)));
+        }
+        let routed = self.router.route(now, routes, &batch);
+        self.with_connection(now, reply.conn, |it, cx| {
+            it.accept_batch(cx, reply, QueueRequest::Publish(batch), routed);
+            it.advance(cx);
+        });
+    }
+
+    /// The number of messages that this node has routed itself.
+    pub const fn routed_messages(&self) -> u64 {
+        self.router.total
     }
 
     /// Sends a local engine's call to the group `to`. [`Self::take_returns`] returns the result.
@@ -151,6 +193,7 @@ impl Multiplexer {
                 .flat_map(MultiplexedConnection::migrating);
             self.renewal.run(now, &mut self.forwarders, migrating);
         }
+        self.router.run(now, &mut self.forwarders);
     }
 
     /// When [`Self::run`] must next be called, besides at each tick of the node.
@@ -225,7 +268,7 @@ impl Multiplexer {
             (Some(Requester::Connection(conn)), _) => {
                 self.with_connection(now, conn, |it, cx| it.on_located(cx, None));
             }
-            (Some(Requester::Renewal) | None, _) => {}
+            (Some(Requester::Renewal | Requester::Report) | None, _) => {}
         }
     }
 

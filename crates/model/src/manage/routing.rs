@@ -169,6 +169,32 @@ pub struct RecentKey {
     pub last_at: Millis,
 }
 
+impl RecentKey {
+    /// The number of distinct keys that an exchange keeps.
+    pub const KEPT_MAX: usize = 5;
+
+    /// Counts messages with this key, and moves it to the front of `keys`.
+    pub fn record(keys: &mut Vec<Self>, key: &str, count: u64, now: Millis) {
+        let found = keys.iter().position(|it| it.key == key);
+        if found.is_none() && keys.len() < Self::KEPT_MAX {
+            keys.push(Self::default());
+        }
+        // A new key takes the place, and the buffer, of the least recent one.
+        let at = found.unwrap_or(keys.len() - 1);
+        if let Some(newer) = keys.get_mut(..=at) {
+            newer.rotate_right(1);
+        }
+        if let Some(recent) = keys.first_mut() {
+            if found.is_none() {
+                key.clone_into(&mut recent.key);
+                recent.count = 0;
+            }
+            recent.count = recent.count.saturating_add(count);
+            recent.last_at = now;
+        }
+    }
+}
+
 /// An exchange that has had unroutable messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnroutableAt {

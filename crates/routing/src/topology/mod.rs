@@ -56,6 +56,7 @@ pub struct Topology {
     bytes: usize,
     /// The part of `bytes` for the exchanges and bindings of each virtual host.
     vhost_bytes: BTreeMap<VhostId, usize>,
+    revision: u64,
 }
 
 impl Topology {
@@ -74,6 +75,7 @@ impl Topology {
             bindings: UsageByVhost::default(),
             bytes: 0,
             vhost_bytes: BTreeMap::new(),
+            revision: 0,
         };
         topology.add_vhost(VhostId::DEFAULT, DEFAULT_VHOST.into());
         topology
@@ -81,6 +83,7 @@ impl Topology {
 
     /// Applies a record. Returns the name of the virtual host that it removes, if any.
     pub fn apply(&mut self, record: TopologyRecord) -> Option<Arc<str>> {
+        self.revision += 1;
         match record {
             TopologyRecord::VhostCreated(id, name) => return self.add_vhost(id, name),
             TopologyRecord::VhostDeleted(id) => return self.remove_vhost(id),
@@ -109,6 +112,11 @@ impl Topology {
             }
         }
         None
+    }
+
+    /// A number that grows with every change that can affect a route. It differs between replicas.
+    pub const fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// The names of all virtual hosts.
@@ -238,6 +246,7 @@ impl Topology {
 
     /// For the leader to apply policies.
     pub fn at_mut(&mut self, id: ExchangeId) -> Option<&mut Exchange> {
+        self.revision += 1;
         self.exchanges.get_mut(&id)
     }
 
@@ -282,6 +291,7 @@ impl Topology {
 
     /// Removes an exchange and all bindings from and to it.
     fn remove_exchange(&mut self, id: ExchangeId) {
+        self.revision += 1;
         if !id.is_predeclared() {
             self.next_exchange = self.next_exchange.max(id.0.saturating_add(1));
         }
@@ -361,6 +371,7 @@ impl Topology {
     }
 
     fn remove_binding(&mut self, source: ExchangeId, binding: &Binding) {
+        self.revision += 1;
         if let Some(exchange) = self.exchanges.get_mut(&source)
             && exchange.unbind(binding)
         {

@@ -6,6 +6,7 @@
 mod admin;
 mod amaquet;
 mod amqp;
+pub(crate) mod binder;
 mod consumer;
 mod key_admin;
 mod peer;

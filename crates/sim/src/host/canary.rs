@@ -144,6 +144,12 @@ impl CanaryCounters {
 
 /// Applies the canaries that corrupt deliveries.
 pub(super) fn spoil(canary: Canary, event: &mut Event) {
+    if let Event::Admin { reply, .. } = event
+        && canary == Canary::EarlyUnbinds
+        && **reply == DISGUISE
+    {
+        **reply = AdminReply::Unbound(Ok(()));
+    }
     let Event::Queue(_, QueueEvent::Delivery(batch)) = event else {
         return;
     };
@@ -361,5 +367,19 @@ fn strip_job_controls(canary: Canary, request: &mut Request) {
         && let messages::Request::RemovalStep(it) = request
     {
         it.filter = Filter::default();
+    }
+}
+
+/// The reply that stands for `Unbound` on its way from the engine to the client, so that the leader
+/// does not hold it. No simulated client causes it otherwise.
+const DISGUISE: AdminReply = AdminReply::VhostChanged(Ok(()));
+
+pub(super) fn disguise_unbinds(canary: Canary, events: &mut [(ConnId, Event)]) {
+    for (_, event) in events.iter_mut().filter(|_| canary == Canary::EarlyUnbinds) {
+        if let Event::Admin { reply, .. } = event
+            && **reply == AdminReply::Unbound(Ok(()))
+        {
+            **reply = DISGUISE;
+        }
     }
 }

@@ -133,7 +133,12 @@ impl Host {
             self.quotas.follow(process.quotas());
             match process {
                 Process::Single(node) => node.drain_released(&mut self.released),
-                Process::Member(member) => member.drain_released_with(&mut self.released, inspect),
+                Process::Member(member) => {
+                    member.drain_released_with(&mut self.released, |events| {
+                        inspect(events);
+                        canary::disguise_unbinds(self.canary, events);
+                    })
+                }
             }
         }
         &self.released

@@ -8,6 +8,7 @@ pub(crate) mod amaquet;
 pub(crate) mod amqp;
 pub(crate) mod attempts;
 pub(crate) mod authority;
+pub(crate) mod bindings_apply;
 pub(crate) mod bounded_memory;
 pub(crate) mod commit_first;
 pub(crate) mod credit;

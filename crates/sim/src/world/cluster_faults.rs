@@ -136,7 +136,8 @@ impl World {
             .queues
             .keys()
             .chain(self.history.amqp.queues.keys())
-            .chain(self.settings.queues());
+            .chain(self.settings.queues())
+            .chain(self.binder.iter().map(|it| &it.queue));
         let names: Vec<_> = names.collect();
         self.cluster
             .operator

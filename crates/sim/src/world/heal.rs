@@ -1,7 +1,7 @@
 //! The healing phase of a run: faults stop, and all queues are counted and drained.
 
 use tanda_engine::manage::settings::ShowSettings;
-use tanda_engine::{AdminCall, VhostId};
+use tanda_engine::{AdminCall, AdminRequest, VhostId};
 
 use crate::clients::{Behavior, Client, Consumer, Role};
 use crate::coverage::Skippable;
@@ -30,6 +30,9 @@ impl World {
         self.trace.event(self.now, "heal", 0, &[]);
         self.end_faults()?;
         self.disconnect_settings();
+        if let Some(it) = &mut self.binder {
+            it.disconnect(&mut self.hosts);
+        }
         for client in &mut self.clients {
             client.is_resting = true;
         }
@@ -61,6 +64,7 @@ impl World {
         self.drain_amqp()?;
         self.drain_amaquet()?;
         self.drain_settings()?;
+        self.remove_binder()?;
         self.clear_policies()?;
         for (queue, counted) in &counted {
             statistics::after_drain(&self.history, queue, *counted)?;
@@ -79,6 +83,22 @@ impl World {
         self.restart()?;
         self.run_until_idle()?;
         self.check_zero()
+    }
+
+    fn remove_binder(&mut self) -> Check {
+        let Some(it) = self
+            .binder
+            .take()
+            .filter(|_| self.history.leaders.has_groups)
+        else {
+            return Ok(());
+        };
+        self.history
+            .checks
+            .skips(Skippable::BINDINGS_APPLY_LOCALLY, !it.has_local_routes);
+        let (vhost, name) = (VhostId::DEFAULT, it.queue);
+        self.slow_admin_request(AdminRequest::DeleteQueue { vhost, name })
+            .map(drop)
     }
 
     fn end_faults(&mut self) -> Check {

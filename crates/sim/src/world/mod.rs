@@ -34,6 +34,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use tanda_engine::Millis;
 
 use crate::clients::Client;
+use crate::clients::binder::Binder;
 use crate::cluster::{Cluster, ClusterCounts};
 use crate::coverage::Coverage;
 use crate::failure::{Check, Failure, Violation};
@@ -184,6 +185,7 @@ struct World {
     quotas: quotas::QuotaOperator,
     tenants: tenants::TenantOperator,
     settings: SettingsWorkload,
+    binder: Option<Binder>,
     /// Whether this run takes backups.
     backups: bool,
     backups_done: u64,
@@ -249,6 +251,7 @@ impl World {
             quotas: quotas::QuotaOperator::new(seed),
             tenants: tenants::TenantOperator::new(seed, is_small, options.canary),
             settings: SettingsWorkload::draw(seed, options, is_small),
+            binder: Binder::draw(seed, options).filter(|_| !is_small),
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),
@@ -343,6 +346,14 @@ impl World {
             }
             self.after_step()?;
             self.step_settings()?;
+            let host_count = self.host_count();
+            if let Some(it) = self
+                .binder
+                .as_mut()
+                .filter(|_| self.history.leaders.has_groups)
+            {
+                it.step(&mut self.hosts, host_count, &self.history.checks)?;
+            }
         }
         Ok(())
     }

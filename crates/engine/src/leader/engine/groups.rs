@@ -63,6 +63,16 @@ impl Engine {
                     .filter_map(|it| self.graces().renew_grace(it, cx.now));
                 GroupReply::Served(served.collect())
             }
+            GroupRequest::CountRouted(reports) => {
+                for (exchange, report) in &reports {
+                    let topology = &self.store.state.topology;
+                    self.routes
+                        .traffic
+                        .add_report(topology, *exchange, report, cx.now);
+                    self.store.metrics.on_routed_elsewhere(report);
+                }
+                GroupReply::Counted
+            }
             GroupRequest::ResumeGraces(graces) => {
                 let serves_at = cx.now.after_ms(self.store.config.start_ms);
                 return self.graces().resume_graces(graces, serves_at);

@@ -26,6 +26,7 @@ use crate::leader::groups::orders::Orders;
 use crate::leader::groups::sharing::Sharer;
 use crate::leader::host::conditions::Conditions;
 use crate::leader::host::pickup::Pickup;
+use crate::leader::host::routes::RouteState;
 use crate::leader::host::status::Status;
 use crate::leader::inspect::Inspector;
 use crate::leader::jobs::JobRunner;
@@ -52,6 +53,16 @@ impl Engine {
             &self.grace,
             &self.deleted_queues,
         )
+    }
+
+    /// The state that routes depend on.
+    #[must_use]
+    pub const fn route_state(&self) -> RouteState<'_> {
+        RouteState {
+            store: &self.store,
+            watches: &self.watches,
+            policies: &self.policies,
+        }
     }
 
     /// Tells the engine about its node: free space, the clock and the cluster version.

@@ -2,4 +2,5 @@
 
 pub(crate) mod conditions;
 pub(crate) mod pickup;
+pub(crate) mod routes;
 pub(crate) mod status;

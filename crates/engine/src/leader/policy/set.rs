@@ -165,6 +165,12 @@ impl PolicySet {
         self.policies.len()
     }
 
+    pub(crate) fn sets_alternate(&self) -> bool {
+        self.policies
+            .iter()
+            .any(|it| it.definition.alternate_exchange.is_some())
+    }
+
     /// Compiles policies, and checks that the set has room for all of them together.
     pub(crate) fn prepare(&self, entries: &[PolicyEntry]) -> Result<Vec<Compiled>, TopologyError> {
         let count = entries.len();

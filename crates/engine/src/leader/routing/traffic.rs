@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 
 use tanda_model::binding::Target;
 use tanda_model::ids::ExchangeId;
+use tanda_model::local_routes::RoutedTraffic;
 use tanda_routing::Topology;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
 
 use crate::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
 use crate::{Meter, Millis, QueueId, Reading, VhostId};
 
-/// Distinct unroutable routing keys kept per exchange.
-const RECENT_KEYS_MAX: usize = 5;
 /// Exchanges that [`Traffic::unroutable_near`] examines, and those that it returns.
 const SOURCES_MAX: usize = 1024;
 const REPORTED_MAX: usize = 3;
@@ -69,22 +68,35 @@ impl Traffic {
         run.dropped += u64::from(!is_returned);
 
         let keys = self.recent_keys.entry(exchange).or_default();
-        let found = keys.iter().position(|it| it.key == key);
-        if found.is_none() && keys.len() < RECENT_KEYS_MAX {
-            keys.push(RecentKey::default());
+        RecentKey::record(keys, key, 1, now);
+    }
+
+    /// Adds the messages that a node has routed by itself.
+    pub(crate) fn add_report(
+        &mut self,
+        topology: &Topology,
+        exchange: ExchangeId,
+        report: &RoutedTraffic,
+        now: Millis,
+    ) {
+        let run = Run {
+            exchange,
+            at: now,
+            counts: report.counts,
+        };
+        self.end_run();
+        run.add_to(&mut self.totals);
+        if topology.at(exchange).is_none() {
+            return;
         }
-        // A new key takes the place, and the buffer, of the least recent one.
-        let at = found.unwrap_or(keys.len() - 1);
-        if let Some(newer) = keys.get_mut(..=at) {
-            newer.rotate_right(1);
-        }
-        if let Some(recent) = keys.first_mut() {
-            if found.is_none() {
-                key.clone_into(&mut recent.key);
-                recent.count = 0;
-            }
-            recent.count += 1;
-            recent.last_at = now;
+        run.add_to(self.counts.entry(exchange).or_default());
+        for it in report.unroutable_keys.iter().rev() {
+            RecentKey::record(
+                self.recent_keys.entry(exchange).or_default(),
+                &it.key,
+                it.count,
+                now,
+            );
         }
     }
 
@@ -185,7 +197,7 @@ impl Traffic {
 
     /// An upper estimate.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let keys = RECENT_KEYS_MAX * (size_of::<RecentKey>() + NAME_BYTES_MAX);
+        let keys = RecentKey::KEPT_MAX * (size_of::<RecentKey>() + NAME_BYTES_MAX);
         self.counts.len() * 2 * size_of::<Meters>() + self.recent_keys.len() * keys
     }
 

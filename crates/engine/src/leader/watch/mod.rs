@@ -84,6 +84,8 @@ pub(crate) struct Watches {
     ended: BTreeMap<ExchangeId, EventCounts>,
     /// Watches of exchanges that were deleted in this step.
     orphaned: Vec<WatchId>,
+    /// Grows when an exchange gets its first watch or loses its last.
+    revision: u64,
     /// Approximate memory usage.
     bytes: usize,
 }
@@ -98,6 +100,7 @@ impl Watches {
             by_exchange: BTreeMap::new(),
             ended: BTreeMap::new(),
             orphaned: Vec::new(),
+            revision: 0,
             bytes: 0,
         }
     }
@@ -106,6 +109,15 @@ impl Watches {
     #[inline]
     pub(crate) fn of(&self, exchange: ExchangeId) -> Option<&WatchIndex> {
         self.by_exchange.get(&exchange)
+    }
+
+    /// The exchanges that have watches, in order.
+    pub(crate) fn exchanges(&self) -> impl Iterator<Item = ExchangeId> {
+        self.by_exchange.keys().copied()
+    }
+
+    pub(crate) const fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// The channel or pattern of each watch of an exchange.
@@ -188,6 +200,7 @@ impl Watches {
         }
         let index = self.by_exchange.entry(exchange);
         let index = index.or_insert_with(|| WatchIndex::new(&self.hasher));
+        self.revision += u64::from(index.ids.is_empty());
         index.add(&pattern, id);
         if let Some(conn) = consumers.conn_mut(sub.conn) {
             conn.watches += 1;
@@ -296,6 +309,7 @@ impl Watches {
             ended.add(watch.events);
             if index.ids.is_empty() {
                 self.by_exchange.remove(&watch.exchange);
+                self.revision += 1;
             }
         }
         if let Some(conn) = consumers.conn_mut(watch.sub.conn) {
@@ -305,6 +319,7 @@ impl Watches {
             // Free the tables.
             *self = Self {
                 ended: core::mem::take(&mut self.ended),
+                revision: self.revision,
                 ..Self::new(self.hasher.clone())
             };
         }

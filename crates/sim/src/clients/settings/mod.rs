@@ -4,7 +4,7 @@
 
 mod connection;
 mod operator;
-mod requests;
+pub(super) mod requests;
 mod worker;
 
 use std::collections::VecDeque;

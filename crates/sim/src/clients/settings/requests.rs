@@ -109,7 +109,12 @@ fn encode_fila(out: &mut Vec<u8>, headers: &[(&str, String)], payload: &[u8]) {
     debug_assert!(encoded.is_ok(), "the simulator's messages are small");
 }
 
-fn encode_amqp(out: &mut Vec<u8>, address: [&str; 2], headers: &[(&str, String)], payload: &[u8]) {
+pub(crate) fn encode_amqp(
+    out: &mut Vec<u8>,
+    address: [&str; 2],
+    headers: &[(&str, String)],
+    payload: &[u8],
+) {
     let (mut table, mut properties) = (Vec::new(), Vec::new());
     for (name, value) in headers {
         TableWriter::new(&mut table).value(ShortStr::clip(name), &Value::text(value));
@@ -130,7 +135,7 @@ fn encode_amqp(out: &mut Vec<u8>, address: [&str; 2], headers: &[(&str, String)]
     }
 }
 
-fn span(range: Range<usize>) -> Span {
+pub(crate) fn span(range: Range<usize>) -> Span {
     let [start, len] = [range.start, range.len()].map(|it| u32::try_from(it).unwrap_or(0));
     Span { start, len }
 }
