@@ -61,6 +61,10 @@ impl RouteLease {
         lease: &NodeLease,
         role: &'a Role<D>,
     ) -> Option<CurrentRoutes<'a>> {
+        // The node has acknowledged a newer leader's notice, and Raft has yet to learn of that term.
+        if self.notice.revision.term > term {
+            return None;
+        }
         let since = Millis(now.0.saturating_sub(ROUTE_LEASE_MS - 1));
         let (notice, tables) = if let Some(it) = role.leadership() {
             let (state, notice) = (it.node.engine().route_state(), it.routes.notice());

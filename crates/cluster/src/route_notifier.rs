@@ -25,15 +25,18 @@ pub(crate) struct RouteNotifier {
     changed_at: Millis,
     resend_at: Millis,
     held: VecDeque<HeldEvent>,
-    /// For each connection, the number of held events that its later replies must follow.
-    ordered: BTreeMap<ConnId, usize>,
+    /// The number of held events of each sequence, which its later events must follow.
+    sequences: BTreeMap<Sequence, usize>,
 }
+
+/// Events that keep their order: a connection's replies to admin requests, or one of its watches.
+type Sequence = (ConnId, Option<u32>);
 
 #[derive(Debug)]
 struct HeldEvent {
     revision: RouteRevision,
     changed_at: Millis,
-    conn: ConnId,
+    sequence: Sequence,
     event: Event,
 }
 
@@ -109,33 +112,44 @@ impl RouteNotifier {
             .held
             .pop_front_if(|it| has_spread(it.revision, it.changed_at))
         {
-            if let Some(count) = self.ordered.remove(&it.conn).filter(|count| *count > 1) {
-                self.ordered.insert(it.conn, count - 1);
+            if let Some(count) = self
+                .sequences
+                .remove(&it.sequence)
+                .filter(|count| *count > 1)
+            {
+                self.sequences.insert(it.sequence, count - 1);
             }
-            ready.push((it.conn, it.event));
+            ready.push((it.sequence.0, it.event));
         }
         let (revision, changed_at) = (self.notice.revision, self.changed_at);
-        if !self.held.is_empty() || !has_spread(revision, changed_at) {
-            let waiting = events.extract_if(.., |(conn, event)| {
-                let is_behind = self.ordered.contains_key(conn)
-                    && !matches!(
-                        event,
-                        Event::Queue(..) | Event::Kv { .. } | Event::Blocked(_)
-                    );
-                let is_ordered = is_behind || confirms_change(event);
-                if is_ordered {
-                    *self.ordered.entry(*conn).or_default() += 1;
-                }
-                is_ordered || reports_missing_queue(event)
-            });
-            self.held.extend(waiting.map(|(conn, event)| HeldEvent {
+        if self.held.is_empty() && has_spread(revision, changed_at) {
+            events.splice(..0, ready);
+            return;
+        }
+        for (conn, event) in core::mem::replace(events, ready) {
+            let waits = |it: &Sequence| self.sequences.contains_key(it) || confirms_change(&event);
+            let Some(sequence) = sequence_of(conn, &event).filter(waits) else {
+                events.push((conn, event));
+                continue;
+            };
+            *self.sequences.entry(sequence).or_default() += 1;
+            self.held.push_back(HeldEvent {
                 revision,
                 changed_at,
-                conn,
+                sequence,
                 event,
-            }));
+            });
         }
-        events.splice(..0, ready);
+    }
+}
+
+const fn sequence_of(conn: ConnId, event: &Event) -> Option<Sequence> {
+    match event {
+        Event::Watch(token, _) => Some((conn, Some(*token))),
+        Event::Admin { .. } | Event::Unavailable { .. } | Event::StorageFailed { .. } => {
+            Some((conn, None))
+        }
+        Event::Queue(..) | Event::Kv { .. } | Event::Blocked(_) => None,
     }
 }
 
@@ -148,6 +162,9 @@ fn confirms_change(event: &Event) -> bool {
     let Event::Admin { reply, .. } = event else {
         return matches!(event, Event::Watch(_, WatchEvent::Started(_)));
     };
+    if let AdminReply::Group(it) = &**reply {
+        return **it == GroupReply::RoutesCurrent;
+    }
     if let AdminReply::Manage(it) = &**reply {
         return matches!(
             **it,
@@ -164,16 +181,4 @@ fn confirms_change(event: &Event) -> bool {
             | QueueRemoved(_)
             | VhostDeleted(_)
     )
-}
-
-/// A node confirms the deletion of a data group's queue after such a lookup. Its other lookups
-/// share the connection, and need not wait.
-fn reports_missing_queue(event: &Event) -> bool {
-    if let Event::Admin { reply, .. } = event
-        && let AdminReply::Group(reply) = &**reply
-        && let GroupReply::Located(it) = &**reply
-    {
-        return it.places.contains(&None);
-    }
-    false
 }

@@ -148,6 +148,9 @@ pub enum GroupRequest {
     /// Adds the publishes that a node has routed to the meta leader's statistics. Needs cluster
     /// version 2.
     CountRouted(Vec<(ExchangeId, RoutedTraffic)>),
+    /// The meta leader answers once every node routes with its present bindings. Needs cluster
+    /// version 2.
+    AwaitRoutes,
 }
 
 /// The reply to a [`GroupRequest`].
@@ -172,6 +175,8 @@ pub enum GroupReply {
     Served(Vec<QueueId>),
     /// The answer to `CountRouted`.
     Counted,
+    /// The answer to `AwaitRoutes`.
+    RoutesCurrent,
 }
 
 /// Where queues are.
@@ -243,7 +248,11 @@ impl GroupRequest {
                 .sum(),
             Self::Call(call) => call.weight_bytes(),
             Self::Return(result) => result.as_ref().map_or(0, Return::weight_bytes),
-            Self::ListHomes(_) | Self::QueuesByGroup | Self::Move { .. } | Self::Hold(_) => 0,
+            Self::ListHomes(_)
+            | Self::QueuesByGroup
+            | Self::Move { .. }
+            | Self::Hold(_)
+            | Self::AwaitRoutes => 0,
         }
     }
 }
@@ -257,7 +266,11 @@ impl GroupReply {
             Self::Served(queues) => size_of_val(queues.as_slice()),
             Self::Call(_, call) => call.weight_bytes(),
             Self::Return(result) => result.weight_bytes(),
-            Self::QueuesByGroup(_) | Self::MoveGroup(..) | Self::Held(_) | Self::Counted => 0,
+            Self::QueuesByGroup(_)
+            | Self::MoveGroup(..)
+            | Self::Held(_)
+            | Self::Counted
+            | Self::RoutesCurrent => 0,
         }
     }
 }

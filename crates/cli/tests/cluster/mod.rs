@@ -14,6 +14,7 @@ mod network;
 mod one_view;
 mod operation;
 mod partitions;
+mod routes;
 mod secret;
 mod soak;
 mod startup;

@@ -44,6 +44,16 @@ fn declare(name: &str, durable: bool) -> AdminRequest {
     }))
 }
 
+fn watch(conn: ConnId, token: u32, exchange: &str) -> Request {
+    let spec = WatchSpec {
+        exchange: exchange.to_owned(),
+        pattern: "#".to_owned(),
+        buffer: 10,
+        ..WatchSpec::default()
+    };
+    Request::Watch(SubId { conn, token }, WatchRequest::Start(Box::new(spec)))
+}
+
 fn messages(exchange: &str, keys: &[&str]) -> QueueRequest {
     let mut data = Vec::new();
     let items = keys.iter().map(|key| {
@@ -306,15 +316,7 @@ fn the_leader_does_not_route_with_an_uncommitted_change() {
 fn a_watch_sees_publishes_on_every_node() {
     let mut it = Routed::new();
     it.drop_packets(&[TrafficClass::Control]);
-    let spec = WatchSpec {
-        exchange: TOPIC.to_owned(),
-        pattern: "#".to_owned(),
-        buffer: 10,
-        ..WatchSpec::default()
-    };
-    let watcher = it.net.send(1, |ReplyTo { conn, token }| {
-        Request::Watch(SubId { conn, token }, WatchRequest::Start(Box::new(spec)))
-    });
+    let watcher = it.net.send(1, |reply| watch(reply.conn, 1, TOPIC));
     it.net.pass(50);
     it.publish(0, TOPIC, "a");
     assert!(matches!(
@@ -379,4 +381,93 @@ fn only_the_leader_routes_at_cluster_version_1() {
     for host in 0..3 {
         assert_eq!(it.publish(host, TOPIC, "a"), (false, true));
     }
+}
+
+#[test]
+fn a_leader_stops_routing_when_it_acknowledges_its_successor() {
+    let mut it = Routed::new();
+    // Only the packets `Routes` and `RoutesSeen` pass to and from the old leader.
+    it.net.drops = Box::new(|from, to, packet| {
+        let (head, _) = postcard::take_from_bytes::<(u8, u128, u64, u64, u32)>(&packet.bytes)
+            .unwrap_or_default();
+        (from == 0 || to == 0) && ![15, 16].contains(&head.4)
+    });
+    let now = it.net.now;
+    for host in [1, 2] {
+        it.net
+            .member(host)
+            .on_peer_closed(now, &crate::net::address(0));
+    }
+    assert!(it.change(bind("b")) < 500);
+    assert!(it.net.member(0).node().is_some());
+    assert_eq!(it.begin(0, TOPIC, &["b"]), 0);
+}
+
+#[test]
+fn the_work_of_one_pass_is_limited() {
+    let mut it = Routed::new();
+    let keys = ["x".repeat(250), "y".repeat(250)];
+    let keys: Vec<_> = keys
+        .iter()
+        .map(String::as_str)
+        .cycle()
+        .take(1_000)
+        .collect();
+    assert_eq!(it.begin(2, TOPIC, &keys), 1_000);
+    assert!((0..100).any(|_| it.begin(2, TOPIC, &keys) == 0));
+    it.net.pass(10);
+    assert_eq!(it.begin(2, TOPIC, &keys), 1_000);
+}
+
+#[test]
+fn only_the_leader_draws_a_random_queue() {
+    let mut it = Routed::new();
+    let (name, kind) = ("x".to_owned(), "x-local-random".to_owned());
+    it.change(AdminRequest::DeclareExchange(Box::new(ExchangeSpec {
+        name,
+        kind,
+        ..ExchangeSpec::default()
+    })));
+    it.change(AdminRequest::Bind(binding("x", QUEUE, "")));
+    it.net.pass(500);
+    assert_eq!(it.publish(2, "x", ""), (false, true));
+}
+
+#[test]
+fn a_failed_node_delays_no_lookup_and_no_established_watch() {
+    let mut it = Routed::new();
+    let conn = it.net.send(1, |reply| watch(reply.conn, 1, TOPIC));
+    it.net.next_event(1, conn);
+    assert_eq!(it.publish(0, "", QUEUE), (false, true));
+    it.net.cut.insert(2);
+    let (began, vhost, name) = (it.net.now, VHOST, QUEUE.to_owned());
+    it.net.member(1).on_request(began, watch(conn, 2, "other"));
+    let request = AdminRequest::DeleteQueue { vhost, name };
+    let deleter = it.net.send(1, |reply| Request::Admin { reply, request });
+    it.net.pass(100);
+    assert_eq!(it.publish(0, "", QUEUE), (false, false));
+    it.publish(0, TOPIC, "a");
+    assert!(matches!(
+        it.net.next_event(1, conn),
+        Event::Watch(1, WatchEvent::Message(_))
+    ));
+    assert!(!it.net.has_answer(1, deleter));
+}
+
+#[test]
+fn a_late_answer_that_a_queue_is_missing_drops_no_message_for_its_successor() {
+    let mut it = Routed::new();
+    it.change(AdminRequest::DeleteQueue {
+        vhost: VHOST,
+        name: QUEUE.to_owned(),
+    });
+    it.net.drops =
+        Box::new(|from, to, it| (from, to, it.class) == (0, 2, TrafficClass::Forwarding));
+    it.begin(2, "", &[QUEUE]);
+    it.net.pass(100);
+    it.net.create(0);
+    it.begin(2, "", &[QUEUE]);
+    it.drop_packets(&[]);
+    assert_eq!(it.results(2), [PublishResult::Unroutable]);
+    assert!(matches!(it.results(2)[..], [PublishResult::Stored(_)]));
 }

@@ -192,12 +192,17 @@ impl SplitBatch {
             let item = self.publish.items.get(*at as usize);
             let name = item.and_then(|it| queue_name(&self.publish, it));
             // Prefer the name to the ID: the queue may have been deleted and declared again.
-            let target = (name, id.filter(|_| name.is_none()));
+            let target = (name, *id);
             let found = match last {
                 Some((known, found)) if known == target => found,
                 _ => {
                     let by_name = |it: &str| QueueKey::Name(self.publish.vhost, it.into());
-                    let key = name.map_or_else(|| QueueKey::Id(id.unwrap_or_default()), by_name);
+                    let mut key =
+                        name.map_or_else(|| QueueKey::Id(id.unwrap_or_default()), by_name);
+                    // The lookup of the name may be older than the queue that the meta group has named.
+                    if let (Some(None), Some(id)) = (places.resolve(&key), id) {
+                        key = QueueKey::Id(*id);
+                    }
                     let found = places.resolve(&key);
                     if let (Some(Some((_, group))), QueueKey::Name(_, name)) = (found, &key) {
                         self.placed.insert(Arc::clone(name), group);

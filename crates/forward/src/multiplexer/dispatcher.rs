@@ -99,11 +99,31 @@ impl Dispatcher {
             Work::Deleted(key, _) if !is_overdue && places.fresh(key).is_none() => {
                 return Err(vec![key.clone()]);
             }
-            Work::Deleted(..) | Work::Change(_) | Work::Gather(_) | Work::Slice => {
-                self.finish(cx, number, GroupId::META)
+            Work::Deleted(..) if cx.cluster_version >= 2 && !is_overdue => {
+                self.await_routes(cx, number)
             }
+            Work::Deleted(..)
+            | Work::Unbinding(_)
+            | Work::Change(_)
+            | Work::Gather(_)
+            | Work::Slice => self.finish(cx, number, GroupId::META),
         }
         Ok(true)
+    }
+
+    fn await_routes(&mut self, cx: &mut Cx<'_>, number: u64) {
+        if let Some(operation) = self.pipeline.get(number)
+            && let Work::Deleted(_, reply) = &operation.work
+        {
+            operation.work = Work::Unbinding(reply.clone());
+            let reply = ReplyTo {
+                conn: cx.conn,
+                token: operation.token,
+            };
+            let request = GroupRequest::AwaitRoutes.into();
+            self.pipeline.set_waiting(number, false);
+            self.send(cx, GroupId::META, number, Request::Admin { reply, request });
+        }
     }
 
     /// Completes an operation that expects no reply. `group` is where a migrating consumer goes.
@@ -114,7 +134,9 @@ impl Dispatcher {
         let token = operation.token;
         match operation.work {
             Work::Change(change) => self.send_change(cx, token, change),
-            Work::Deleted(_, reply) => self.flow.emit(cx, group, Event::Admin { token, reply }),
+            Work::Deleted(_, reply) | Work::Unbinding(reply) => {
+                self.flow.emit(cx, group, Event::Admin { token, reply })
+            }
             Work::Adopt(it) => {
                 if it.state == ConsumerState::Live {
                     self.subscriptions.set_group(token, Some(group));
@@ -340,6 +362,7 @@ impl Dispatcher {
                 }
                 self.answer(cx, number, event);
             }
+            Some(Work::Unbinding(_)) => self.finish(cx, number, group),
             Some(Work::Change(_) | Work::Adopt(_) | Work::Deleted(..)) | None => {}
         }
     }

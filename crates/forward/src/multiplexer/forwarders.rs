@@ -35,6 +35,7 @@ pub(super) struct Forwarders {
 pub(super) struct Cx<'a> {
     pub(super) now: Millis,
     pub(super) conn: ConnId,
+    pub(super) cluster_version: u16,
     pub(super) forwarders: &'a mut Forwarders,
     pub(super) events: &'a mut Vec<(ConnId, Event)>,
     pub(super) retries: &'a mut BTreeSet<(Millis, ConnId)>,

@@ -17,6 +17,8 @@ use super::forwarders::{Forwarders, Requester};
 /// beyond this budget, because it shares its time fairly among virtual hosts.
 const REQUEST_STEPS: usize = 4096;
 const ITEM_STEPS: usize = 256;
+/// The steps of all requests between two calls of [`LocalRouter::run`]: a few milliseconds.
+const PASS_STEPS: usize = 256 << 10;
 /// Counts are reported after this time, or once this many exchanges have some.
 const REPORT_MS: u64 = 200;
 const REPORT_EXCHANGES: usize = 256;
@@ -60,6 +62,7 @@ pub(super) struct LocalRouter {
     route: LastRoute,
     /// The IDs of the queues in `route`.
     queues: Vec<QueueId>,
+    pass_steps: usize,
     unreported: BTreeMap<ExchangeId, RoutedTraffic>,
     report_at: Option<Millis>,
     /// The number of messages routed since the node started.
@@ -74,7 +77,9 @@ impl LocalRouter {
         batch: &PublishBatch,
     ) -> RoutedItems {
         let (mut routed, mut exchange) = (RoutedItems::default(), None);
-        let mut steps_left = REQUEST_STEPS + ITEM_STEPS * batch.items.len();
+        let budget =
+            (REQUEST_STEPS + ITEM_STEPS * batch.items.len()).min(PASS_STEPS - self.pass_steps);
+        let mut steps_left = budget;
         self.scratch.end_request();
         self.route.clear();
         for (at, item) in (0..).zip(&batch.items) {
@@ -96,6 +101,7 @@ impl LocalRouter {
                 .extend(self.queues.iter().map(|id| (at, Some(*id))));
             self.count(now, exchange, batch, item);
         }
+        self.pass_steps += budget - steps_left;
         self.total += routed.items.len() as u64;
         routed
     }
@@ -121,7 +127,10 @@ impl LocalRouter {
         let (queues, mut passed) = (self.route.queues().ok()?, 0);
         for it in self.scratch.visited(topology) {
             passed += 1;
-            if it.routes_as == ExchangeKind::Topic && routes.of_leader.is_watched(it.id()) {
+            let is_watched =
+                it.routes_as == ExchangeKind::Topic && routes.of_leader.is_watched(it.id());
+            // A second draw by the leader would favour the queues of data groups.
+            if is_watched || it.routes_as == ExchangeKind::LocalRandom {
                 return None;
             }
         }
@@ -161,8 +170,9 @@ impl LocalRouter {
         }
     }
 
-    /// Call at each tick of the node, and after requests.
+    /// Call in each pass of the node.
     pub(super) fn run(&mut self, now: Millis, forwarders: &mut Forwarders) {
+        self.pass_steps = 0;
         if self.report_at.is_some_and(|at| at <= now) || self.unreported.len() >= REPORT_EXCHANGES {
             self.report(now, forwarders);
         }

@@ -284,6 +284,7 @@ impl Multiplexer {
         let cx = &mut Cx {
             now,
             conn,
+            cluster_version: self.cluster_version,
             forwarders: &mut self.forwarders,
             events: &mut self.events,
             retries: &mut self.retries,

@@ -31,6 +31,8 @@ pub(super) enum Work {
     Adopt(Box<AttachedConsumer>),
     /// The reply to a deletion, which waits until the meta group has removed the bindings.
     Deleted(QueueKey, Box<AdminReply>),
+    /// The same reply, which then waits until no node routes with those bindings.
+    Unbinding(Box<AdminReply>),
 }
 
 /// A request about one queue.

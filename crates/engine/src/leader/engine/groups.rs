@@ -63,6 +63,8 @@ impl Engine {
                     .filter_map(|it| self.graces().renew_grace(it, cx.now));
                 GroupReply::Served(served.collect())
             }
+            // The cluster holds the reply.
+            GroupRequest::AwaitRoutes => GroupReply::RoutesCurrent,
             GroupRequest::CountRouted(reports) => {
                 for (exchange, report) in &reports {
                     let topology = &self.store.state.topology;
