@@ -461,13 +461,20 @@ fn a_late_answer_that_a_queue_is_missing_drops_no_message_for_its_successor() {
         vhost: VHOST,
         name: QUEUE.to_owned(),
     });
-    it.net.drops =
-        Box::new(|from, to, it| (from, to, it.class) == (0, 2, TrafficClass::Forwarding));
+    let (sender, delayed) = std::sync::mpsc::channel();
+    it.net.drops = Box::new(move |from, to, it| {
+        (from, to, it.class) == (0, 2, TrafficClass::Forwarding)
+            && sender.send(it.bytes.clone()).is_ok()
+    });
     it.begin(2, "", &[QUEUE]);
     it.net.pass(100);
     it.net.create(0);
     it.begin(2, "", &[QUEUE]);
     it.drop_packets(&[]);
+    let now = it.net.now;
+    delayed
+        .try_iter()
+        .for_each(|bytes| it.net.member(2).on_packet(now, bytes));
     assert_eq!(it.results(2), [PublishResult::Unroutable]);
     assert!(matches!(it.results(2)[..], [PublishResult::Stored(_)]));
 }
