@@ -9,10 +9,17 @@ use crate::lsn::in_memory;
 use crate::tail::SealedBatch;
 
 /// Recently written batches, oldest first, including those being flushed.
+///
+/// While nothing reads the log, the cache stays small. A backlog is read from its start, so its
+/// end would occupy the memory for long and save few reads.
 pub(crate) struct WriteCache {
     batches: VecDeque<SealedBatch>,
     bytes: usize,
     bytes_max: usize,
+    /// The bytes that may still be written before the log counts as unread.
+    read_credit: usize,
+    /// The durable position before the latest flush. Readers had no chance at later batches.
+    offered: u64,
 }
 
 impl WriteCache {
@@ -21,6 +28,8 @@ impl WriteCache {
             batches: VecDeque::new(),
             bytes: 0,
             bytes_max,
+            read_credit: 0,
+            offered: 0,
         }
     }
 
@@ -37,8 +46,13 @@ impl WriteCache {
             .is_none_or(|newest| newest.position < batch.position);
         if is_newer {
             self.bytes += batch.bytes.len();
+            self.read_credit = self.read_credit.saturating_sub(batch.bytes.len());
             self.batches.push_back(batch.clone());
         }
+    }
+
+    pub(crate) const fn note_read(&mut self) {
+        self.read_credit = self.bytes_max;
     }
 
     pub(crate) fn find(&self, at: u64, len: u32) -> Option<Found> {
@@ -50,10 +64,20 @@ impl WriteCache {
     pub(crate) fn evict(&mut self, durable: u64) {
         while let Some(oldest) = self.batches.front()
             && oldest.end() <= durable
-            && (self.bytes > self.bytes_max || !oldest.is_wanted)
+            && (self.bytes > self.limit_for(oldest) || !oldest.is_wanted)
         {
             self.pop();
         }
+        self.offered = durable;
+    }
+
+    fn limit_for(&self, batch: &SealedBatch) -> usize {
+        if self.read_credit > 0 || batch.end() > self.offered {
+            return self.bytes_max;
+        }
+        (self.bytes_max / UNREAD_OF_MAX)
+            .max(UNREAD_BYTES_MIN)
+            .min(self.bytes_max)
     }
 
     /// Evicts all batches below `start`.
@@ -187,3 +211,6 @@ impl ReadCache {
 
 /// Runs are found by a linear search.
 const RUNS_MAX: usize = 64;
+/// The write cache of an unread log has 1/N of its size, or this minimum.
+const UNREAD_OF_MAX: usize = 16;
+const UNREAD_BYTES_MIN: usize = 4 << 20;

@@ -20,7 +20,7 @@ pub struct Config {
     /// Size of a write buffer and so the largest batch of small records: a multiple of 4096, at
     /// most `segment_bytes`.
     pub chunk_bytes: usize,
-    /// Bytes of recently written data kept in memory for reads.
+    /// Maximum bytes of recently written data kept in memory for reads.
     pub cache_bytes: usize,
     /// Bytes of data read from disk that stay cached. At least one batch always does.
     pub read_cache_bytes: usize,

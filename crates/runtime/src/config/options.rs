@@ -380,7 +380,8 @@ options! {
     script_memory_limit: ByteSize = "script.memory_limit", "1MiB", "256KiB" ..= "64MiB";
 
     /// Size of the in-memory cache of the newest part of the log, which serves deliveries without
-    /// disk reads. The default is capped at an eighth of `memory.limit`. A value above half of
+    /// disk reads. While nothing reads the log, the cache keeps a sixteenth of this, or 4MiB if
+    /// that is more. The default is capped at an eighth of `memory.limit`. A value above half of
     /// `memory.limit` is lowered to an eighth, with a warning.
     memory_log_cache: ByteSize = "memory.log_cache", "64MiB", "1MiB" ..= "64GiB";
     /// Memory limit for queues, deliveries, buffers and the log cache. Near it, the largest users

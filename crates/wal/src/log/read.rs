@@ -96,6 +96,7 @@ impl<D: Disk> Log<D> {
     }
 
     fn find_cached(&mut self, at: Lsn, len: u32) -> Option<Found> {
+        self.cache.note_read();
         let (position, open) = self.tail.open();
         if at.is_cold() {
             return self.read_cache.find(at.0, len);

@@ -367,3 +367,29 @@ fn a_record_that_is_not_durable_yet_postpones_the_marker() {
         assert!(log.proven() >= end);
     }
 }
+
+#[test]
+fn the_cache_has_its_full_size_only_while_the_log_is_read() {
+    const MIB: usize = 1 << 20;
+    let config = Config {
+        segment_bytes: 1 << 20,
+        cache_bytes: 6 * MIB,
+        ..config()
+    };
+    let (mut log, _) = open(&MemDisk::new(1), &config).unwrap();
+    let fill = |log: &mut Log<MemDisk>, mib| {
+        (0..4 * mib).for_each(|_| _ = commit(log, &vec![7; MIB / 4 - 200]));
+        log.stats().cached_bytes / MIB
+    };
+    let first = commit(&mut log, b"first");
+    assert_eq!(fill(&mut log, 5), 4);
+    assert_eq!(log.read_cached(first, 5), None);
+    assert_eq!(fill(&mut log, 3), 6, "a miss is a read too");
+    assert_eq!(fill(&mut log, 3), 4);
+    let large = commit(&mut log, &vec![8; 5 * MIB]);
+    assert!(
+        log.read_cached(large, 1).is_some(),
+        "the last flush stays for its consumers"
+    );
+    assert_eq!(log.read(first, 5).unwrap(), b"first"[..]);
+}
