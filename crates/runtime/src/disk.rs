@@ -2,12 +2,18 @@
 //!
 //! This module chooses the fastest way to write. The log interprets the results.
 
+mod release;
+mod staging;
+
 use std::{
     fs::{self, DirBuilder, File, OpenOptions, TryLockError},
     io,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use rustix::{fs::fstatvfs, io::Errno};
@@ -20,7 +26,7 @@ use crate::{open_files, platform, volume::Volume};
 pub struct RealDisk {
     path: PathBuf,
     /// The directory itself, for locking, fsync and free space.
-    dir: File,
+    dir: Arc<File>,
 }
 
 /// The directory's lock. Released when dropped, or by the OS when the process dies.
@@ -100,7 +106,7 @@ impl RealDisk {
         }
         Ok(Self {
             path: path.to_owned(),
-            dir,
+            dir: Arc::new(dir),
         })
     }
 
@@ -144,6 +150,11 @@ pub(crate) fn file_names(path: &Path) -> io::Result<Vec<String>> {
         }
     }
     Ok(names)
+}
+
+fn free_bytes(dir: &File) -> Option<u64> {
+    let space = fstatvfs(dir).ok()?;
+    space.f_bavail.checked_mul(space.f_frsize)
 }
 
 /// Makes the directory's entry in its parent durable.
@@ -195,6 +206,12 @@ impl Disk for RealDisk {
         fs::remove_file(self.at(name))
     }
 
+    fn release(&self, name: &str, file: RealFile, free_bytes_min: u64) -> io::Result<()> {
+        self.remove(name)?;
+        release::gradually(file.file, &self.dir, free_bytes_min);
+        Ok(())
+    }
+
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         fs::rename(self.at(from), self.at(to))
     }
@@ -204,8 +221,7 @@ impl Disk for RealDisk {
     }
 
     fn free_bytes(&self) -> Option<u64> {
-        let space = fstatvfs(&self.dir).ok()?;
-        space.f_bavail.checked_mul(space.f_frsize)
+        free_bytes(&self.dir)
     }
 
     fn check_descriptors(&self) -> io::Result<()> {
@@ -261,7 +277,7 @@ impl RealFile {
     /// Bypasses the page cache if possible.
     fn write_direct(&self, offset: u64, bytes: &[u8]) -> io::Result<usize> {
         if let Some(direct) = self.direct.as_ref().filter(|_| is_aligned(offset, bytes)) {
-            match direct.write_at(bytes, offset) {
+            match staging::write_at(direct, bytes, offset) {
                 // The device needs a larger alignment than `DIRECT_ALIGNMENT`.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
                 outcome => return outcome,

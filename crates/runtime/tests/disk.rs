@@ -17,6 +17,31 @@ use tanda_wal::{Disk, DiskFile};
 const BLOCK: usize = 4096;
 
 #[test]
+fn concurrent_batches_around_the_size_of_a_huge_page_arrive_whole() {
+    let dir = TempDir::new();
+    let disk = RealDisk::open(dir.path()).unwrap();
+    let write = |blocks: usize| {
+        let (name, len) = (blocks.to_string(), blocks * BLOCK);
+        let buffer = Vec::from_iter(0..251).repeat((len + BLOCK) / 251 + 1);
+        let batch = &buffer[buffer.as_ptr().align_offset(BLOCK)..][..len];
+        disk.create(&name)
+            .unwrap()
+            .write_batch_at(BLOCK as u64, batch)
+            .unwrap();
+        assert!(
+            fs::read(dir.join(&name)).unwrap()[BLOCK..] == *batch,
+            "{blocks}"
+        );
+    };
+    [17, 512, 513, 1100].into_iter().for_each(write);
+    std::thread::scope(|scope| {
+        for blocks in 600..603 {
+            scope.spawn(move || write(blocks));
+        }
+    });
+}
+
+#[test]
 fn zeros_ahead_harm_no_batch_and_do_not_lengthen_the_file() {
     const FILE_BYTES: usize = 1 << 20;
     let dir = TempDir::new();

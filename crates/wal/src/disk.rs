@@ -1,6 +1,6 @@
 //! The disk abstraction of the log: one directory of files.
 //!
-//! The traits map one to one to system calls, so the real implementation has no logic: `read_at` =
+//! The traits map to system calls, and the real implementation only chooses fast ones: `read_at` =
 //! pread, `write_at` = pwrite, `sync_data` = fdatasync, `allocate` = fallocate, `set_len` =
 //! ftruncate, `sync_dir` = fsync of the directory, `lock` = flock, `free_bytes` = statvfs. The
 //! error kinds `StorageFull` and `QuotaExceeded` mean that the disk is full; `Interrupted` is
@@ -45,6 +45,16 @@ pub trait Disk: Send + Sync + 'static {
     /// # Errors
     /// Any I/O error.
     fn remove(&self, name: &str) -> io::Result<()>;
+
+    /// Removes a large file and closes its only handle. The space may return gradually, but only
+    /// while the disk has `free_bytes_min` free.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    fn release(&self, name: &str, file: Self::File, free_bytes_min: u64) -> io::Result<()> {
+        drop((file, free_bytes_min));
+        self.remove(name)
+    }
 
     /// Renames a file, replacing `to` if it exists.
     ///

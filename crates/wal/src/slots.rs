@@ -243,7 +243,11 @@ impl<D: Disk> Slots<D> {
                 self.unmarked.push(slot);
             } else {
                 // A leftover file is removed or reused at the next startup.
-                self.disk.remove(&slot.name).ok();
+                match Arc::into_inner(slot.file) {
+                    Some(file) => self.disk.release(&slot.name, file, self.plenty_bytes()),
+                    None => self.disk.remove(&slot.name),
+                }
+                .ok();
             }
         }
     }
@@ -260,11 +264,15 @@ impl<D: Disk> Slots<D> {
     /// Spares beyond the next segment and the reserve are kept only if the disk has plenty of
     /// space.
     fn wants_spare(&self) -> bool {
-        let plenty = PLENTY_SEGMENTS * self.geometry.segment_bytes();
-        let is_plenty = |free: u64| free.saturating_sub(self.keep_free_bytes) >= plenty;
+        let is_plenty = |free: u64| free >= self.plenty_bytes();
         let spares = self.spare_count();
         spares <= self.reserve
             || spares < self.spare_max && self.disk.free_bytes().is_none_or(is_plenty)
+    }
+
+    const fn plenty_bytes(&self) -> u64 {
+        self.keep_free_bytes
+            .saturating_add(PLENTY_SEGMENTS * self.geometry.segment_bytes())
     }
 
     /// Writes spare headers to recycled files so that recovery does not treat them as segments.
@@ -405,7 +413,7 @@ pub(crate) fn number_in<T: FromStr>(name: &str, suffix: &str) -> Option<T> {
     (found == suffix).then(|| number.parse().ok())?
 }
 
-/// Free space, in segments, above which extra spares are kept.
+/// Free space, in segments, above which extra spares are kept and space returns gradually.
 const PLENTY_SEGMENTS: u64 = 16;
 
 const SLOT_SUFFIX: &str = "seg";

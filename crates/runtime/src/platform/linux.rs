@@ -12,6 +12,8 @@ use std::{
     time::Duration,
 };
 
+use memmap2::{Advice, MmapMut};
+use parking_lot::Mutex;
 use rustix::{
     fs::{FallocateFlags, OFlags, fallocate},
     io::Errno,
@@ -94,7 +96,35 @@ pub fn allows_huge_pages() -> bool {
 /// Sets whether this process may get new transparent huge pages. A failure only costs memory or
 /// speed.
 pub fn allow_huge_pages(is_allowed: bool) {
+    let mut are_deferred = HUGE_PAGES_DEFERRED.lock();
+    *are_deferred = !is_allowed && (*are_deferred || allows_huge_pages());
     disable_transparent_huge_pages(!is_allowed).ok();
+}
+
+/// Whether [`allow_huge_pages`] disabled them, rather than the operator.
+static HUGE_PAGES_DEFERRED: Mutex<bool> = Mutex::new(false);
+
+/// A mapping, and the offset in it of a page that is huge if the kernel has one; `None` if the
+/// operator has disabled them.
+pub(crate) fn map_huge_page(page_bytes: usize) -> Option<(MmapMut, usize)> {
+    let read =
+        |name| fs::read_to_string(format!("/sys/kernel/mm/transparent_hugepage/{name}")).ok();
+    let is_offered = !read("enabled")?.contains("[never]")
+        && read("hpage_pmd_size")?.trim().parse() == Ok(page_bytes);
+    let are_deferred = HUGE_PAGES_DEFERRED.lock();
+    if !is_offered || !(*are_deferred || allows_huge_pages()) {
+        return None;
+    }
+    let mut map = MmapMut::map_anon(2 * page_bytes).ok()?;
+    let start = map.as_ptr().align_offset(page_bytes);
+    map.advise(Advice::HugePage).ok()?;
+    let first = map.get_mut(start)?;
+    // The first access decides the size of the page.
+    disable_transparent_huge_pages(false).ok();
+    *first = 1;
+    std::hint::black_box(first);
+    disable_transparent_huge_pages(*are_deferred).ok();
+    Some((map, start))
 }
 
 /// The memory available to this process: the machine's, or its cgroup's limit if lower. `None` if
@@ -112,4 +142,20 @@ fn kib_field(path: &str, name: &str) -> Option<u64> {
     let value = text.lines().find_map(|line| line.strip_prefix(name))?;
     let kib: u64 = value.split_whitespace().next()?.parse().ok()?;
     kib.checked_mul(1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mapping_a_huge_page_leaves_others_disabled() {
+        allow_huge_pages(false);
+        if let Some((map, start)) = map_huge_page(2 << 20) {
+            assert_eq!(map[start..][..2 << 20].as_ptr().align_offset(2 << 20), 0);
+        }
+        // Another test may be mapping one.
+        let _settled = HUGE_PAGES_DEFERRED.lock();
+        assert!(!allows_huge_pages());
+    }
 }

@@ -55,6 +55,10 @@ pub const fn allows_huge_pages() -> bool {
 
 pub const fn allow_huge_pages(_is_allowed: bool) {}
 
+pub(crate) const fn map_huge_page(_page_bytes: usize) -> Option<(memmap2::MmapMut, usize)> {
+    None
+}
+
 pub const fn unmap_program_pages() {}
 
 pub const fn memory_bytes() -> Option<u64> {
@@ -70,6 +74,7 @@ mod tests {
         assert_eq!((resident_bytes(), memory_bytes()), (None, None));
         assert_eq!(boot(), None);
         allow_huge_pages(true);
+        assert!(map_huge_page(2 << 20).is_none());
         unmap_program_pages();
         assert_eq!((anonymous_bytes(), allows_huge_pages()), (None, false));
         assert_eq!(file_system_name(Path::new("/")), None);
