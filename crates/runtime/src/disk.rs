@@ -78,8 +78,11 @@ const DIRECT_BYTES_MIN: usize = 64 << 10;
 /// For batches up to this size, the sync mostly writes metadata unless zeros were written ahead
 /// (ADR-0008).
 const SMALL_BATCH_BYTES: usize = 16 << 10;
-/// Bytes of zeros written ahead at a time.
-const AHEAD_BYTES: usize = 1 << 20;
+/// Bytes of zeros after a batch of one block, which is typical of a quiet broker. The commit waits
+/// for them, so more would raise the tail latency.
+const AHEAD_BYTES_MIN: usize = 32 << 10;
+/// Bytes of zeros after a batch of several blocks, where fewer would lower the throughput.
+const AHEAD_BYTES_MAX: usize = 256 << 10;
 /// Required alignment of the offset, length and address of a direct write.
 const DIRECT_ALIGNMENT: usize = 4096;
 
@@ -246,14 +249,9 @@ impl DiskFile for RealFile {
         let end = offset + bytes.len() as u64;
         let is_new = self.written_to.fetch_max(end, Ordering::Relaxed) < end;
         if is_new && bytes.len() <= SMALL_BATCH_BYTES {
-            self.write_ahead(end)?;
+            return self.write_with_zeros(offset, bytes);
         }
-        let count = match self.write_direct(offset, bytes) {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => 0,
-            outcome => outcome?,
-        };
-        let rest = bytes.get(count..).unwrap_or_default();
-        write_all_at(self, offset + count as u64, rest)
+        self.write_all_direct(offset, bytes)
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -286,20 +284,34 @@ impl RealFile {
         self.file.write_at(bytes, offset)
     }
 
-    /// Writes zeros where the next batches will go. The first write to an allocated block changes
-    /// file metadata that its sync must also write; this way one sync pays that cost for many
-    /// batches.
-    fn write_ahead(&self, from: u64) -> io::Result<()> {
-        let left = usize::try_from(self.len_bytes()?.saturating_sub(from));
-        let len = left.unwrap_or(usize::MAX).min(AHEAD_BYTES);
-        let zeros = vec![0; len + DIRECT_ALIGNMENT];
-        let start = zeros.as_ptr().align_offset(DIRECT_ALIGNMENT);
-        write_all_at(
-            self,
-            from,
-            zeros.get(start..start + len).unwrap_or_default(),
-        )?;
-        self.written_to.store(from + len as u64, Ordering::Relaxed);
+    fn write_all_direct(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let count = match self.write_direct(offset, bytes) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => 0,
+            outcome => outcome?,
+        };
+        let rest = bytes.get(count..).unwrap_or_default();
+        write_all_at(self, offset + count as u64, rest)
+    }
+
+    /// Writes a batch, and zeros where the next batches will go. The first write to an allocated
+    /// block changes file metadata that its sync must also write; this way one sync pays that cost
+    /// for several batches.
+    fn write_with_zeros(&self, offset: u64, batch: &[u8]) -> io::Result<()> {
+        let left = usize::try_from(self.len_bytes()?.saturating_sub(offset)).unwrap_or(usize::MAX);
+        let zeros = if batch.len() <= DIRECT_ALIGNMENT {
+            AHEAD_BYTES_MIN
+        } else {
+            AHEAD_BYTES_MAX
+        };
+        let len = left.clamp(batch.len(), batch.len() + zeros);
+        let mut buffer = Vec::<u8>::with_capacity(len + DIRECT_ALIGNMENT);
+        let start = buffer.as_ptr().align_offset(DIRECT_ALIGNMENT);
+        buffer.resize(start, 0);
+        buffer.extend_from_slice(batch);
+        buffer.resize(start + len, 0);
+        self.write_all_direct(offset, buffer.get(start..).unwrap_or_default())?;
+        self.written_to
+            .store(offset + len as u64, Ordering::Relaxed);
         Ok(())
     }
 

@@ -65,6 +65,25 @@ fn zeros_ahead_harm_no_batch_and_do_not_lengthen_the_file() {
 }
 
 #[test]
+fn the_size_of_a_batch_limits_the_zeros_ahead() {
+    for (len, zeros) in [(BLOCK, 8 * BLOCK), (4 * BLOCK, 64 * BLOCK), (5 * BLOCK, 0)] {
+        let dir = TempDir::new();
+        let mut expected = vec![0xff; 20 * len];
+        fs::write(dir.join("a"), &expected).unwrap();
+        let file = RealDisk::open(dir.path()).unwrap().open("a").unwrap();
+        expected[..len + zeros].fill(0);
+        for at in (0..=zeros).step_by(len) {
+            file.write_batch_at(at as u64, &vec![1; len]).unwrap();
+            expected[at..at + len].fill(1);
+            assert!(
+                fs::read(dir.join("a")).unwrap() == expected,
+                "{len} at {at}"
+            );
+        }
+    }
+}
+
+#[test]
 fn the_identity_file_is_locked_from_its_creation_on() {
     let dir = TempDir::new();
     let identity = || File::open(dir.join("identity")).unwrap();
