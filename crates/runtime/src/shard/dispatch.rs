@@ -8,6 +8,7 @@ use tanda_wal::Disk;
 
 use super::{
     deferred::{Deferred, Handler},
+    flush_delay::FlushDelay,
     outboxes::Outboxes,
 };
 
@@ -47,6 +48,7 @@ pub(super) fn handle_slice<H: Handler>(
 pub(super) struct Dispatch<'a, D: Disk> {
     pub(super) node: &'a mut Node<D>,
     pub(super) outboxes: &'a mut Outboxes,
+    pub(super) flush_delay: &'a mut FlushDelay,
     pub(super) now: Millis,
     pub(super) began: Instant,
 }
@@ -61,6 +63,7 @@ impl<D: Disk> Handler for Dispatch<'_, D> {
     }
 
     fn handle(&mut self, request: Request) {
+        self.flush_delay.on_request(&request);
         let gone = request
             .conn()
             .filter(|_| matches!(request, Request::Conn(_, ConnRequest::Disconnect)));

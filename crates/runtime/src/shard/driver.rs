@@ -4,7 +4,8 @@
 //! never idle while there is data to write; handles a bounded slice of requests and one turn of
 //! deferred ones; runs one pass of the node; starts a flush if none is in progress; and releases
 //! what is durable. Requests accumulate during a flush, so a commit carries many under load, while
-//! a single request is committed immediately. Small flushes may run on this thread (`pace`).
+//! a single request is committed immediately. Small flushes may run on this thread (`pace`),
+//! and those that no output waits for may begin later (`flush_delay`).
 
 use std::{sync::Arc, time::Instant};
 
@@ -17,6 +18,7 @@ use super::{
     dead_letter_log::DeadLetterLog,
     deferred::Deferred,
     dispatch::{Dispatch, handle_slice},
+    flush_delay::{self, FlushDelay},
     inbox::{Wait, Want},
     memory_report::MemoryReport,
     outboxes::Outboxes,
@@ -52,6 +54,7 @@ pub(super) struct Driver<D: Disk> {
     backlog_bytes_max: usize,
     flushing: bool,
     pace: FlushPace,
+    pub(super) flush_delay: FlushDelay,
     /// The requester of the backup in progress.
     backup: Option<BackupReply<D>>,
     /// The node has more work to do immediately.
@@ -86,6 +89,7 @@ impl<D: Disk> Driver<D> {
             backlog_bytes_max,
             flushing: false,
             pace: FlushPace::new(),
+            flush_delay: FlushDelay::new(flush_delay::INTERVAL),
             backup: None,
             busy: true,
             follows_up: false,
@@ -216,8 +220,12 @@ impl<D: Disk> Driver<D> {
 
     fn next_instant(&self) -> Option<Instant> {
         let deadlines = [self.node.next_deadline(), self.dead_letter_log_at()];
-        let deadline = deadlines.into_iter().flatten().min()?;
-        Some(self.clock.instant_of(deadline))
+        let deadline = deadlines.into_iter().flatten().min();
+        let deadline = deadline.map(|at| self.clock.instant_of(at));
+        deadline
+            .into_iter()
+            .chain(self.flush_delay.deadline())
+            .min()
     }
 
     fn dead_letter_log_at(&self) -> Option<Millis> {
@@ -230,6 +238,7 @@ impl<D: Disk> Driver<D> {
         let mut node = Dispatch {
             node: &mut self.node,
             outboxes: &mut self.outboxes,
+            flush_delay: &mut self.flush_delay,
             now,
             began,
         };
@@ -237,15 +246,23 @@ impl<D: Disk> Driver<D> {
         handle_slice(&mut node, &mut self.deferred, |_| requests.pop_front())
     }
 
-    /// Flushes inline or on the sync thread, unless a flush is in progress. Returns true if it
-    /// flushed inline.
+    /// Flushes inline or on the sync thread, unless a flush is in progress or may wait. Returns
+    /// true if it flushed inline.
     fn flush(&mut self, round: Round) -> bool {
         if self.flushing {
+            return false;
+        }
+        if self.node.has_waiting_outputs() || self.taken.stop {
+            self.flush_delay.cancel();
+        }
+        let now = Instant::now();
+        if self.flush_delay.delays(now, self.node.backlog_bytes()) {
             return false;
         }
         let Some(job) = self.node.take_flush() else {
             return false;
         };
+        self.flush_delay.on_flush_begun(now);
         if !self.pace.flushes_inline(round, job.bytes()) {
             self.flushing = true;
             self.helpers.flusher.begin(job);

@@ -14,6 +14,7 @@ mod dead_letter_log;
 mod deferred;
 mod dispatch;
 mod driver;
+mod flush_delay;
 mod gather;
 mod guard;
 mod inbox;

@@ -1,6 +1,8 @@
 //! Tests the shard's threads on an in-memory disk with fault injection.
 
-use std::{io, sync::Arc, thread::JoinHandle};
+mod delayed_flushes;
+
+use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 
 use tanda_engine::{
     AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, DeliveryDurability,
@@ -16,6 +18,7 @@ use tanda_wal::{
 use super::{
     Control, InboxLimits, Mailbox, ShardInbox, ShardStatus,
     driver::{Driver, Helpers},
+    flush_delay::{self, FlushDelay},
     sync::Worker,
     watches::Watches,
 };
@@ -34,6 +37,10 @@ struct Bench {
 
 impl Bench {
     fn start() -> Self {
+        Self::with_flush_interval(flush_delay::INTERVAL)
+    }
+
+    fn with_flush_interval(interval: Duration) -> Self {
         let disk = Arc::new(MemDisk::new(1));
         let mut config = NodeConfig::new(1);
         config.log = tanda_wal::Config::small(1, 0);
@@ -61,7 +68,8 @@ impl Bench {
             background: jobs,
             scripts,
         };
-        let driver = Driver::new(node, watches, clock, Arc::clone(&inbox), helpers, 1 << 20);
+        let mut driver = Driver::new(node, watches, clock, Arc::clone(&inbox), helpers, 1 << 20);
+        driver.flush_delay = FlushDelay::new(interval);
         let shard = std::thread::spawn(move || driver.run());
         let mailbox = Arc::new(Mailbox::default());
         inbox.open(CONN, Arc::clone(&mailbox));
