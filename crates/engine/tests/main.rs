@@ -14,6 +14,7 @@ mod encoding;
 mod harness;
 mod keyspace;
 mod model;
+mod moves;
 mod paging_changes_nothing;
 mod pressure;
 mod random;

@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::copy::{CopyChunk, CopyRequest};
 use crate::{
     ConfigChange, DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis,
     ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
@@ -75,12 +76,18 @@ pub enum Order {
         /// The [stamp](crate::Located::as_of) of the move.
         since: u64,
     },
-    /// Deletes a queue if it is frozen.
+    /// Deletes a queue if it is frozen or a partial copy.
     Drop(QueueId),
     /// Gives a frozen queue the graces that it resumes when it is activated.
     KeepGraces(RemainingGraces),
     /// Replaces `Share` from cluster version 2 on.
     ShareWithConfig(Box<Shared>, SharedConfig),
+    /// Replaces `Export` from cluster version 2 on.
+    ReadCopy(CopyRequest),
+    /// Replaces `Import` from cluster version 2 on.
+    StoreCopy(Box<CopyChunk>),
+    /// Stops tracking the changes of a queue whose move has failed.
+    EndCopy(QueueId),
 }
 
 /// The contents of a [`Return`].
@@ -106,6 +113,10 @@ pub enum ReturnKind {
     Granted(Vec<Grant>, bool),
     /// The last chunk of a queue that waits for detached consumers.
     ExportedWithGraces(MoveChunk, RemainingGraces),
+    /// The result of [`Order::ReadCopy`].
+    Copied(Box<CopyChunk>),
+    /// The source of a copy cannot read a page or a content.
+    Unreadable,
 }
 
 /// The part of the catalog that data groups need.
@@ -316,12 +327,15 @@ impl Call {
                 Order::Share(it) => it.weight_bytes(),
                 Order::ShareWithConfig(it, config) => it.weight_bytes() + config.weight_bytes(),
                 Order::Import(chunk) => chunk.bytes(),
+                Order::StoreCopy(chunk) => chunk.bytes(),
                 Order::KeepGraces(it) => it.weight_bytes(),
                 Order::Create(record) => record.len(),
                 Order::Survey { limits, .. } => limits.len() * ENTRY_BYTES,
                 Order::Check(_)
                 | Order::Export { .. }
                 | Order::Activate { .. }
+                | Order::ReadCopy(_)
+                | Order::EndCopy(_)
                 | Order::Drop(_) => 0,
             },
             CallKind::Arrive(all) => all.iter().map(|it| of(&it.message)).sum(),
@@ -336,6 +350,12 @@ impl Call {
     pub const fn part_read_at(&self) -> Option<Millis> {
         if let CallKind::Order {
             order: Order::Import(chunk),
+            ..
+        } = &self.0
+        {
+            Some(chunk.read_at)
+        } else if let CallKind::Order {
+            order: Order::StoreCopy(chunk),
             ..
         } = &self.0
         {
@@ -364,6 +384,8 @@ impl Return {
             chunk.bytes()
         } else if let ReturnKind::ExportedWithGraces(chunk, graces) = &self.0 {
             chunk.bytes() + graces.weight_bytes()
+        } else if let ReturnKind::Copied(chunk) = &self.0 {
+            chunk.bytes()
         } else {
             0
         }

@@ -32,6 +32,21 @@ impl CallProbe<'_> {
         } = &mut self.0.0
         {
             part.records.truncate(1);
+        } else if let Some(chunk) = self.chunk() {
+            chunk.records.truncate(1);
+        }
+    }
+
+    /// The chunk of a copy on its way to the target.
+    pub fn chunk(&mut self) -> Option<&mut crate::copy::CopyChunk> {
+        if let CallKind::Order {
+            order: Order::StoreCopy(chunk),
+            ..
+        } = &mut self.0.0
+        {
+            Some(chunk)
+        } else {
+            None
         }
     }
 

@@ -51,7 +51,7 @@ pub enum QueuePlacement {
     Creating(GroupId),
     /// The meta group has only the queue's name and settings.
     In(GroupId),
-    /// The queue is being copied. If the move fails, it returns to `from`.
+    /// The queue is paused for a move. If the move fails, it returns to `from`.
     Moving {
         /// The source group.
         from: GroupId,
@@ -60,6 +60,8 @@ pub enum QueuePlacement {
     },
     /// This group has the whole queue, and has yet to serve it.
     Activating(GroupId),
+    /// A data group has a partial copy of a queue that another group serves.
+    Copying,
 }
 
 impl Default for QueuePlacement {
@@ -81,6 +83,7 @@ impl QueuePlacement {
         matches!(
             self,
             Self::Frozen
+                | Self::Copying
                 | Self::Moving {
                     from: GroupId::META,
                     ..
@@ -91,7 +94,7 @@ impl QueuePlacement {
     /// The group that has the queue, as seen by the engine of group `own`.
     pub const fn group(self, own: GroupId) -> GroupId {
         match self {
-            Self::Here { .. } | Self::Frozen => own,
+            Self::Here { .. } | Self::Frozen | Self::Copying => own,
             Self::Creating(group)
             | Self::In(group)
             | Self::Moving { from: group, .. }
@@ -151,6 +154,8 @@ pub enum GroupRequest {
     /// The meta leader answers once every node routes with its present bindings. Needs cluster
     /// version 2.
     AwaitRoutes,
+    /// Asks the meta group how far its moves are. Needs cluster version 2.
+    MoveProgress,
 }
 
 /// The reply to a [`GroupRequest`].
@@ -177,6 +182,8 @@ pub enum GroupReply {
     Counted,
     /// The answer to `AwaitRoutes`.
     RoutesCurrent,
+    /// The answer to `MoveProgress`.
+    MoveProgress(Vec<crate::copy::MoveProgress>),
 }
 
 /// Where queues are.
@@ -252,7 +259,8 @@ impl GroupRequest {
             | Self::QueuesByGroup
             | Self::Move { .. }
             | Self::Hold(_)
-            | Self::AwaitRoutes => 0,
+            | Self::AwaitRoutes
+            | Self::MoveProgress => 0,
         }
     }
 }
@@ -270,7 +278,8 @@ impl GroupReply {
             | Self::MoveGroup(..)
             | Self::Held(_)
             | Self::Counted
-            | Self::RoutesCurrent => 0,
+            | Self::RoutesCurrent
+            | Self::MoveProgress(_) => 0,
         }
     }
 }

@@ -16,6 +16,7 @@ pub mod claims;
 pub mod cluster;
 pub mod config;
 pub mod content;
+pub mod copy;
 pub mod counts;
 pub mod dead_letter;
 pub mod dead_letter_cause;

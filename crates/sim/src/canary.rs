@@ -99,6 +99,8 @@ canaries! {
     AbruptDrain,
     /// The target of a move confirms a part without storing its messages.
     DroppedPart,
+    /// The target of a move keeps the messages that its source removes during the copy.
+    DroppedChanges,
     /// A data group stores each relayed dead letter twice.
     RepeatedRelay,
     /// A data group confirms relayed dead letters without storing them.

@@ -75,6 +75,7 @@ const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::DoubleItems, 34, &["Amaquet"]),
     (Canary::DoubleRequeues, 1, &["one AMQP message, one place"]),
     (Canary::DrainedEarly, 3, &["a slow reader costs bounded memory"]),
+    (Canary::DroppedChanges, 19, &["acked stays gone", "message stays gone", "one place"]),
     (Canary::DroppedPart, 19, LOST),
     (Canary::EarlyUnbinds, 0, &["a confirmed binding applies on every node"]),
     (Canary::EmptiedDisk, 2, &["no effect precedes its commit"]),

@@ -45,7 +45,7 @@ impl Activator<'_> {
         }
         self.reconfigurer().match_queue(cx, index);
         if !self.store.placement(index).is_frozen() {
-            self.store.messages().discard_messages(cx, index);
+            self.store.messages().discard_later(index);
         }
         self.store.touch(index);
         Ok(())

@@ -154,7 +154,7 @@ impl Quotas {
     /// Updates the accounts after messages entered or left the queue.
     #[inline]
     pub(crate) fn count_bytes(&mut self, queue: &mut Queue) {
-        let bytes = queue.bytes();
+        let bytes = charged_bytes(queue);
         let before = core::mem::replace(&mut queue.charge.bytes, bytes);
         for number in queue.charge.accounts {
             if let Some(account) = self.account_mut(number) {
@@ -314,7 +314,7 @@ impl Quotas {
                 if let Some([members, queues, bytes]) = expected.get_mut(number as usize) {
                     *members += 1;
                     *queues += u64::from(is_counted(queue));
-                    *bytes += queue.bytes();
+                    *bytes += charged_bytes(queue);
                 }
             }
         }
@@ -388,6 +388,12 @@ fn subjects_of(queue: &Queue, topology: &Topology) -> [Option<Subject>; 2] {
         vhost.map(Subject::Vhost),
         identity.creator.as_deref().cloned(),
     ]
+}
+
+/// The group that serves a queue counts its bytes, so a partial or discarded copy has none.
+#[inline]
+fn charged_bytes(queue: &Queue) -> u64 {
+    queue.bytes() * u64::from(queue.is_listed())
 }
 
 /// Queues that the broker creates for its own purposes do not count against `max-queues`.

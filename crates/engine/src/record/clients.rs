@@ -107,6 +107,7 @@ fn put_home(out: &mut Vec<u8>, home: QueuePlacement) {
         QueuePlacement::In(group) => out.extend([3, group.0]),
         QueuePlacement::Moving { from, to } => out.extend([4, from.0, to.0]),
         QueuePlacement::Activating(group) => out.extend([5, group.0]),
+        QueuePlacement::Copying => out.push(6),
     }
 }
 
@@ -123,6 +124,7 @@ fn read_home(reader: &mut Reader<'_>) -> Result<QueuePlacement, ReplayError> {
             to: GroupId(reader.u8()?),
         },
         5 => QueuePlacement::Activating(GroupId(reader.u8()?)),
+        6 => QueuePlacement::Copying,
         n => return Err(reader.problem(&format!("a queue's home {n} is unknown"))),
     })
 }

@@ -162,7 +162,7 @@ impl Splitter<'_> {
 
 impl<'a> Image<'a> {
     /// Builds the image of a message in a lane page, which holds only plain messages.
-    const fn of_paged(lane: PagedLane<'a>, message: &PagedMessage) -> Self {
+    pub(crate) const fn of_paged(lane: PagedLane<'a>, message: &PagedMessage) -> Self {
         Self {
             position: message.position,
             id: message.id,

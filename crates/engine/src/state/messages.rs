@@ -88,6 +88,9 @@ impl MessageChange<'_> {
         index: QueueIndex,
         segments: &mut SegmentRefs,
     ) -> Slot {
+        if let Self::Moved { slot, .. } | Self::Classified(slot, _) = self {
+            copy_again(queues, index, slot);
+        }
         let queue = queues.at_mut(index).state_mut();
         match self {
             Self::Stored {
@@ -100,8 +103,7 @@ impl MessageChange<'_> {
                 if let Some(key) = message.dedup
                     && queue.entries.at(slot).flags.has(Flags::DEDUP)
                 {
-                    let (owner, key) = queues.dedup_entry(index, key);
-                    queues.at_mut(owner).state_mut().dedup.insert(key, id);
+                    remember_key(queues, index, key, id);
                 }
                 return slot;
             }
@@ -148,15 +150,28 @@ impl MessageChange<'_> {
             } => queue.page_in_mixed(page, images, slots),
             Self::MixedPage(page, images) => queue.restore_mixed_page(page, images, segments),
             Self::Weight(lane) => queue.set_weight(lane),
-            Self::Remembered(image) => {
-                queue.dedup.insert(image.key, image.id);
-                if let Some(time) = image.left {
-                    queue.dedup.on_left(image.id, time);
-                }
-            }
+            Self::Remembered(image) => queue.restore_key(image),
         }
         NIL
     }
+}
+
+/// Has a running copy remove a message and send it again, with the key that the removal releases.
+fn copy_again<Q: QueueRole>(queues: &mut Queues<Q>, index: QueueIndex, slot: Slot) {
+    let queue = queues.at_mut(index).state_mut();
+    if let Some(tracker) = queue.copies.tracker_mut() {
+        let entry = *queue.entries.at(slot);
+        tracker.on_replaced(slot, &entry);
+        let owner = queues.at_mut(queues.dedup_owner(index));
+        owner.state_mut().track_key(entry.id, None);
+    }
+}
+
+fn remember_key<Q: QueueRole>(queues: &mut Queues<Q>, index: QueueIndex, key: u128, id: MessageId) {
+    let (owner, key) = queues.dedup_entry(index, key);
+    let owner = queues.at_mut(owner).state_mut();
+    owner.dedup.insert(key, id);
+    owner.track_key(id, None);
 }
 
 /// Starts the deduplication window of a removed message's key.
@@ -167,5 +182,6 @@ fn release_key<Q: QueueRole>(
     time: Millis,
 ) {
     let owner = queues.at_mut(queues.dedup_owner(index));
+    owner.state_mut().track_key(id, Some(time));
     owner.state_mut().dedup.on_left(id, time);
 }

@@ -51,6 +51,8 @@ pub struct ClusterCounts {
     pub comparisons: u64,
     /// Queues that the operator has moved to another leader.
     pub moves: u64,
+    /// Chunks that removed messages from the partial copy of a moving queue.
+    pub copied_removals: u64,
     /// Replicas of data groups that were deleted.
     pub discards: u64,
     /// Packets that passed through a third node.

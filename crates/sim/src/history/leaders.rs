@@ -3,6 +3,7 @@
 use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
 
+use tanda_engine::call::{CallKind, Order};
 use tanda_engine::{AdminRequest, GroupRequest, Millis, Request};
 
 #[derive(Debug, Default)]
@@ -17,6 +18,13 @@ pub(crate) struct Leaders {
     pub(crate) jumps: Vec<(Millis, u64)>,
     /// When a part of a moving queue reached its group, and how long it had travelled.
     imports: Vec<(Millis, u64)>,
+    /// See [`crate::cluster::ClusterCounts::copied_removals`].
+    pub(crate) copied_removals: u64,
+}
+
+/// Whether a record has the kind `Removed`.
+pub(crate) fn is_removal(record: &[u8]) -> bool {
+    record.first() == Some(&8)
 }
 
 impl Leaders {
@@ -29,6 +37,13 @@ impl Leaders {
         {
             self.imports
                 .extend(call.part_read_at().map(|at| (now, at.until(now))));
+            if let CallKind::Order {
+                order: Order::StoreCopy(chunk),
+                ..
+            } = &call.0
+            {
+                self.copied_removals += u64::from(chunk.records.iter().any(|it| is_removal(it)));
+            }
         }
     }
 

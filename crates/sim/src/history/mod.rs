@@ -7,7 +7,7 @@ pub(crate) mod amaquet;
 pub(crate) mod amqp;
 pub(crate) mod jobs;
 mod keys;
-mod leaders;
+pub(crate) mod leaders;
 mod message;
 mod order;
 mod placements;

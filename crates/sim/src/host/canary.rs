@@ -14,6 +14,7 @@ use tanda_wal::mem_disk::MemDisk;
 
 use crate::Canary;
 use crate::disk::SimDisk;
+use crate::history::leaders::is_removal;
 use crate::invariants::commit_first::CONN_BITS;
 
 /// One request in this many is dropped.
@@ -205,6 +206,10 @@ pub(super) fn before_request(canary: Canary, node: &mut Node<SimDisk>, request: 
     {
         if canary == Canary::DroppedPart {
             CallProbe(call).truncate_part();
+        } else if canary == Canary::DroppedChanges
+            && let Some(chunk) = CallProbe(call).chunk()
+        {
+            chunk.records.retain(|it| !is_removal(it));
         } else if canary == Canary::RepeatedRelay {
             CallProbe(call).repeat_arrivals();
         } else if canary == Canary::LostRelay {

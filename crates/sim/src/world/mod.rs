@@ -88,7 +88,7 @@ pub struct Report {
 impl Report {
     /// The counters that show whether a set of runs has exercised a cluster, with their names.
     #[must_use]
-    pub const fn cluster_totals(&self) -> [(&'static str, u64); 22] {
+    pub const fn cluster_totals(&self) -> [(&'static str, u64); 23] {
         let cluster = &self.cluster;
         [
             ("Fila messages confirmed", self.counts.confirmed),
@@ -114,6 +114,7 @@ impl Report {
             ("expired connections", cluster.expired_connections),
             ("comparisons of replicas", cluster.comparisons),
             ("moves of queues", cluster.moves),
+            ("removals during copies", cluster.copied_removals),
             ("discarded replicas", cluster.discards),
             ("relayed packets", cluster.relayed_packets),
         ]
@@ -282,6 +283,7 @@ impl World {
             coverage: self.history.checks.finish(self.history.leaders.exist),
             cluster: ClusterCounts {
                 moves: self.cluster.operator.moved,
+                copied_removals: self.history.leaders.copied_removals,
                 ..self.cluster.counts
             },
             amqp: self.history.amqp.counts,

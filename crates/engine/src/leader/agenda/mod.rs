@@ -41,6 +41,8 @@ pub(crate) struct Agenda {
     /// The last pass over dead letters cost far more than its budget, so requests start no other.
     pub(crate) are_dead_letters_costly: bool,
     pub(crate) policies: PolicyAgenda,
+    /// Queues that have left the meta group, and still have messages or keys in it.
+    pub(crate) discards: BTreeSet<QueueId>,
 }
 
 impl Agenda {

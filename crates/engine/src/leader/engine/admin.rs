@@ -413,6 +413,7 @@ impl Engine {
             );
         }
         self.locator().on_queue_removed(cx, index);
+        self.transfers.incoming.on_queue_deleted(id);
         // Applied last: consumers and scripts are notified while the queue is still there.
         self.catalog().apply_topology(record);
         self.remover().retire_deleted();

@@ -1,22 +1,25 @@
 //! Dispatches calls between groups, and their results.
 
-use tanda_model::call::{Call, CallKind, Letter, MoveChunk, Order, Return, ReturnKind};
+use bytes::Bytes;
+use tanda_model::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
+use tanda_model::copy::{CopyChunk, CopyRequest};
 use tanda_model::group::QueuePlacement;
 
 use super::Engine;
 use crate::leader::context::Cx;
 use crate::leader::groups::balance::Balancer;
 use crate::leader::groups::calls::CallPurpose;
+use crate::leader::groups::copy::source::CopySource;
 use crate::leader::groups::departures;
 use crate::leader::groups::directory::Placements;
-use crate::leader::groups::export::{Export, Exporter};
+use crate::leader::groups::export::Exporter;
 use crate::leader::groups::frozen::{FreezeCheck, Freezer};
 use crate::leader::groups::import::Importer;
 use crate::leader::groups::moves::LocalStep;
 use crate::leader::groups::orphans::OrphanKeeper;
 use crate::leader::groups::relay::relayed;
 use crate::record::orphan::Orphan;
-use crate::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, ReplyTo};
+use crate::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, QueueId, ReplyTo};
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves
@@ -43,6 +46,9 @@ impl Engine {
             }
             GroupRequest::QueuesByGroup => GroupReply::QueuesByGroup(
                 Balancer::new(&self.store, &self.directory, &mut self.moves).queues_by_group(),
+            ),
+            GroupRequest::MoveProgress => GroupReply::MoveProgress(
+                Balancer::new(&self.store, &self.directory, &mut self.moves).move_progress(),
             ),
             GroupRequest::Hold(is_held) => GroupReply::Held(
                 self.mover()
@@ -180,23 +186,20 @@ impl Engine {
             }
             Order::Check(id) => index_of(id).map_or(ReturnKind::Missing, |_| ReturnKind::Done),
             Order::Create(record) => self.on_create_order(cx, &record),
-            Order::Export {
-                queue,
-                from,
-                messages_max,
-            } => {
-                let frozen = QueuePlacement::Frozen;
-                self.export(
-                    cx,
-                    Export {
-                        queue,
-                        from,
-                        messages_max,
-                        frozen,
-                    },
-                )
+            Order::Export { queue, .. } | Order::ReadCopy(CopyRequest { queue, .. }) => {
+                self.export(cx, queue, &order, QueuePlacement::Frozen)
             }
-            Order::Import(chunk) => self.on_import_order(cx, &chunk),
+            Order::Import(chunk) => {
+                match self.prepare_import(cx, chunk.records.first(), chunk.bytes()) {
+                    true => Importer::new(&mut self.store).import(cx, &chunk),
+                    false => ReturnKind::Busy,
+                }
+            }
+            Order::StoreCopy(chunk) => self.on_store_order(cx, *chunk),
+            Order::EndCopy(id) => {
+                CopySource::new(&mut self.store, &mut self.transfers.outgoing).end(id);
+                ReturnKind::Done
+            }
             Order::KeepGraces(graces) => {
                 self.graces().resume_graces(graces, cx.now);
                 ReturnKind::Done
@@ -204,7 +207,7 @@ impl Engine {
             Order::Activate { queue, since } => match index_of(queue) {
                 None => ReturnKind::Missing,
                 Some(index) => {
-                    if self.store.placement(index) == QueuePlacement::Frozen {
+                    if self.store.placement(index).is_frozen() {
                         let graces = Placements::new(&mut self.store, &mut self.directory)
                             .place_here(cx, index, since);
                         self.activator().thaw(cx, index, graces);
@@ -213,8 +216,7 @@ impl Engine {
                 }
             },
             Order::Drop(id) => {
-                let frozen =
-                    index_of(id).filter(|it| self.store.placement(*it) == QueuePlacement::Frozen);
+                let frozen = index_of(id).filter(|it| self.store.placement(*it).is_frozen());
                 self.delete_queues(cx, frozen);
                 ReturnKind::Done
             }
@@ -233,31 +235,46 @@ impl Engine {
         ReturnKind::Done
     }
 
-    fn on_import_order(&mut self, cx: &mut Cx<'_>, chunk: &MoveChunk) -> ReturnKind {
-        if !Importer::new(&mut self.store).has_room_for(cx, chunk) {
-            return ReturnKind::Busy;
-        }
-        // Only the first record of a chunk can be the queue's own.
-        let replaced = chunk
-            .records
-            .first()
-            .map(|it| Importer::new(&mut self.store).replaced_by(it));
+    /// Deletes the queues that a chunk's first record replaces. False if the chunk does not fit.
+    fn prepare_import(&mut self, cx: &mut Cx<'_>, first: Option<&Bytes>, bytes: usize) -> bool {
+        let importer = Importer::new(&mut self.store);
+        let has_room = importer.has_room_for(cx, bytes);
+        let replaced = first
+            .filter(|_| has_room)
+            .map(|it| importer.replaced_by(it));
         self.delete_queues(cx, replaced.unwrap_or_default());
-        Importer::new(&mut self.store).import(cx, chunk)
+        has_room
     }
 
-    /// Reads a chunk of a queue. The first call freezes the queue, unless it is too large or busy.
-    fn export(&mut self, cx: &mut Cx<'_>, it: Export) -> ReturnKind {
-        let Some(index) = self.store.index_of(it.queue) else {
+    fn on_store_order(&mut self, cx: &mut Cx<'_>, chunk: CopyChunk) -> ReturnKind {
+        let first = chunk.records.first().filter(|_| chunk.id.sequence == 0);
+        if !self.prepare_import(cx, first, chunk.bytes()) {
+            return ReturnKind::Busy;
+        }
+        let result = self.transfers.incoming.store(cx, &mut self.store, &chunk);
+        if let Some(graces) = chunk.graces.filter(|_| result == ReturnKind::Done) {
+            self.graces().resume_graces(graces, cx.now);
+        }
+        result
+    }
+
+    /// Reads a chunk of a queue. If the order freezes the queue, it gets the placement `frozen`.
+    fn export(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: QueueId,
+        order: &Order,
+        frozen: QueuePlacement,
+    ) -> ReturnKind {
+        let Some(index) = self.store.index_of(id) else {
             return ReturnKind::Missing;
         };
-        if self.store.placement(index).is_here() {
-            if let Some(refusal) =
-                FreezeCheck::new(&self.store, &self.inbound, &self.jobs, &self.calls)
-                    .check_freeze(index, it.messages_max)
-            {
-                return refusal;
-            }
+        let check = FreezeCheck::new(&self.store, &self.inbound, &self.jobs, &self.calls);
+        let freezes = match check.check_order(index, order, &self.transfers.outgoing) {
+            Ok(freezes) => freezes,
+            Err(refusal) => return refusal,
+        };
+        if freezes {
             Freezer {
                 store: &mut self.store,
                 consumers: &mut self.consumers,
@@ -269,9 +286,20 @@ impl Engine {
                 grace: &mut self.grace,
                 directory: &mut self.directory,
             }
-            .freeze(cx, index, it.frozen);
+            .freeze(cx, index, frozen);
         }
-        Exporter::new(&mut self.store).export_chunk(cx, index, it.from)
+        if let Order::ReadCopy(request) = order {
+            CopySource::new(&mut self.store, &mut self.transfers.outgoing).read(
+                cx,
+                index,
+                request,
+                self.calls.epoch,
+            )
+        } else if let Order::Export { from, .. } = order {
+            Exporter::new(&mut self.store).export_chunk(cx, index, *from)
+        } else {
+            ReturnKind::Missing
+        }
     }
 
     fn relay(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, letters: Vec<Letter>) {
@@ -299,10 +327,12 @@ impl Engine {
     /// Ends a pass: sends the calls that are due.
     pub(super) fn run_groups(&mut self, cx: &mut Cx<'_>) {
         self.run_orphans(cx);
+        self.transfers.discarder.run(cx, &mut self.store);
         if !self.store.config.has_groups {
             return;
         }
         self.departure_sender().run_departures(cx);
+        CopySource::new(&mut self.store, &mut self.transfers.outgoing).end_idle(cx.now);
         if self.store.is_data_group() {
             self.granting().run_tokens(cx);
             self.orders().answer_applied(cx);
@@ -320,9 +350,12 @@ impl Engine {
     pub(super) fn run_local_steps(&mut self, cx: &mut Cx<'_>) {
         while let Some(step) = self.moves.local.pop_front() {
             match step {
-                LocalStep::Export(it) => {
-                    let result = self.export(cx, it);
-                    self.mover().on_exported(cx, it.queue, Some(result));
+                LocalStep::EndCopy(id) => {
+                    CopySource::new(&mut self.store, &mut self.transfers.outgoing).end(id)
+                }
+                LocalStep::Read(id, order, frozen) => {
+                    let result = self.export(cx, id, &order, frozen);
+                    self.mover().on_exported(cx, id, Some(result));
                 }
                 LocalStep::Thaw(index, graces) => self.activator().thaw(cx, index, graces),
             }

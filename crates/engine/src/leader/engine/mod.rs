@@ -25,6 +25,7 @@ use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::wake::ThrottleWaker;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
+use crate::leader::groups::copy::Transfers;
 use crate::leader::groups::directory::Directory;
 use crate::leader::groups::grantor::Grantor;
 use crate::leader::groups::moves::Moves;
@@ -81,6 +82,7 @@ pub struct Engine {
     calls: Calls,
     directory: Directory,
     moves: Moves,
+    transfers: Transfers,
     sharing: Sharing,
     relays: Relays,
     grantor: Grantor,
@@ -184,6 +186,8 @@ impl Engine {
             self.grace.next_time(),
             self.directory.next_time(),
             self.moves.next_time(),
+            self.transfers.outgoing.next_time(),
+            self.transfers.discarder.next_time(&self.store),
             self.sharing.next_time(),
             self.grantor.next_time(),
             self.orphans.next_time(),

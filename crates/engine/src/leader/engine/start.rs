@@ -11,6 +11,7 @@ use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::message_ids::MessageIds;
 use crate::leader::groups::calls::Calls;
+use crate::leader::groups::copy::Transfers;
 use crate::leader::groups::directory::{Directory, Placements};
 use crate::leader::groups::grantor::Grantor;
 use crate::leader::groups::moves::Moves;
@@ -76,6 +77,7 @@ impl Engine {
             calls: Calls::default(),
             directory: Directory::default(),
             moves: Moves::default(),
+            transfers: Transfers::default(),
             sharing: Sharing::default(),
             relays: Relays::default(),
             grantor: Grantor::default(),

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use tanda_model::copy::MoveProgress;
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 use super::directory::Directory;
-use super::moves::{Moves, RunningMove};
+use super::moves::Moves;
+use super::running_move::RunningMove;
 use crate::leader::store::QueueStore;
 use crate::{GroupId, Millis, QueueId, QueueMove, QueuesByGroup};
 
@@ -76,6 +78,7 @@ impl Balancer<'_> {
                 }
                 home @ (QueuePlacement::Here { .. }
                 | QueuePlacement::Frozen
+                | QueuePlacement::Copying
                 | QueuePlacement::Creating(_)
                 | QueuePlacement::Moving { .. }
                 | QueuePlacement::Activating(_)) => home.is_here() && !it.is_transient(),
@@ -101,6 +104,19 @@ impl Balancer<'_> {
             queues: queues.collect(),
             moves: self.describe_moves(),
         }
+    }
+
+    pub(crate) fn move_progress(&self) -> Vec<MoveProgress> {
+        let describe = |(id, it): (&QueueId, &RunningMove)| {
+            let identity = self.store.queue(self.store.index_of(*id)?).identity();
+            Some(MoveProgress {
+                vhost: self.store.lookup().vhost_text(identity.vhost),
+                queue: Arc::clone(&identity.name),
+                progress: it.pace.as_ref().filter(|it| it.last.is_some())?.progress,
+                is_paused: it.is_paused(),
+            })
+        };
+        self.moves.running.iter().filter_map(describe).collect()
     }
 
     fn describe_moves(&self) -> Vec<QueueMove> {

@@ -24,6 +24,8 @@ pub(crate) struct Directory {
     pub(super) due: BTreeSet<(Millis, QueueId)>,
     /// Queues that their group is being asked about.
     pub(super) checking: BTreeSet<QueueId>,
+    /// The target of each running copy, which must not be dropped there.
+    pub(super) copying: BTreeMap<QueueId, GroupId>,
     /// By their deadline.
     pub(super) waiting: VecDeque<(Millis, ReplyTo, HeldRequest)>,
     /// A queue has reached its home or is gone, so a waiter may be answered.

@@ -1,12 +1,10 @@
-//! Encodes a moving queue in chunks.
+//! Encodes a frozen queue in chunks, for a move in cluster version 1.
 
 use bytes::Bytes;
 use tanda_model::call::{ExportCursor, MoveChunk, ReturnKind};
-use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 use super::frozen::graces;
-use crate::QueueId;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
@@ -16,16 +14,6 @@ use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 const CHUNK_KEYS: u32 = 16 << 10;
 
 const CHUNK_BYTES: usize = 1 << 20;
-
-/// A request for the next chunk of a queue.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Export {
-    pub(crate) queue: QueueId,
-    pub(crate) from: ExportCursor,
-    pub(crate) messages_max: u64,
-    /// The placement that the queue gets when it is frozen.
-    pub(crate) frozen: QueuePlacement,
-}
 
 /// The next messages or deduplication keys of a moving queue.
 #[derive(Default)]

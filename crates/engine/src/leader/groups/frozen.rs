@@ -3,11 +3,12 @@
 
 use std::collections::VecDeque;
 
-use tanda_model::call::ReturnKind;
+use tanda_model::call::{Order, ReturnKind};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 use super::calls::Calls;
+use super::copy::source::{OutgoingCopies, has_overflowed};
 use super::directory::{Directory, Placements};
 use crate::leader::attach::client_log::ClientLog;
 use crate::leader::attach::graces::{Graces, graces_of_queues};
@@ -60,7 +61,6 @@ impl Freezer<'_> {
         Graces::new(self.store, self.consumers, self.grace).resume_graces(graces, cx.now);
     }
 
-    /// Replaces the leader's view of a queue by an empty one.
     fn drop_schedule(&mut self, now: Millis, index: QueueIndex) {
         let queue = self.store.state.queues.at_mut(index);
         let mut buckets = Vec::new();
@@ -76,13 +76,7 @@ impl Freezer<'_> {
         self.inbound
             .key_limits
             .on_queue_deleted(queue.identity().id);
-        self.store.state.queues.replace(index, |old| {
-            let counted = (old.memory_counted, old.is_counted_occupied, old.charge);
-            let mut bare = Queue::new(old.state, &self.store.config);
-            (bare.memory_counted, bare.is_counted_occupied, bare.charge) = counted;
-            bare
-        });
-        self.store.touch(index);
+        reset_view(self.store, index);
     }
 
     fn reconfigurer(&mut self) -> Reconfigurer<'_> {
@@ -100,7 +94,36 @@ pub(crate) struct FreezeCheck<'a> {
 }
 
 impl FreezeCheck<'_> {
-    pub(crate) fn check_freeze(&self, index: QueueIndex, messages_max: u64) -> Option<ReturnKind> {
+    /// Whether an order for a chunk must freeze the queue first, or the refusal of the order.
+    pub(crate) fn check_order(
+        &self,
+        index: QueueIndex,
+        order: &Order,
+        copies: &OutgoingCopies,
+    ) -> Result<bool, ReturnKind> {
+        let (freezes, messages_max) = if let Order::Export { messages_max, .. } = order {
+            (true, *messages_max)
+        } else if let Order::ReadCopy(it) = order
+            && copies.accepts(it)
+        {
+            // The whole queue would be copied during the pause.
+            if it.freezes && has_overflowed(self.store, index) {
+                return Err(ReturnKind::Busy);
+            }
+            (it.freezes, it.after.map_or(it.messages_max, |_| u64::MAX))
+        } else {
+            return Err(ReturnKind::Missing);
+        };
+        if !self.store.placement(index).is_here() {
+            return freezes.then_some(false).ok_or(ReturnKind::Busy);
+        }
+        let refusal = self.check_freeze(index, messages_max);
+        refusal
+            .filter(|it| freezes || *it == ReturnKind::TooLarge)
+            .map_or(Ok(freezes), Err)
+    }
+
+    fn check_freeze(&self, index: QueueIndex, messages_max: u64) -> Option<ReturnKind> {
         let both = || {
             self.store
                 .lookup()
@@ -109,7 +132,8 @@ impl FreezeCheck<'_> {
         };
         let size = |it: &Queue| it.messages() + it.dedup.len() as u64 / KEYS_PER_MESSAGE;
         if both().map(size).sum::<u64>() > messages_max
-            || both().map(|it| it.bytes()).sum::<u64>() > messages_max * BYTES_PER_MESSAGE
+            || both().map(|it| it.bytes()).sum::<u64>()
+                > messages_max.saturating_mul(BYTES_PER_MESSAGE)
         {
             return Some(ReturnKind::TooLarge);
         }
@@ -128,6 +152,17 @@ impl FreezeCheck<'_> {
         };
         both().any(is_busy).then_some(ReturnKind::Busy)
     }
+}
+
+/// Replaces the leader's view of a queue that nothing refers to by an empty one.
+pub(super) fn reset_view(store: &mut QueueStore, index: QueueIndex) {
+    store.state.queues.replace(index, |old| {
+        let counted = (old.memory_counted, old.is_counted_occupied, old.charge);
+        let mut bare = Queue::new(old.state, &store.config);
+        (bare.memory_counted, bare.is_counted_occupied, bare.charge) = counted;
+        bare
+    });
+    store.touch(index);
 }
 
 pub(super) fn graces(store: &QueueStore, index: QueueIndex, now: Millis) -> RemainingGraces {

@@ -4,7 +4,6 @@ use tanda_model::call::{MoveChunk, ReturnKind};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
-use crate::ReplayError;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
@@ -14,6 +13,8 @@ use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::messages::MessageChange;
+use crate::state::queue::entries::Slot;
+use crate::{Millis, ReplayError};
 
 /// Adds queues to a data group.
 #[derive(derive_more::Constructor)]
@@ -28,8 +29,8 @@ impl Importer<'_> {
             .is_ok_and(|it| self.store.index_of(it.queue).is_some())
     }
 
-    pub(crate) fn has_room_for(&self, cx: &Cx<'_>, chunk: &MoveChunk) -> bool {
-        !self.store.space.is_full && cx.journal.has_room_for(chunk.bytes())
+    pub(crate) fn has_room_for(&self, cx: &Cx<'_>, bytes: usize) -> bool {
+        !self.store.space.is_full && cx.journal.has_room_for(bytes)
     }
 
     /// The queues whose names a queue record takes. The meta group has forgotten them, so they must
@@ -56,29 +57,30 @@ impl Importer<'_> {
         // A clock that is ahead of the source's must not shorten a delay or a window.
         let ahead_ms = chunk.read_at.until(cx.now);
         let mut records = chunk.records.iter();
-        match records.try_for_each(|it| self.import_record(cx, it, ahead_ms)) {
+        match records.try_for_each(|it| self.import_record(cx, it, ahead_ms).map(drop)) {
             Ok(()) => ReturnKind::Done,
             Err(_) => ReturnKind::Busy,
         }
     }
 
-    fn import_record(
+    /// Returns the messages that the record adds.
+    pub(super) fn import_record(
         &mut self,
         cx: &mut Cx<'_>,
         record: &[u8],
         ahead_ms: u64,
-    ) -> Result<(), ReplayError> {
+    ) -> Result<Vec<Slot>, ReplayError> {
         let reader = &mut Reader::new(record);
         let header = Header::decode(reader)?;
         if header.kind == Kind::Queue {
             let record = QueueRecord::decode(header.queue, reader)?;
             let added = self.add_queue(cx, record, QueuePlacement::Frozen);
             return added
-                .map(drop)
+                .map(|_| Vec::new())
                 .ok_or_else(|| reader.problem("no virtual host"));
         }
         let index = self.store.index_of(header.queue);
-        let index = index.filter(|it| self.store.placement(*it) == QueuePlacement::Frozen);
+        let index = index.filter(|it| self.store.placement(*it).is_frozen());
         let index = index.ok_or_else(|| reader.problem("the queue is not frozen"))?;
         if header.kind == Kind::Control {
             let mut record = ControlRecord::decode(header.queue, reader)?;
@@ -88,12 +90,12 @@ impl Importer<'_> {
             }
             self.store.commit(cx, CatalogRecord::Control(record));
             self.store.touch(index);
-            return Ok(());
+            return Ok(Vec::new());
         }
         let (count, mut own) = (reader.u32()?, Vec::new());
         begin_counted(&mut own, header.kind, header.queue, cx.now);
         finish_counted(&mut own, count);
-        if header.kind == Kind::Remembered {
+        let slots = if header.kind == Kind::Remembered {
             let keys = (0..count).map(|_| KeyImage::decode(reader));
             for mut key in keys.collect::<Result<Vec<_>, _>>()? {
                 key.left = key.left.map(|at| at.after_ms(ahead_ms));
@@ -101,22 +103,23 @@ impl Importer<'_> {
                 self.store.apply(index, MessageChange::Remembered(key));
             }
             cx.journal.append(&own);
+            Vec::new()
         } else {
             let images = (0..count).map(|_| Image::decode(reader));
             let mut images = images.collect::<Result<Vec<_>, _>>()?;
             let dues = images.iter_mut().filter_map(|it| it.due.as_mut());
-            for due in dues.filter(|it| **it > DEAD_LETTER_MARKER_MAX) {
-                *due = due.after_ms(ahead_ms);
+            for due in dues {
+                *due = shift_due(*due, ahead_ms);
             }
-            self.store.messages().store_images(cx, index, &images, own);
-        }
+            self.store.messages().store_images(cx, index, &images, own)
+        };
         self.store.touch(index);
-        Ok(())
+        Ok(slots)
     }
 
     /// Creates a queue in place of any that has its name, which the meta group no longer knows.
     /// `None` if the virtual host is missing.
-    fn add_queue(
+    pub(super) fn add_queue(
         &mut self,
         cx: &mut Cx<'_>,
         mut record: QueueRecord,
@@ -135,7 +138,12 @@ impl Importer<'_> {
     }
 }
 
-fn decode_queue(record: &[u8]) -> Option<QueueRecord> {
+/// Postpones a due time, unless it marks a waiting dead letter.
+pub(super) fn shift_due(due: Millis, ms: u64) -> Millis {
+    due.after_ms(ms * u64::from(due > DEAD_LETTER_MARKER_MAX))
+}
+
+pub(super) fn decode_queue(record: &[u8]) -> Option<QueueRecord> {
     let reader = &mut Reader::new(record);
     let header = Header::decode(reader)
         .ok()

@@ -5,7 +5,8 @@
 //!
 //! | meta group | data group | job |
 //! |---|---|---|
-//! | [`directory`], [`moves`] | [`orders`], [`export`], [`import`] | create, find and move queues |
+//! | [`directory`], [`moves`] | [`orders`], [`copy`], [`import`] | create, find and move queues |
+//! | [`moves`] | [`export`], [`import`] | move queues in cluster version 1 |
 //! | [`sharing`] | [`orders`] | copy policies, virtual hosts and quotas |
 //! | [`relay`] | [`departures`], [`orphans`], [`arrivals`] | carry dead letters and redrives |
 //! | [`grantor`] | [`grantor`] | hold throttles across groups |
@@ -13,8 +14,10 @@
 pub(crate) mod arrivals;
 pub(crate) mod balance;
 pub(crate) mod calls;
+pub(crate) mod copy;
 pub(crate) mod departures;
 pub(crate) mod directory;
+pub(crate) mod discard;
 pub(crate) mod export;
 pub(crate) mod frozen;
 pub(crate) mod grantor;
@@ -25,4 +28,5 @@ pub(crate) mod moves;
 pub(crate) mod orders;
 pub(crate) mod orphans;
 pub(crate) mod relay;
+pub(crate) mod running_move;
 pub(crate) mod sharing;

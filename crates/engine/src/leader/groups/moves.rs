@@ -1,26 +1,27 @@
 //! The meta group's side of moving a queue to another group, for an operator or for balance.
 //!
-//! `Moving` is logged, the source freezes the queue, and its parts pass through here to the target.
-//! Logging `Activating` then decides the move. Any failure before that activates the source again.
+//! Chunks pass through here from the source to the target. Once the target has caught up, `Moving`
+//! is logged, and the source freezes the queue and sends the rest. Logging `Activating` then
+//! decides the move. After any failure before that, the source keeps the queue.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_model::call::{ExportCursor, Order, ReturnKind};
+use tanda_model::call::{Order, ReturnKind};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 use super::balance::Balancer;
 use super::calls::{CallPurpose, Calls};
+use super::copy::pace::{NextStep, Pace};
 use super::directory::{Directory, Placements};
-use super::export::Export;
 use super::grantor::Grantor;
+use super::running_move::{Phase, RunningMove, failed, refused, too_fast};
 use super::sharing::{Sharer, Sharing};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::{
-    AdminReply, ClusterChangeError, GroupId, GroupReply, Millis, NodeId, QueueId, RemainingGraces,
-    ReplyTo, VhostId,
+    AdminReply, GroupId, GroupReply, Millis, NodeId, QueueId, RemainingGraces, ReplyTo, VhostId,
 };
 
 /// How long a [`GroupRequest::Hold`] lasts.
@@ -29,11 +30,11 @@ const HOLD_MS: u64 = 60_000;
 /// Orders that one pass sends.
 const PASS_ORDERS: usize = 256;
 
-/// The most messages of a queue that an operator moves. The queue is paused while they are copied.
-const MESSAGES_MAX: u64 = 100_000;
-/// The same for a move that only improves the balance.
-const BALANCE_MESSAGES_MAX: u64 = 1_000;
 const MOVES_MAX: usize = 16;
+/// The requests that may wait for one move.
+const REQUESTERS_MAX: usize = 1024;
+/// The interval of chunks while a backup delays the pause.
+const HELD_RETRY_MS: u64 = 20;
 /// How long a move waits for a purge, a redrive or a script, and how often it looks.
 const BUSY_MS: u64 = 2_000;
 const BUSY_RETRY_MS: u64 = 2;
@@ -45,8 +46,8 @@ const PINNED_MS: u64 = 60_000;
 #[derive(Debug, Default)]
 pub(crate) struct Moves {
     pub(super) running: BTreeMap<QueueId, RunningMove>,
-    /// The number of moves that this engine has started.
-    started: u64,
+    /// The number of moves that have paused their queue.
+    pauses: u64,
     /// `None` while balancing is off.
     pub(super) balance_at: Option<Millis>,
     pub(super) pinned_until: Millis,
@@ -58,19 +59,6 @@ pub(crate) struct Moves {
     holds: u64,
     /// The engine takes these after each call of the [`Mover`].
     pub(crate) local: VecDeque<LocalStep>,
-}
-
-#[derive(Debug)]
-pub(super) struct RunningMove {
-    pub(super) from: GroupId,
-    pub(super) to: GroupId,
-    /// The operator who waits, and the node that is to lead.
-    requester: Option<(ReplyTo, NodeId)>,
-    /// The next part; `None` once the last has been sent to the target.
-    next: Option<ExportCursor>,
-    retry_at: Option<Millis>,
-    busy_until: Millis,
-    is_decided: bool,
 }
 
 impl Moves {
@@ -112,6 +100,14 @@ impl Mover<'_> {
             return cx.answer(reply, refused(format!("queue '{name}' does not exist")));
         };
         self.moves.pinned_until = cx.now.after_ms(PINNED_MS);
+        let id = self.store.lookup().source_id(index);
+        // A client whose request has timed out may repeat it.
+        if let Some(it) = self.moves.running.get_mut(&id)
+            && it.node == Some(node)
+            && it.requesters.len() < REQUESTERS_MAX
+        {
+            return it.requesters.push(reply);
+        }
         let (hints, from) = (
             &self.directory.hints,
             self.store.placement(index).group(GroupId::META),
@@ -122,6 +118,7 @@ impl Mover<'_> {
         let to = self.directory.emptiest(hints, Some(node));
         let answer = match to.filter(|_| !self.store.queue(index).is_transient()) {
             _ if !self.directory.is_settled(self.store, index)
+                || self.moves.running.contains_key(&id)
                 || self.moves.running.len() >= MOVES_MAX =>
             {
                 refused(format!(
@@ -149,58 +146,69 @@ impl Mover<'_> {
             self.store.lookup().source_id(index),
             self.store.placement(index).group(GroupId::META),
         );
-        let moves = &mut self.moves;
-        moves.started += 1;
-        let it = RunningMove {
-            from,
-            to,
-            requester,
-            next: Some(ExportCursor::default()),
-            retry_at: None,
-            busy_until: cx.now.after_ms(BUSY_MS),
-            is_decided: false,
+        let it = RunningMove::new(&self.store.config, (from, to), requester);
+        let copies_first = it.pace.is_some();
+        self.moves.running.insert(id, it);
+        self.sharer().share_with(cx, to);
+        if copies_first {
+            self.directory.copying.insert(id, to);
+        } else {
+            self.pause(cx, index, id);
+        }
+        self.request_chunk(cx, id);
+    }
+
+    /// From now on lookups wait, and a request for a chunk freezes the queue.
+    fn pause(&mut self, cx: &mut Cx<'_>, index: QueueIndex, id: QueueId) {
+        let Some(it) = self.moves.running.get_mut(&id) else {
+            return;
         };
-        moves.running.insert(id, it);
+        it.phase = Phase::Paused(cx.now.after_ms(BUSY_MS));
+        let (from, to) = (it.from, it.to);
+        self.moves.pauses += 1;
         // A queue of the meta group logs its home when it is frozen.
         if !from.is_meta() {
             self.placements()
                 .set_placement(cx, index, QueuePlacement::Moving { from, to });
         }
         self.sharer().share_with(cx, to);
-        self.request_chunk(cx, id);
     }
 
     pub(crate) fn on_exported(&mut self, cx: &mut Cx<'_>, id: QueueId, result: Option<ReturnKind>) {
         let Some(it) = self.moves.running.get_mut(&id) else {
             return;
         };
-        let from = it.from;
-        match result {
+        let to = it.to;
+        // A first chunk would replace a new queue that has the name of a deleted one.
+        match self
+            .store
+            .index_of(id)
+            .map_or(Some(ReturnKind::Missing), |_| result)
+        {
+            Some(ReturnKind::Copied(chunk)) => {
+                if let Some(pace) = &mut it.pace {
+                    pace.on_chunk(&chunk);
+                }
+                self.calls
+                    .order(cx, to, Order::StoreCopy(chunk), CallPurpose::Import(id));
+            }
             Some(ReturnKind::Exported(chunk)) => {
                 it.next = chunk.next;
-                let to = it.to;
                 self.calls
                     .order(cx, to, Order::Import(chunk), CallPurpose::Import(id));
             }
             Some(ReturnKind::ExportedWithGraces(chunk, graces)) => {
-                let to = it.to;
                 self.on_exported(cx, id, Some(ReturnKind::Exported(chunk)));
                 self.calls
                     .order(cx, to, Order::KeepGraces(graces), CallPurpose::Notice);
             }
-            Some(ReturnKind::Busy) if cx.now < it.busy_until => {
+            Some(ReturnKind::Busy) if matches!(it.phase, Phase::Paused(until) if cx.now < until) => {
                 it.retry_at = Some(cx.now.after_ms(BUSY_RETRY_MS));
             }
-            Some(ReturnKind::TooLarge) => {
-                let node = it.requester.map(|(_, node)| node).unwrap_or_default();
-                self.abort_move(cx, id, GroupReply::MoveGroup(from, node).into());
+            result => {
+                let answer = it.source_failure(result.as_ref());
+                self.abort_move(cx, id, &answer);
             }
-            Some(ReturnKind::Busy) => {
-                let problem = "the queue is busy with a purge, a redrive or a script, or cannot \
-                               be read; try again";
-                self.abort_move(cx, id, refused(problem.to_owned()));
-            }
-            _ => self.abort_move(cx, id, failed(from)),
         }
     }
 
@@ -209,29 +217,63 @@ impl Mover<'_> {
             return;
         };
         let (from, to) = (it.from, it.to);
-        match (result, self.store.index_of(id)) {
-            (Some(ReturnKind::Done), Some(_)) if it.next.is_some() => self.request_chunk(cx, id),
-            (Some(ReturnKind::Done), Some(index)) => {
-                it.is_decided = true;
-                self.decide_move(cx, index, (to, from));
+        let Some(index) = self.store.index_of(id) else {
+            return self.on_exported(cx, id, None);
+        };
+        let Some(ReturnKind::Done) = result else {
+            return self.abort_move(cx, id, &failed(to));
+        };
+        if it.is_complete() {
+            it.phase = Phase::Decided;
+            return self.decide_move(cx, index, (to, from));
+        }
+        let may_pause =
+            self.moves.held_until <= cx.now && self.directory.is_settled(self.store, index);
+        let pace = it.pace.as_ref().filter(|_| !it.is_paused());
+        match pace.map_or(NextStep::Copy, Pace::next_step) {
+            NextStep::Copy => self.request_chunk(cx, id),
+            NextStep::Pause if may_pause => {
+                self.pause(cx, index, id);
+                self.request_chunk(cx, id);
             }
-            _ => self.abort_move(cx, id, failed(to)),
+            NextStep::Pause => it.retry_at = Some(cx.now.after_ms(HELD_RETRY_MS)),
+            NextStep::Fail => self.abort_move(cx, id, &too_fast()),
         }
     }
 
-    fn abort_move(&mut self, cx: &mut Cx<'_>, id: QueueId, answer: AdminReply) {
-        let Some(it) = self.moves.running.remove(&id) else {
+    fn abort_move(&mut self, cx: &mut Cx<'_>, id: QueueId, answer: &AdminReply) {
+        let Some(it) = self.moves.running.get(&id) else {
             return;
         };
-        if let Some(index) = self
-            .store
-            .index_of(id)
-            .filter(|it| !self.store.placement(*it).is_here())
-        {
-            self.decide_move(cx, index, (it.from, it.to));
+        let (from, to, is_tracked) = (it.from, it.to, it.pace.is_some());
+        let is_paused =
+            |it: &QueueIndex| matches!(self.store.placement(*it), QueuePlacement::Moving { .. });
+        match self.store.index_of(id).filter(is_paused) {
+            Some(index) => self.decide_move(cx, index, (from, to)),
+            None => self
+                .calls
+                .order(cx, to, Order::Drop(id), CallPurpose::Notice),
         }
-        if let Some((reply, _)) = it.requester {
-            cx.answer(reply, answer);
+        if from.is_meta() {
+            self.moves.local.push_back(LocalStep::EndCopy(id));
+        } else if is_tracked {
+            self.calls
+                .order(cx, from, Order::EndCopy(id), CallPurpose::Notice);
+        }
+        self.end_move(cx, id, answer);
+    }
+
+    fn end_move(&mut self, cx: &mut Cx<'_>, id: QueueId, answer: &AdminReply) {
+        self.directory.copying.remove(&id);
+        for reply in self
+            .moves
+            .running
+            .remove(&id)
+            .into_iter()
+            .flat_map(|it| it.requesters)
+        {
+            self.moves.pinned_until = cx.now.after_ms(PINNED_MS);
+            cx.answer(reply, answer.clone());
         }
     }
 
@@ -271,7 +313,7 @@ impl Mover<'_> {
             self.directory.schedule(cx.now, id);
         }
         if loser.is_meta() {
-            self.store.messages().discard_messages(cx, index);
+            self.store.messages().discard_later(index);
         } else {
             self.calls
                 .order(cx, loser, Order::Drop(id), CallPurpose::Notice);
@@ -288,12 +330,8 @@ impl Mover<'_> {
             };
             if it.retry_at.take_if(|at| *at <= cx.now).is_some() {
                 self.request_chunk(cx, id);
-            } else if it.is_decided && is_settled {
-                let requester = it.requester;
-                self.moves.running.remove(&id);
-                if let Some((reply, _)) = requester {
-                    cx.answer(reply, AdminReply::ClusterChanged(Ok(())));
-                }
+            } else if it.phase == Phase::Decided && is_settled {
+                self.end_move(cx, id, &AdminReply::ClusterChanged(Ok(())));
             }
         }
         if let Some((index, to)) =
@@ -307,36 +345,28 @@ impl Mover<'_> {
     fn move_stamp(&self) -> Option<u64> {
         let (moves, directory) = (&self.moves, &self.directory);
         let is_activating = |it: &(GroupId, CallPurpose)| matches!(it.1, CallPurpose::Activate(_));
-        let is_moving = !moves.running.is_empty()
+        let is_moving = moves.running.values().any(RunningMove::is_paused)
+            || !self.store.agenda.discards.is_empty()
             || self.calls.open.values().any(is_activating)
             || directory.has_due();
         (!is_moving)
-            .then_some((self.calls.epoch << 20).wrapping_add(moves.started + self.moves.holds))
+            .then_some((self.calls.epoch << 20).wrapping_add(moves.pauses + self.moves.holds))
     }
 
     fn request_chunk(&mut self, cx: &mut Cx<'_>, queue: QueueId) {
         let Some(it) = self.moves.running.get(&queue) else {
             return;
         };
-        let (group, to, from) = (it.from, it.to, it.next.unwrap_or_default());
-        let messages_max = it.requester.map_or(BALANCE_MESSAGES_MAX, |_| MESSAGES_MAX);
-        if group.is_meta() {
-            let frozen = QueuePlacement::Moving { from: group, to };
-            let export = Export {
-                queue,
-                from,
-                messages_max,
-                frozen,
-            };
-            return self.moves.local.push_back(LocalStep::Export(export));
+        let (from, to, order) = (it.from, it.to, it.read_order(queue));
+        if from.is_meta() {
+            let frozen = QueuePlacement::Moving { from, to };
+            return self
+                .moves
+                .local
+                .push_back(LocalStep::Read(queue, order, frozen));
         }
-        let order = Order::Export {
-            queue,
-            from,
-            messages_max,
-        };
         self.calls
-            .order(cx, group, order, CallPurpose::Export(queue));
+            .order(cx, from, order, CallPurpose::Export(queue));
     }
 
     /// Sends the orders that are due.
@@ -373,7 +403,7 @@ impl Mover<'_> {
                 self.resolve_orphaned_move(cx, index, (from, to))
             }
             QueuePlacement::In(_) => self.directory.end_check(id),
-            QueuePlacement::Here { .. } | QueuePlacement::Frozen => {}
+            QueuePlacement::Here { .. } | QueuePlacement::Frozen | QueuePlacement::Copying => {}
         }
     }
 
@@ -399,20 +429,11 @@ impl Mover<'_> {
     }
 }
 
-const fn refused(problem: String) -> AdminReply {
-    AdminReply::ClusterChanged(Err(ClusterChangeError::Refused(problem)))
-}
-
-fn failed(group: GroupId) -> AdminReply {
-    refused(format!(
-        "group {group} did not answer or is short of space, so the queue stays where it was; see \
-         `tanda cluster status`"
-    ))
-}
-
 /// A step of a move that the meta group must take itself, because it holds the queue.
 #[derive(Debug)]
 pub(crate) enum LocalStep {
-    Export(Export),
+    /// The order, and the placement that the queue gets when it is frozen.
+    Read(QueueId, Order, QueuePlacement),
+    EndCopy(QueueId),
     Thaw(QueueIndex, RemainingGraces),
 }

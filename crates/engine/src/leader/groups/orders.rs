@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_model::call::{Return, ReturnKind, Shared, SharedConfig, Survey};
-use tanda_model::group::QueuePlacement;
 use tanda_routing::TopologyRecord;
 
 use super::sharing::Sharing;
@@ -53,8 +52,7 @@ impl Orders<'_> {
                 .queues
                 .iter()
                 .filter(|it| !it.1.is_dead_letter());
-            let entries =
-                sources.map(|(_, it)| (it.identity().id, it.placement() == QueuePlacement::Frozen));
+            let entries = sources.map(|(_, it)| (it.identity().id, it.placement().is_frozen()));
             let mut all: Vec<_> = entries.collect();
             all.sort_unstable();
             all

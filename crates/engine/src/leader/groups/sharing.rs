@@ -296,6 +296,7 @@ impl Sharer<'_> {
             if index.is_none_or(|it| {
                 self.directory.is_settled(self.store, it)
                     && self.store.placement(it) != QueuePlacement::In(group)
+                    && self.directory.copying.get(id) != Some(&group)
             }) {
                 self.calls
                     .order(cx, group, Order::Drop(*id), CallPurpose::Notice);

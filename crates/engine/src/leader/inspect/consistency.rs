@@ -42,7 +42,9 @@ impl Consistency<'_> {
             needed += queue.segment_refs();
             if !queue.placement().is_here() {
                 assert!(
-                    queue.placement().is_frozen() || queue.messages() == 0,
+                    queue.placement().is_frozen()
+                        || queue.messages() == 0
+                        || self.store.agenda.discards.contains(&queue.identity().id),
                     "messages of another group"
                 );
                 continue;

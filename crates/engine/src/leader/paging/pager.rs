@@ -131,6 +131,27 @@ impl Pager<'_> {
         Some(())
     }
 
+    /// Loads a page of a queue that has no schedule, by its lane, id and first position.
+    pub(crate) fn load_unscheduled(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        (lane, id, first): (u32, u64, u64),
+    ) -> Option<Vec<Slot>> {
+        let queue = self.state.queues.at(index);
+        let Some(page) = queue.mixed.get(id).cloned() else {
+            let number = queue
+                .keys
+                .get(lane)?
+                .pages()
+                .partition_point(|it| it.first < first);
+            return self.page_in(cx, index, lane, number);
+        };
+        let (queue, mut bytes) = (queue.identity().id, Vec::new());
+        let images = mixed::read(self.storage, cx.journal, queue, &page, &mut bytes)?;
+        Some(self.page_in_mixed(cx, index, &page, &images))
+    }
+
     /// Loads the pages that ordering groups need for their next head.
     pub(crate) fn load_for_groups(&mut self, cx: &mut Cx<'_>, index: QueueIndex, reads: &mut u32) {
         while *reads > 0
@@ -331,7 +352,7 @@ impl Pager<'_> {
     }
 
     /// Writes and logs a page of as many of `slots` as fit. The caller replaces them by it.
-    pub(super) fn write_page(
+    pub(crate) fn write_page(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,

@@ -85,7 +85,7 @@ impl Queue {
             )
         };
         let has_new_limit = self.overflow().is_some() && limits(before) != limits(self.settings());
-        if self.messages() > 0 && (has_new_ttl || has_new_limit) {
+        if self.messages() > 0 && self.placement().is_here() && (has_new_ttl || has_new_limit) {
             let scan = self.policy.backlog.get_or_insert_default();
             if has_new_byte_limit {
                 scan.measure_bodies();

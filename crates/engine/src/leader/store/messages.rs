@@ -305,27 +305,14 @@ impl Messages<'_> {
         images.iter().zip(offsets).map(add).collect()
     }
 
-    /// Removes the messages of a queue that has left the meta group.
-    pub(crate) fn discard_messages(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+    /// Schedules the removal of the messages of a queue that has left the meta group.
+    pub(crate) fn discard_later(&mut self, index: QueueIndex) {
         for index in self.store.lookup().with_dead_letters(index) {
-            let queue = self.store.queue(index);
-            let id = queue.identity().id;
-            for slots in queue.slots_in_order().chunks(POSITIONS_MAX) {
-                let entries = &self.store.queue(index).entries;
-                let positions: Vec<_> = slots.iter().map(|it| entries.at(*it).position).collect();
-                begin(&mut self.store.record, Kind::Removed, id, cx.now);
-                put_positions(&mut self.store.record, &positions);
-                self.store.append(cx);
-                for slot in slots {
-                    self.store
-                        .apply(index, MessageChange::Removed(*slot, cx.now));
-                }
+            let queue = self.store.state.queues.at_mut(index);
+            queue.awaited = None;
+            if queue.messages() > 0 || queue.dedup.len() > 0 {
+                self.store.agenda.discards.insert(queue.identity().id);
             }
-            self.store.queue_mut(index).awaited = None;
-            // The deduplication keys have left with the messages.
-            self.store
-                .queue_mut(index)
-                .expire_dedup_keys(Millis::NEVER, usize::MAX);
             self.store.touch(index);
         }
     }

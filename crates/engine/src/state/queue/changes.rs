@@ -5,15 +5,15 @@ use bytes::Bytes;
 use super::entries::{Entry, Flags, Location, NIL, Slot};
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
-use crate::MessageId;
 use crate::record::classified::{ClassifiedFields, FailedTry};
-use crate::record::image::Image;
+use crate::record::image::{Image, KeyImage};
 use crate::record::page::PagedLane;
 use crate::record::stored::StoredMessage;
 use crate::state::messages::LeaseChange;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
 use crate::storage::segments::SegmentRefs;
+use crate::{MessageId, Millis};
 
 impl QueueState {
     pub(in crate::state) fn store(
@@ -33,7 +33,11 @@ impl QueueState {
             0,
             1,
         );
-        self.keys.at_mut(lane).weight = weight;
+        if core::mem::replace(&mut self.keys.at_mut(lane).weight, weight) != weight
+            && let Some(tracker) = self.copies.tracker_mut()
+        {
+            tracker.weights.insert(lane);
+        }
         let dedup = (message.dedup).filter(|_| !is_transient && !message.is_spilled);
         let flags = Flags::of(&[
             (is_transient, Flags::TRANSIENT),
@@ -105,6 +109,9 @@ impl QueueState {
     pub(in crate::state) fn change_lease(&mut self, slot: Slot, change: LeaseChange) {
         self.preserve(slot);
         let entry = self.entries.at_mut(slot);
+        if let Some(tracker) = self.copies.tracker_mut() {
+            tracker.on_lease(entry.position, change);
+        }
         let timing = match change {
             LeaseChange::Leased(end) => {
                 entry.deliveries = entry.deliveries.saturating_add(1);
@@ -178,6 +185,7 @@ impl QueueState {
         if let Some(key) = fields.dedup.filter(|_| !is_transient) {
             entry.flags = entry.flags.with(Flags::DEDUP);
             self.dedup.insert(key, old.id);
+            self.track_key(old.id, None);
         }
         if let Some((_, content)) = fields.content {
             self.replace_content(slot, content, segments);
@@ -210,8 +218,29 @@ impl QueueState {
         }
     }
 
+    pub(in crate::state) fn restore_key(&mut self, image: KeyImage) {
+        self.dedup.insert(image.key, image.id);
+        self.track_key(image.id, image.left);
+        if let Some(time) = image.left {
+            self.dedup.on_left(image.id, time);
+        }
+    }
+
+    /// Has a running copy send the deduplication key of a queued message.
+    #[inline]
+    pub(in crate::state) fn track_key(&mut self, id: MessageId, left: Option<Millis>) {
+        if let Some(tracker) = self.copies.tracker_mut()
+            && let Some(key) = self.dedup.key_of(id)
+        {
+            tracker.on_key(KeyImage { key, id, left });
+        }
+    }
+
     pub(in crate::state) fn remove(&mut self, slot: Slot) -> Entry {
         let entry = self.evict(slot);
+        if let Some(tracker) = self.copies.tracker_mut() {
+            tracker.on_removed(slot, &entry);
+        }
         self.keys.release(entry.lane);
         self.bytes -= u64::from(entry.len);
         if entry.flags.has(Flags::TRANSIENT) {
@@ -273,6 +302,9 @@ impl QueueState {
         };
         self.bytes -= page.bytes;
         self.preserve_mixed_page(page);
+        if let Some(tracker) = self.copies.tracker_mut() {
+            tracker.on_paged_in(id, images.iter().map(|it| it.position));
+        }
         for image in images {
             // The lane counts the message already, and its weight is newer than the page.
             let lane = self.keys.hold(image.lane(), 0, 0);
@@ -301,6 +333,9 @@ impl QueueState {
             return;
         };
         self.preserve_page(lane, &page);
+        if let Some(tracker) = self.copies.tracker_mut() {
+            tracker.on_paged_in(id, messages.iter().map(|it| it.position));
+        }
         self.bytes -= page.bytes;
         slots.extend(messages.iter().map(|it| {
             self.insert(Entry {
@@ -323,13 +358,17 @@ impl QueueState {
     #[inline]
     pub(super) fn insert(&mut self, entry: Entry) -> Slot {
         self.bytes += u64::from(entry.len);
-        self.entries.insert(Entry {
+        let slot = self.entries.insert(Entry {
             next: NIL,
             group: NIL,
             location: Location::New,
             flags: self.generation.mark(entry.flags),
             ..entry
-        })
+        });
+        if let Some(tracker) = self.copies.tracker_mut() {
+            tracker.on_inserted(slot, entry.position);
+        }
+        slot
     }
 
     /// Frees a message's slot. Its lane and the queue's bytes still count it.

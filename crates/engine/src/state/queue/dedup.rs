@@ -1,6 +1,8 @@
 //! Deduplication keys, retained while their message is in the queue or its dead-letter queue and
 //! for a window afterwards.
 
+use std::collections::BTreeSet;
+
 use ahash::RandomState;
 use tanda_base::collections::{ChunkedDeque, Chunks, IncrementalTable};
 
@@ -38,6 +40,10 @@ pub(crate) struct Dedup {
     /// Keys in the order their messages were removed. Entries since reused by another message are
     /// skipped.
     left: ChunkedDeque<(Millis, u32)>,
+    /// The time of the last entry of `left`.
+    last_left: Millis,
+    /// The entries that a snapshot or a move has added out of order.
+    left_earlier: BTreeSet<(Millis, u32)>,
     hasher: RandomState,
 }
 
@@ -49,6 +55,8 @@ impl Dedup {
             by_key: IncrementalTable::new(),
             by_id: IncrementalTable::new(),
             left: ChunkedDeque::new(),
+            last_left: Millis(0),
+            left_earlier: BTreeSet::new(),
             hasher: hasher.clone(),
         }
     }
@@ -136,37 +144,55 @@ impl Dedup {
         self.by_id.remove(hash, |other| *other == slot);
     }
 
+    fn slot_by_id(&self, id: MessageId) -> Option<u32> {
+        let hash = self.hasher.hash_one(id);
+        self.by_id
+            .find(hash, |slot| self.at(*slot).id == id)
+            .copied()
+    }
+
+    /// The key of a queued message.
+    pub(super) fn key_of(&self, id: MessageId) -> Option<u128> {
+        self.slot_by_id(id).map(|slot| self.at(slot).key)
+    }
+
     /// Starts the window of a removed message's key.
     pub(in crate::state) fn on_left(&mut self, id: MessageId, now: Millis) {
-        let hash = self.hasher.hash_one(id);
-        let found = self.by_id.find(hash, |slot| self.at(*slot).id == id);
-        if let Some(slot) = found.copied() {
-            self.forget_id(slot, id);
-            self.at_mut(slot).state = State::Left(now);
+        let Some(slot) = self.slot_by_id(id) else {
+            return;
+        };
+        self.forget_id(slot, id);
+        self.at_mut(slot).state = State::Left(now);
+        if now < self.last_left {
+            self.left_earlier.insert((now, slot));
+        } else {
+            self.last_left = now;
             self.left.push_back((now, slot));
         }
     }
 
-    /// Restores the order of `left`, which a snapshot does not keep.
-    pub(super) fn sort_left(&mut self) {
-        let mut left: Vec<_> = core::iter::from_fn(|| self.left.pop_front()).collect();
-        left.sort_by_key(|(time, _)| *time);
-        for it in left {
-            self.left.push_back(it);
-        }
+    fn first_left(&self) -> Option<(Millis, u32)> {
+        let firsts = self
+            .left
+            .front()
+            .into_iter()
+            .chain(self.left_earlier.first());
+        firsts.min().copied()
     }
 
     /// When the next key expires.
     pub(crate) fn next_end(&self, window_ms: u64) -> Option<Millis> {
-        self.left.front().map(|(at, _)| at.after_ms(window_ms))
+        self.first_left().map(|(at, _)| at.after_ms(window_ms))
     }
 
     /// Drops the next expired key. Returns false if there is none.
     pub(crate) fn pop_ended(&mut self, window_ms: u64, now: Millis) -> bool {
-        while self.next_end(window_ms).is_some_and(|end| end <= now) {
-            let Some((left, slot)) = self.left.pop_front() else {
-                break;
-            };
+        while let Some((left, slot)) = self.first_left()
+            && left.after_ms(window_ms) <= now
+        {
+            if !self.left_earlier.remove(&(left, slot)) {
+                self.left.pop_front();
+            }
             let it = self.keys.get_mut(slot as usize);
             let Some(it) = it.filter(|it| it.state == State::Left(left)) else {
                 continue;
@@ -188,6 +214,7 @@ impl Dedup {
             self.keys = Chunks::new();
             self.free = Vec::new();
             self.left = ChunkedDeque::new();
+            self.left_earlier.clear();
             self.by_key = IncrementalTable::new();
             self.by_id = IncrementalTable::new();
         }
@@ -199,11 +226,7 @@ impl Dedup {
     }
 
     /// The keys in at most `budget` slots from `from` on.
-    pub(in crate::state) fn images(
-        &self,
-        from: usize,
-        budget: usize,
-    ) -> impl Iterator<Item = KeyImage> {
+    pub(crate) fn images(&self, from: usize, budget: usize) -> impl Iterator<Item = KeyImage> {
         let live = |it: &DedupEntry| {
             let left = match it.state {
                 State::Free => return None,
@@ -227,6 +250,7 @@ impl Dedup {
             + self.free.capacity() * size_of::<u32>()
             + (self.by_key.capacity() + self.by_id.capacity()) * (size_of::<u32>() + 1)
             + self.left.memory_bytes()
+            + self.left_earlier.len() * 2 * size_of::<(Millis, u32)>()
     }
 
     /// The part of [`Self::memory_bytes`] that expired keys have left for new ones.
@@ -248,7 +272,7 @@ impl Dedup {
         }
         assert_eq!((live, here), (self.by_key.len(), self.by_id.len()), "keys");
         assert!(
-            live - here <= self.left.len(),
+            live - here <= self.left.len() + self.left_earlier.len(),
             "deduplication keys that never expire"
         );
     }

@@ -126,6 +126,9 @@ impl QueueState {
         for slot in slots {
             lane = self.evict(*slot).lane;
         }
+        if let Some(tracker) = self.copies.tracker_mut() {
+            tracker.on_paged_out(slots, lane, &page);
+        }
         page.is_odd = self.generation.is_odd();
         match page.kind {
             PageKind::Lane => self.keys.add_page(lane, page),

@@ -11,6 +11,7 @@ pub(crate) mod mixed;
 pub(super) mod moving;
 pub(crate) mod own_settings;
 pub(crate) mod snapshot;
+pub(crate) mod tracker;
 pub(crate) mod transient;
 pub(crate) mod unclassified;
 
@@ -28,6 +29,7 @@ use self::keys::FairnessKeys;
 use self::mixed::MixedPages;
 use self::own_settings::OwnSettings;
 use self::snapshot::{Generation, Images};
+use self::tracker::CopyTracker;
 use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
@@ -46,7 +48,7 @@ part!(FairnessKeys, FairnessKeys::new);
 part!(Dedup, Seed, |seed| Dedup::new(&seed.hasher()));
 part!(IncrementalMap<Slot, Unclassified>, IncrementalMap::new);
 part!(TransientBodies);
-part!(Images);
+part!(Copies);
 part!(MixedPages);
 part!(Column<()>, (), |()| Column::new());
 part!(Column<Timing>, (), |()| Column::new());
@@ -85,7 +87,23 @@ pub(crate) struct QueueState {
     /// The content bytes of all messages.
     bytes: u64,
     generation: Generation,
-    images: Lazy<Images>,
+    pub(crate) copies: Lazy<Copies>,
+}
+
+/// What the running copies of a queue need. They share one allocation, since most queues have none.
+#[derive(Debug, Default)]
+pub(crate) struct Copies {
+    /// For a snapshot.
+    images: Images,
+    /// For a move.
+    pub(crate) tracker: Option<Box<CopyTracker>>,
+}
+
+impl Lazy<Copies> {
+    #[inline]
+    pub(super) fn tracker_mut(&mut self) -> Option<&mut CopyTracker> {
+        self.allocated_mut()?.tracker.as_deref_mut()
+    }
 }
 
 /// The last time that the log recorded for a message. It stays after it has passed.
@@ -126,7 +144,7 @@ impl QueueState {
             unclassified: Lazy::new(seed),
             bytes: 0,
             generation: generation.clone(),
-            images: Lazy::default(),
+            copies: Lazy::default(),
         }
     }
 
@@ -155,18 +173,15 @@ impl QueueState {
 
     /// Whether lists show the queue. During a move, two groups may.
     pub(crate) fn is_listed(&self) -> bool {
-        self.placement().is_here() || self.placement().is_frozen()
+        let placement = self.placement();
+        placement.is_here() || placement.is_frozen() && placement != QueuePlacement::Copying
     }
 
-    /// Call before a frozen queue is scheduled: orders its keys, and clears the links of an earlier
-    /// schedule.
+    /// Call before a frozen queue is scheduled: clears the links of an earlier schedule.
     pub(crate) fn reset_for_schedule(&mut self) {
         if self.is_dead_letter() {
             // An image has these fields even if its message has no tries.
             self.unclassified.free_if(|_| true);
-        }
-        if let Some(dedup) = self.dedup.allocated_mut() {
-            dedup.sort_left();
         }
         for slot in self
             .entries
@@ -189,6 +204,9 @@ impl QueueState {
     }
 
     pub(super) fn set_control(&mut self, record: ControlRecord) {
+        if let Some(it) = self.copies.tracker_mut() {
+            it.controls.insert(record.key.clone());
+        }
         self.controls.get_or_insert_default().apply(record);
         self.controls
             .take_if(|it| it.pause.is_none() && it.keys.is_empty());
@@ -210,6 +228,13 @@ impl QueueState {
         self.controls
             .iter()
             .flat_map(|it| it.records(self.identity.id))
+    }
+
+    /// Begins a copy, of which the target has nothing yet.
+    pub(crate) fn start_tracking(&mut self, changes_max: usize) {
+        let mut tracker = CopyTracker::new(changes_max);
+        tracker.controls = self.control_records().map(|it| it.key).collect();
+        self.copies.tracker = Some(Box::new(tracker));
     }
 
     pub(super) fn set_clients(&mut self, clients: Option<Box<QueueClients>>) {
@@ -337,6 +362,11 @@ impl QueueState {
         self.own.memory_bytes(self.shares_settings)
             + CATALOG_BYTES
             + self.controls.as_deref().map_or(0, Controls::memory_bytes)
+            + self
+                .copies
+                .tracker
+                .as_deref()
+                .map_or(0, CopyTracker::memory_bytes)
             + self.identity.name.len()
             + self.entries.bytes()
             + self.keys.bytes_with(FairnessKeys::memory_bytes)
@@ -366,7 +396,8 @@ impl QueueState {
         self.expiries.free_if(Column::is_empty);
         self.body_lens.free_if(Column::is_empty);
         self.unclassified.free_if(IncrementalMap::is_empty);
-        self.images.free_if(Images::is_empty);
+        self.copies
+            .free_if(|it| it.images.is_empty() && it.tracker.is_none());
     }
 
     pub(super) fn describe(&mut self, identity: Identity, own: Arc<OwnSettings>, next: u64) {
@@ -391,9 +422,6 @@ impl QueueState {
         if self.is_dead_letter() {
             // A crash interrupted a redrive.
             self.unclassified.free_if(|_| true);
-        }
-        if let Some(dedup) = self.dedup.allocated_mut() {
-            dedup.sort_left();
         }
         Ok(())
     }

@@ -88,16 +88,16 @@ impl QueueState {
         if entry.flags.has(Flags::TRANSIENT) {
             return;
         }
-        let mut open = core::mem::take(&mut self.images.open);
+        let mut open = core::mem::take(&mut self.copies.images.open);
         if open.is_empty() {
             // The `Shard` record carries the time of the snapshot.
             begin_counted(&mut open, Kind::Image, self.identity.id, Millis(0));
         }
         self.image(slot).encode(&mut open);
-        self.images.open = open;
-        self.images.count += 1;
-        if self.images.open.len() >= RECORD_BYTES {
-            self.images.close();
+        self.copies.images.open = open;
+        self.copies.images.count += 1;
+        if self.copies.images.open.len() >= RECORD_BYTES {
+            self.copies.images.close();
         }
     }
 
@@ -149,7 +149,7 @@ impl QueueState {
     pub(super) fn preserve_mixed_page(&mut self, page: PageRef) {
         if page.is_odd != self.generation.is_odd() {
             let record = encode_mixed_pages(self.identity.id, &[page]);
-            self.images.full.push(record);
+            self.copies.images.full.push(record);
         }
     }
 
@@ -157,7 +157,7 @@ impl QueueState {
         let lane = self.keys.at(lane).describe();
         let mut record = Vec::new();
         encode_pages(&mut record, self.identity.id, lane, pages);
-        self.images.full.push(record);
+        self.copies.images.full.push(record);
     }
 
     /// Takes the next slice of a snapshot, at a cost of about `left`. True when the queue is done.
@@ -224,10 +224,10 @@ impl QueueState {
                 return *from >= slots;
             }
         }
-        if !self.images.open.is_empty() {
-            self.images.close();
+        if !self.copies.images.open.is_empty() {
+            self.copies.images.close();
         }
-        out.append(&mut self.images.full);
+        out.append(&mut self.copies.images.full);
         false
     }
 

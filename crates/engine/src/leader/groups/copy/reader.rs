@@ -1,0 +1,298 @@
+//! Encodes what the target lacks of one queue. Pages are read without loading them.
+
+use bytes::Bytes;
+
+use super::updates;
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::store::RECORD_BYTES;
+use crate::record::Kind;
+use crate::record::catalog::CatalogRecord;
+use crate::record::control::ControlRecord;
+use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
+use crate::record::page::{PageWritten, encode_weights};
+use crate::state::queue::entries::Slot;
+use crate::state::queue::keys::PageCursor;
+use crate::state::queue::mixed;
+use crate::state::queue::tracker::{CopyTracker, Update};
+use crate::storage::Storage;
+use crate::storage::page::{PageKind, PagedMessage};
+use crate::storage::page_ref::PageRef;
+use crate::{Millis, QueueId};
+
+// What each item costs of a chunk's budget, besides its contents.
+const MESSAGE_COST: u64 = 256;
+const KEY_COST: u64 = 128;
+const UPDATE_COST: u64 = 32;
+const VISIT_COST: u64 = 8;
+/// The lanes, pages or keys that a walk visits between two checks of the budget.
+const VISITS: u32 = 64;
+
+/// The position of the walk over what a queue had when its copy began.
+#[derive(Debug, Default)]
+pub(super) struct Walk {
+    page: PageCursor,
+    has_all_pages: bool,
+    /// The slots of deduplication keys and of messages that remain.
+    keys: core::ops::Range<usize>,
+    slots: core::ops::Range<Slot>,
+}
+
+impl Walk {
+    pub(super) fn new(queue: &Queue) -> Self {
+        Self {
+            keys: 0..queue.dedup.slots(),
+            slots: 0..queue.entries.slots(),
+            ..Self::default()
+        }
+    }
+
+    /// The approximate cost of what the target lacks.
+    pub(super) fn backlog(&self, queue: &Queue, tracker: &CopyTracker) -> u64 {
+        (queue.messages() - tracker.messages) * MESSAGE_COST
+            + (queue.bytes() - tracker.bytes)
+            + (self.keys.len() + tracker.keys.len()) as u64 * KEY_COST
+            + tracker.updates.len() as u64 * UPDATE_COST
+    }
+}
+
+/// The records of a chunk. If it still has room after a step, that step has sent everything.
+#[derive(Default)]
+pub(super) struct ChunkBuilder {
+    records: Vec<Bytes>,
+    budget: u64,
+    /// The open `Image` record, and its number of messages.
+    images: Vec<u8>,
+    count: u32,
+}
+
+impl ChunkBuilder {
+    pub(super) fn new(budget: u64) -> Self {
+        Self {
+            budget,
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn has_room(&self) -> bool {
+        self.budget > 0
+    }
+
+    pub(super) fn push(&mut self, record: Vec<u8>) {
+        self.close_images();
+        self.records.push(record.into());
+    }
+
+    pub(super) fn finish(mut self) -> Vec<Bytes> {
+        self.close_images();
+        self.records
+    }
+
+    const fn charge(&mut self, cost: u64) {
+        self.budget = self.budget.saturating_sub(cost);
+    }
+
+    fn push_image(&mut self, queue: QueueId, image: &Image<'_>, bytes: &[u8]) {
+        if self.count == 0 {
+            begin_counted(&mut self.images, Kind::Image, queue, Millis(0));
+        }
+        let content = ImageContent::Here { offset: 0, bytes };
+        Image { content, ..*image }.encode(&mut self.images);
+        self.count += 1;
+        self.charge(MESSAGE_COST + (image.key.len() + bytes.len()) as u64);
+        if self.images.len() >= RECORD_BYTES {
+            self.close_images();
+        }
+    }
+
+    fn close_images(&mut self) {
+        if self.count > 0 {
+            finish_counted(&mut self.images, core::mem::take(&mut self.count));
+            self.records.push(core::mem::take(&mut self.images).into());
+        }
+    }
+}
+
+pub(super) struct QueueReader<'a> {
+    pub(super) queue: &'a Queue,
+    pub(super) tracker: &'a mut CopyTracker,
+    pub(super) walk: &'a mut Walk,
+    pub(super) storage: &'a mut Storage,
+    pub(super) chunk: &'a mut ChunkBuilder,
+}
+
+impl QueueReader<'_> {
+    pub(super) fn read_updates(&mut self, now: Millis, page_messages: u32) {
+        let mut taken = Vec::new();
+        while self.chunk.has_room()
+            && let Some(update) = self.tracker.updates.pop_front()
+        {
+            self.chunk.charge(match update {
+                Update::PageLoaded(_) => UPDATE_COST * u64::from(page_messages),
+                Update::Lease(..) | Update::Removed(_) => UPDATE_COST,
+            });
+            taken.push(update);
+        }
+        updates::encode(self.id(), now, &taken).for_each(|it| self.chunk.push(it));
+    }
+
+    /// Messages in memory go last, since they are the most likely to change. `None` if a page or a
+    /// content is unreadable.
+    pub(super) fn read_state(&mut self, cx: &mut Cx<'_>) -> Option<()> {
+        self.read_controls(cx.now);
+        self.read_keys(cx.now);
+        self.read_pages(cx)?;
+        self.read_slots(cx)?;
+        self.chunk.close_images();
+        Some(())
+    }
+
+    fn id(&self) -> QueueId {
+        self.queue.identity().id
+    }
+
+    fn read_controls(&mut self, now: Millis) {
+        let queue = self.id();
+        while self.chunk.has_room()
+            && let Some(key) = self.tracker.controls.pop_first()
+        {
+            let control = self.queue.control(key.as_deref());
+            let record = ControlRecord {
+                queue,
+                key,
+                control,
+            };
+            self.chunk
+                .push(CatalogRecord::Control(record).to_bytes(now));
+            self.chunk.charge(MESSAGE_COST);
+        }
+        while self.chunk.has_room()
+            && let Some(lane) = self.tracker.weights.pop_first()
+        {
+            if let Some(key) = self.queue.keys.get(lane).filter(|it| it.held > 0) {
+                self.chunk
+                    .push(encode_weights(queue, [key.describe()].into_iter()));
+                self.chunk.charge(KEY_COST + key.name.len() as u64);
+            }
+        }
+    }
+
+    fn read_keys(&mut self, now: Millis) {
+        let (mut record, mut count) = (Vec::new(), 0);
+        begin_counted(&mut record, Kind::Remembered, self.id(), now);
+        while self.chunk.has_room() {
+            let key = if let Some((_, key)) = self.tracker.keys.pop_first() {
+                Some(key)
+            } else if let Some(slot) = self.walk.keys.next() {
+                self.queue.dedup.images(slot, 1).next()
+            } else {
+                break;
+            };
+            self.chunk.charge(KEY_COST);
+            if let Some(key) = key {
+                key.encode(&mut record);
+                count += 1;
+            }
+        }
+        if count > 0 {
+            finish_counted(&mut record, count);
+            self.chunk.push(record);
+        }
+    }
+
+    /// New pages go first, because the target may hold their messages in memory.
+    fn read_pages(&mut self, cx: &mut Cx<'_>) -> Option<()> {
+        let queue = self.queue;
+        while self.chunk.has_room() {
+            if let Some((&id, &(lane, first))) = self.tracker.new_pages.first_key_value() {
+                let page = queue.mixed.get(id);
+                let page = page.or_else(|| queue.keys.page_of(lane, id, first))?;
+                self.read_page(cx, lane, page)?;
+                continue;
+            }
+            if self.walk.has_all_pages {
+                break;
+            }
+            let (cursor, mut visits) = (&mut self.walk.page, VISITS);
+            match queue.next_page(cursor, &mut visits, |it| !self.tracker.has_page(it.id)) {
+                Some(it) => {
+                    _ = self
+                        .tracker
+                        .new_pages
+                        .insert(it.id, (cursor.lane, it.first))
+                }
+                None => self.walk.has_all_pages = visits > 0,
+            }
+            self.chunk.charge(VISIT_COST * u64::from(VISITS - visits));
+        }
+        Some(())
+    }
+
+    /// A page of large messages takes several chunks.
+    fn read_page(&mut self, cx: &mut Cx<'_>, lane: u32, page: &PageRef) -> Option<()> {
+        let (id, keys) = (self.id(), &self.queue.keys);
+        let (mut bytes, mut content) = (Vec::new(), Vec::new());
+        let images = if page.kind == PageKind::Lane {
+            let messages = self.storage.read_page(cx.journal, id, page)?;
+            let lane = keys.at(lane).describe();
+            messages
+                .iter()
+                .map(|it| Image::of_paged(lane, it))
+                .collect()
+        } else {
+            let mut images = mixed::read(self.storage, cx.journal, id, page, &mut bytes)?;
+            for image in &mut images {
+                // The lane's weight is newer than the page.
+                image.key_weight = keys.at(keys.find(image.key, image.priority)?).weight;
+            }
+            images
+        };
+        for image in &images {
+            if self.tracker.has_message(image.position) {
+                continue;
+            }
+            if !self.chunk.has_room() {
+                return Some(());
+            }
+            let PagedMessage { at, len, .. } = image.into();
+            content.clear();
+            let read = cx.journal.read_content(at, len, &mut content);
+            read.is_read().then(|| self.send(image, &content))?;
+        }
+        let written = PageWritten {
+            id: page.id,
+            kind: page.kind,
+            positions: images.iter().map(|it| it.position).collect(),
+        };
+        self.tracker.on_page_sent(page.id, &written.positions);
+        let mut record = Vec::new();
+        written.encode(&mut record, id, cx.now);
+        self.chunk.push(record);
+        self.chunk.charge(UPDATE_COST * u64::from(page.count));
+        Some(())
+    }
+
+    fn read_slots(&mut self, cx: &mut Cx<'_>) -> Option<()> {
+        let (queue, mut content) = (self.queue, Vec::new());
+        while self.chunk.has_room()
+            && let Some(slot) =
+                (self.walk.slots.next()).or_else(|| self.tracker.new_slots.pop_first())
+        {
+            self.chunk.charge(VISIT_COST);
+            let entry = queue.entries.live(slot);
+            if entry.is_some_and(|it| !self.tracker.has_message(it.position)) {
+                content.clear();
+                let read = queue.read_whole(cx, slot, &mut content);
+                read.is_read()
+                    .then(|| self.send(&queue.image(slot), &content))?;
+            }
+        }
+        Some(())
+    }
+
+    fn send(&mut self, image: &Image<'_>, content: &[u8]) {
+        self.tracker
+            .on_message_sent(image.position, image.content.len());
+        self.chunk.push_image(self.id(), image, content);
+    }
+}

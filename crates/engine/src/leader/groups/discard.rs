@@ -1,0 +1,95 @@
+//! Removes the messages of queues that have left the meta group, whose entries stay there.
+
+use tanda_model::ids::QueueIndex;
+
+use crate::leader::context::Cx;
+use crate::leader::store::QueueStore;
+use crate::record::{Kind, begin, put_positions};
+use crate::state::messages::MessageChange;
+use crate::state::queue::entries::Slot;
+use crate::state::queue::keys::PageCursor;
+use crate::{Millis, QueueId};
+
+/// The slots, lanes and deduplication keys that one slice visits.
+const SLICE: u32 = 4096;
+/// The delay after an unreadable page.
+const RETRY_MS: u64 = 1_000;
+
+/// Works through `Agenda::discards`, one slice in each pass.
+#[derive(Debug, Default)]
+pub(crate) struct Discarder {
+    queue: QueueId,
+    slot: Slot,
+    page: PageCursor,
+    next_at: Millis,
+}
+
+impl Discarder {
+    pub(crate) fn next_time(&self, store: &QueueStore) -> Option<Millis> {
+        (!store.agenda.discards.is_empty()).then_some(self.next_at)
+    }
+
+    pub(crate) fn run(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore) {
+        let Some(&queue) = store
+            .agenda
+            .discards
+            .first()
+            .filter(|_| self.next_at <= cx.now)
+        else {
+            return;
+        };
+        if self.queue != queue {
+            *self = Self {
+                queue,
+                ..Self::default()
+            };
+        }
+        if store
+            .index_of(queue)
+            .is_none_or(|it| self.discard_slice(cx, store, it))
+        {
+            store.agenda.discards.remove(&queue);
+        }
+    }
+
+    /// Returns true once the queue is empty.
+    fn discard_slice(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut QueueStore,
+        index: QueueIndex,
+    ) -> bool {
+        let (queue, mut lanes) = (store.queue(index), SLICE);
+        let mut slots = Vec::new();
+        if queue.entries.len() > 0 {
+            slots.extend(queue.entries.live_slots(self.slot, SLICE));
+            self.slot = self.slot.saturating_add(SLICE);
+        } else if let Some(page) = queue.next_page(&mut self.page, &mut lanes, |_| true) {
+            let page = (self.page.lane, page.id, page.first);
+            match store.pager().load_unscheduled(cx, index, page) {
+                Some(loaded) => slots = loaded,
+                None => self.next_at = cx.now.after_ms(RETRY_MS),
+            }
+        } else if lanes > 0 {
+            self.page = PageCursor::default();
+        }
+        if !slots.is_empty() {
+            let entries = &store.queue(index).entries;
+            let positions: Vec<_> = slots.iter().map(|it| entries.at(*it).position).collect();
+            begin(&mut store.record, Kind::Removed, self.queue, cx.now);
+            put_positions(&mut store.record, &positions);
+            store.append(cx);
+        }
+        for slot in slots {
+            store.apply(index, MessageChange::Removed(slot, cx.now));
+        }
+        // The deduplication keys have left with the messages.
+        let owner = store.state.queues.dedup_owner(index);
+        store
+            .queue_mut(owner)
+            .expire_dedup_keys(Millis::NEVER, SLICE as usize);
+        store.touch(owner);
+        store.touch(index);
+        store.queue(index).messages() == 0 && store.queue(owner).dedup.next_end(0).is_none()
+    }
+}

@@ -1,0 +1,129 @@
+//! What the meta group knows about one move.
+
+use tanda_model::call::{ExportCursor, Order, ReturnKind};
+use tanda_model::copy::{COPY_VERSION, CopyRequest};
+
+use super::copy::pace::Pace;
+use crate::{
+    AdminReply, ClusterChangeError, EngineConfig, GroupId, GroupReply, Millis, NodeId, QueueId,
+    ReplyTo,
+};
+
+/// The most messages of a queue that an operator moves in cluster version 1.
+const PAUSED_MESSAGES_MAX: u64 = 100_000;
+/// The most messages of a queue whose move only improves the balance.
+const BALANCE_MESSAGES_MAX: u64 = 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The source serves the queue.
+    Copying,
+    /// The source may be too busy to freeze the queue until this time.
+    Paused(Millis),
+    Decided,
+}
+
+#[derive(Debug)]
+pub(super) struct RunningMove {
+    pub(super) from: GroupId,
+    pub(super) to: GroupId,
+    /// The node that is to lead; `None` if the move only improves the balance.
+    pub(super) node: Option<NodeId>,
+    pub(super) requesters: Vec<ReplyTo>,
+    pub(super) phase: Phase,
+    /// `None` in cluster version 1, which pauses the queue first.
+    pub(super) pace: Option<Pace>,
+    /// The next chunk in cluster version 1; `None` once the last has been sent to the target.
+    pub(super) next: Option<ExportCursor>,
+    pub(super) retry_at: Option<Millis>,
+}
+
+impl RunningMove {
+    pub(super) fn new(
+        config: &EngineConfig,
+        (from, to): (GroupId, GroupId),
+        requester: Option<(ReplyTo, NodeId)>,
+    ) -> Self {
+        Self {
+            from,
+            to,
+            node: requester.map(|it| it.1),
+            requesters: Vec::from_iter(requester.map(|it| it.0)),
+            phase: Phase::Copying,
+            pace: (config.cluster_version >= COPY_VERSION).then(|| Pace::new(config)),
+            next: Some(ExportCursor::default()),
+            retry_at: None,
+        }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.phase != Phase::Copying
+    }
+
+    /// Whether the last chunk has been sent to the target.
+    pub(super) fn is_complete(&self) -> bool {
+        self.next.is_none() || self.pace.as_ref().is_some_and(|it| it.is_complete)
+    }
+
+    /// The order that has the source read the next chunk.
+    pub(super) fn read_order(&self, queue: QueueId) -> Order {
+        let limit = |of_operator| self.node.map_or(BALANCE_MESSAGES_MAX, |_| of_operator);
+        match &self.pace {
+            Some(pace) => Order::ReadCopy(CopyRequest {
+                queue,
+                after: pace.last,
+                messages_max: limit(u64::MAX),
+                budget: pace.budget(),
+                freezes: self.is_paused(),
+            }),
+            None => Order::Export {
+                queue,
+                from: self.next.unwrap_or_default(),
+                messages_max: limit(PAUSED_MESSAGES_MAX),
+            },
+        }
+    }
+
+    /// The answer to the operator if the source returns no chunk.
+    pub(super) fn source_failure(&self, result: Option<&ReturnKind>) -> AdminReply {
+        let from = self.from;
+        match result {
+            Some(ReturnKind::TooLarge) => {
+                GroupReply::MoveGroup(from, self.node.unwrap_or_default()).into()
+            }
+            Some(ReturnKind::Busy) => refused(
+                "the queue is busy with a purge, a redrive or a script, or cannot be read; try \
+                 again"
+                    .to_owned(),
+            ),
+            Some(ReturnKind::Unreadable) => refused(format!(
+                "group {from} cannot read a message, so the queue stays where it was; see the log \
+                 of the group's leader"
+            )),
+            Some(ReturnKind::Missing) => refused(format!(
+                "the queue was deleted, or group {from} changed its leader during the move; try \
+                 again"
+            )),
+            _ => failed(from),
+        }
+    }
+}
+
+pub(super) const fn refused(problem: String) -> AdminReply {
+    AdminReply::ClusterChanged(Err(ClusterChangeError::Refused(problem)))
+}
+
+pub(super) fn failed(group: GroupId) -> AdminReply {
+    refused(format!(
+        "group {group} did not answer, changed its leader or is short of space, so the queue \
+         stays where it was; see `tanda cluster status`"
+    ))
+}
+
+pub(super) fn too_fast() -> AdminReply {
+    refused(
+        "the queue changes faster than it can be copied, so it stays where it was; slow its \
+         publishers and try again"
+            .to_owned(),
+    )
+}

@@ -1,0 +1,444 @@
+//! Moves a changing queue between the engines of three groups. The test carries their calls.
+
+use std::collections::VecDeque;
+
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::SeedableRng;
+use tanda_engine::call::{Call, CallKind, Order};
+use tanda_engine::copy::CopyChunk;
+use tanda_engine::manage::controls::{ControlChange, SetControl};
+use tanda_engine::{
+    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, GroupHint,
+    GroupId, GroupReply, GroupRequest, Journal, KeyKind, MessageId, MissingOrderingKey, NodeId,
+    Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request, Settlement, SubId, SubRequest,
+    VhostId, describe_snapshot, expand_state,
+};
+
+use crate::harness::random::Random;
+use crate::harness::replica::saving_memory;
+use crate::harness::{CONN, Harness, Msg, batch, build, delivered_ids, settle_batch};
+
+const TARGET: usize = 2;
+/// The tokens from this one on are those of the meta group's calls.
+const CALL_TOKENS: u32 = 1 << 20;
+
+struct World {
+    groups: [Harness; 3],
+    source: usize,
+    calls: VecDeque<(usize, u32, Call)>,
+    returns: VecDeque<(u32, GroupRequest)>,
+    /// The chunks that the target has received.
+    chunks: Vec<CopyChunk>,
+    answers: Vec<Result<(), ClusterChangeError>>,
+    stamps: Vec<Option<u64>>,
+    sub: Option<SubId>,
+    leased: Vec<MessageId>,
+    random: Random,
+}
+
+impl World {
+    /// The queue `q` is in the meta group for one seed in three, and otherwise in group 1.
+    fn new(seed: u64, cluster_version: u16) -> Self {
+        let config = |group| EngineConfig {
+            is_replicated: true,
+            has_groups: true,
+            group: GroupId(group),
+            cluster_version,
+            ..saving_memory(seed, build::paging_config(3, 4))
+        };
+        let mut w = Self {
+            groups: [0, 1, 2].map(|it| Harness::with_config(config(it))),
+            source: usize::from(seed % 3 != 2),
+            calls: VecDeque::new(),
+            returns: VecDeque::new(),
+            chunks: Vec::new(),
+            answers: Vec::new(),
+            stamps: Vec::new(),
+            sub: None,
+            leased: Vec::new(),
+            random: Random(SplitMix64::seed_from_u64(seed)),
+        };
+        if w.source == 1 {
+            w.announce();
+        }
+        let key = vec![build::key_part(KeyKind::Header, "group")];
+        let ordering = match seed % 5 {
+            3 => build::ordered_by(key, MissingOrderingKey::Reject),
+            _ => Ordering::None,
+        };
+        let spec = QueueSpec {
+            name: "q".to_owned(),
+            max_attempts: 2,
+            dedup_window_ms: 300,
+            ordering,
+            ..QueueSpec::default()
+        };
+        w.ask(0, AdminRequest::CreateQueue(Box::new(spec)));
+        w.announce();
+        w.settle();
+        w.sub = Some(w.groups[w.source].subscribe(CONN, "q", Some(1)));
+        w.publish(200);
+        w
+    }
+
+    fn announce(&mut self) {
+        let hint = |it| GroupHint {
+            group: GroupId(it),
+            leader: Some(NodeId(it.into())),
+            is_open: true,
+        };
+        let meta = &mut self.groups[0];
+        meta.engine
+            .set_groups(meta.now, vec![hint(1), hint(2)], false);
+    }
+
+    fn handle(&mut self, group: usize, request: Request) {
+        let mut out = self.groups[group].handle(request);
+        out.extend(self.groups[group].run());
+        self.take(group, out);
+    }
+
+    fn take(&mut self, group: usize, out: Vec<Output>) {
+        self.leased.extend(delivered_ids(&out));
+        for output in out {
+            let Event::Admin { token, reply } = output.event else {
+                continue;
+            };
+            match *reply {
+                AdminReply::ClusterChanged(result) => self.answers.push(result),
+                AdminReply::Group(reply) => match *reply {
+                    GroupReply::Call(to, call) if group == 0 => {
+                        self.calls.push_back((to.0.into(), token, call))
+                    }
+                    GroupReply::Return(it) => self
+                        .returns
+                        .push_back((token - CALL_TOKENS, GroupRequest::Return(Some(it)))),
+                    GroupReply::Held(stamp) => self.stamps.push(stamp),
+                    _ => {}
+                },
+                _ => {}
+            }
+        }
+    }
+
+    fn ask(&mut self, group: usize, request: impl Into<AdminRequest>) {
+        let (reply, request) = (build::reply_to(CONN, 0), request.into());
+        self.handle(group, Request::Admin { reply, request });
+    }
+
+    fn begin_move(&mut self) {
+        let (vhost, name, to) = (VhostId::DEFAULT, "q".to_owned(), NodeId(2));
+        self.ask(0, GroupRequest::Move { vhost, name, to });
+    }
+
+    /// Carries one call or result, if there is any. A complete copy must equal its source.
+    fn step(&mut self) -> bool {
+        if let Some((group, token, call)) = self.calls.pop_front() {
+            let mut is_complete = false;
+            if let CallKind::Order {
+                order: Order::StoreCopy(chunk),
+                ..
+            } = &call.0
+            {
+                is_complete = chunk.graces.is_some();
+                self.chunks.push((**chunk).clone());
+            }
+            let (reply, request) = (
+                build::reply_to(CONN, CALL_TOKENS + token),
+                GroupRequest::Call(call).into(),
+            );
+            self.handle(group, Request::Admin { reply, request });
+            if is_complete && self.sub.is_some() {
+                self.assert_copied();
+            }
+        } else if let Some((token, result)) = self.returns.pop_front() {
+            let (reply, request) = (build::reply_to(CALLS, token), result.into());
+            self.handle(0, Request::Admin { reply, request });
+        } else {
+            return false;
+        }
+        true
+    }
+
+    fn assert_copied(&mut self) {
+        let [source, target] = [self.source, TARGET].map(|it| self.state(it));
+        let differing = source.iter().zip(&target).find(|it| it.0 != it.1);
+        assert_eq!((differing, source.len()), (None, target.len()));
+        let pages = |it: usize| self.groups[it].engine.status().page_slots().count();
+        assert_eq!(pages(self.source), pages(TARGET));
+        self.groups[TARGET].assert_replicated();
+    }
+
+    /// Runs until the target has received another chunk, or nothing is left to do.
+    fn copy_chunk(&mut self) {
+        let before = self.chunks.len();
+        while self.chunks.len() == before && self.step() {}
+    }
+
+    fn advance(&mut self, ms: u64) {
+        for group in 0..3 {
+            let out = self.groups[group].advance(ms);
+            self.take(group, out);
+        }
+    }
+
+    fn settle(&mut self) {
+        let is_due = |it: &Harness| it.engine.next_deadline().is_some_and(|at| at <= it.now);
+        while self.step() || self.groups.iter().any(is_due) {
+            self.advance(0);
+        }
+    }
+
+    /// The messages, keys, weights and controls in a group.
+    fn state(&mut self, group: usize) -> Vec<String> {
+        let (h, mut snapshot, mut records) = (&mut self.groups[group], Vec::new(), Vec::new());
+        h.engine.begin_snapshot(h.now, &h.journal);
+        while !h.engine.snapshot_slice(1 << 20, &mut snapshot) {}
+        for record in snapshot {
+            let read = &mut |slot, into: &mut Vec<u8>| h.journal.read_page(slot, into);
+            expand_state(&record, read, &mut records).unwrap();
+        }
+        let mut lines = describe_snapshot(&records, h.now).unwrap();
+        lines.retain(|it| it.starts_with('q') || it.starts_with("Control"));
+        lines
+    }
+
+    fn messages(&mut self) -> [usize; 3] {
+        [0, 1, 2].map(|it| {
+            self.state(it)
+                .iter()
+                .filter(|it| it.contains(" Image "))
+                .count()
+        })
+    }
+
+    fn publish(&mut self, count: u64) {
+        let random = &mut self.random;
+        let messages = (0..count).map(|_| Msg {
+            idempotency_key: random.chance(40).then(|| random.below(300).to_string()),
+            ..Msg::to("q")
+                .key(random.pick(&["a", "a", "b", "c"]))
+                .weight(random.pick(&[1, 1, 1, 5]))
+                .header("group", &random.below(9).to_string())
+                .delay(random.pick(&[0, 0, 0, 0, 150, 90_000]))
+                .payload(&"x".repeat(random.index(90)))
+        });
+        let request = QueueRequest::Publish(batch(&messages.collect::<Vec<_>>()));
+        self.handle(
+            self.source,
+            Request::Queue(build::reply_to(CONN, 0), request),
+        );
+    }
+
+    fn change(&mut self) {
+        let source = self.source;
+        match self.random.below(200) {
+            0 => self.ask(source, build::purge_queue("q")),
+            1..8 => self.ask(source, build::redrive("q.dlq", 2, Reclassify::default())),
+            8..20 => {
+                let changes = vec![ControlChange::Weight(self.random.pick(&[None, Some(3)]))];
+                let control = SetControl {
+                    vhost: VhostId::DEFAULT,
+                    name: "q".to_owned(),
+                    key: Some("b".to_owned()),
+                    changes,
+                };
+                self.ask(source, control.into_request());
+            }
+            20..70 => self.publish(4),
+            70..130 => self.handle(
+                source,
+                Request::Sub(self.sub.unwrap(), SubRequest::Grant(5)),
+            ),
+            _ => {
+                let all = [
+                    Settlement::Ack,
+                    build::failure(Some(0)),
+                    build::failure(Some(40)),
+                ];
+                let items: Vec<_> = self
+                    .leased
+                    .drain(..)
+                    .map(|id| (id, self.random.pick(&all)))
+                    .collect();
+                let request = QueueRequest::Settle(settle_batch("q", &items));
+                self.handle(source, Request::Queue(build::reply_to(CONN, 0), request));
+            }
+        }
+    }
+
+    fn assert_refused(&self, expected: &str) {
+        let is_expected = matches!(&self.answers[..], [Err(ClusterChangeError::Refused(text))] if text.contains(expected));
+        assert!(is_expected, "{:?}", self.answers);
+    }
+}
+
+#[test]
+fn a_copy_equals_a_queue_that_changes_meanwhile() {
+    for seed in 0..14 {
+        println!("seed {seed}");
+        let mut w = World::new(seed, 2);
+        (0..20).for_each(|_| w.change());
+        w.begin_move();
+        while w.answers.is_empty() {
+            w.copy_chunk();
+            w.advance(25);
+            (0..=seed % 7).for_each(|_| w.change());
+        }
+        w.settle();
+        assert_eq!(w.answers, [Ok(())]);
+        let last = w.chunks.pop().unwrap();
+        assert!(last.graces.is_some());
+        assert_eq!(
+            w.messages().map(|it| it as u64),
+            [0, 0, last.progress.messages]
+        );
+        w.groups[TARGET].restart(0);
+    }
+}
+
+#[test]
+fn a_restart_of_any_group_at_any_step_leaves_one_queue() {
+    for (seed, group) in [(1, 0), (1, 1), (1, 2), (2, 0), (2, 2)] {
+        for steps in 0.. {
+            let mut w = World::new(seed, 2);
+            w.ask(w.source, build::purge_queue("q"));
+            w.publish(40);
+            w.sub = None;
+            let count = w.messages()[w.source];
+            assert!(count > 30);
+            w.begin_move();
+            if !(0..steps).all(|_| w.step()) {
+                break;
+            }
+            w.groups[group].restart_unchecked(0);
+            if group == 0 {
+                w.calls.clear();
+                w.returns.clear();
+                w.announce();
+            }
+            w.settle();
+            w.advance(10_000);
+            w.settle();
+            let mut counts = w.messages();
+            counts.sort_unstable();
+            assert_eq!(counts, [0, 0, count], "group {group} after {steps} steps");
+            w.begin_move();
+            w.settle();
+            assert_eq!(
+                (w.answers.pop(), w.messages()),
+                (Some(Ok(())), [0, 0, count])
+            );
+        }
+    }
+}
+
+#[test]
+fn a_failed_copy_is_explained_and_deleted() {
+    type Fault = fn(&mut World);
+    let faults: [(Fault, &str); 5] = [
+        (
+            |w| w.groups[TARGET].journal.room_bytes = Some(0),
+            "short of space",
+        ),
+        (
+            |w| w.groups[TARGET].journal.pages_full = true,
+            "short of space",
+        ),
+        (
+            |w| w.groups[w.source].journal.contents_unreadable = true,
+            "cannot read",
+        ),
+        (
+            |w| w.groups[w.source].journal.pages_unreadable = true,
+            "cannot read",
+        ),
+        (|w| w.ask(w.source, build::delete_queue("q")), "was deleted"),
+    ];
+    for (seed, (fault, expected)) in [1, 2]
+        .into_iter()
+        .flat_map(|seed| faults.map(|it| (seed, it)))
+    {
+        let mut w = World::new(seed, 2);
+        w.begin_move();
+        (0..3).for_each(|_| w.copy_chunk());
+        assert!(w.messages()[TARGET] > 0);
+        fault(&mut w);
+        w.settle();
+        w.assert_refused(expected);
+        assert_eq!(w.state(TARGET), [""; 0]);
+    }
+}
+
+#[test]
+fn a_backup_delays_only_the_pause_and_a_repeated_request_joins() {
+    let mut w = World::new(0, 2);
+    w.begin_move();
+    w.copy_chunk();
+    w.begin_move();
+    for _ in 0..2 {
+        w.ask(0, GroupRequest::Hold(true));
+        w.settle();
+        // The meta group compares the target's queues with its own.
+        w.advance(10_000);
+        w.settle();
+    }
+    assert!(w.answers.is_empty() && w.stamps[0].is_some() && w.stamps[0] == w.stamps[1]);
+    let [_, count, copied] = w.messages();
+    assert_eq!(count, copied);
+    let list = w.groups[TARGET].admin(AdminRequest::ListQueues(VhostId::DEFAULT));
+    assert!(!format!("{list:?}").contains("\"q\""), "{list:?}");
+    w.ask(0, GroupRequest::Hold(false));
+    w.advance(100);
+    w.settle();
+    assert_eq!(w.answers, [Ok(()), Ok(())]);
+    assert_eq!(
+        w.chunks.last().unwrap().records.len(),
+        1,
+        "the pause copies only the settings"
+    );
+}
+
+#[test]
+fn a_copy_begins_again_after_too_many_changes() {
+    let mut w = World::new(0, 2);
+    w.publish(7_000);
+    w.begin_move();
+    w.ask(0, GroupRequest::Hold(true));
+    while w.step() {}
+    w.ask(1, build::purge_queue("q"));
+    w.ask(0, GroupRequest::Hold(false));
+    w.advance(100);
+    w.settle();
+    assert_eq!(w.answers, [Ok(())]);
+    assert_eq!(w.chunks.iter().filter(|it| it.id.sequence == 0).count(), 2);
+}
+
+#[test]
+fn a_copy_that_cannot_catch_up_ends() {
+    for (payload_bytes, moves) in [(50_000, true), (700_000, false)] {
+        let mut w = World::new(0, 2);
+        let messages = [(); 3].map(|()| Msg::to("q").payload(&"x".repeat(payload_bytes)));
+        w.begin_move();
+        while w.answers.is_empty() {
+            let request = QueueRequest::Publish(batch(&messages));
+            w.handle(1, Request::Queue(build::reply_to(CONN, 0), request));
+            w.copy_chunk();
+        }
+        match moves {
+            true => assert_eq!(w.answers, [Ok(())]),
+            false => w.assert_refused("changes faster"),
+        }
+    }
+}
+
+#[test]
+fn cluster_version_1_pauses_the_queue_for_its_copy() {
+    for seed in [1, 2] {
+        let mut w = World::new(seed, 1);
+        let count = w.messages()[w.source];
+        w.begin_move();
+        w.settle();
+        assert_eq!((w.chunks.len(), w.messages()), (0, [0, 0, count]));
+    }
+}
