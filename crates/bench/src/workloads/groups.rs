@@ -1,6 +1,7 @@
 //! Many queues on three nodes, and the move of one queue.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -24,11 +25,12 @@ pub(super) const WORKLOAD: Workload = Workload {
     run,
 };
 
-/// The messages that a queue has when it moves.
-const MOVES: [(&str, u64); 3] = [
-    ("move 100", 100),
-    ("move 10000", 10_000),
-    ("move 90000", 90_000),
+/// The messages that a queue has when it moves, and its fairness keys.
+const MOVES: [(&str, u64, u32); 4] = [
+    ("move 0", 0, 0),
+    ("move 90000", 90_000, 0),
+    ("move 1000000", 1_000_000, 0),
+    ("move 1000000, 1000 keys", 1_000_000, 1_000),
 ];
 
 fn cases(lab: &Lab) -> Vec<String> {
@@ -40,7 +42,7 @@ fn cases(lab: &Lab) -> Vec<String> {
 
 fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     let result = match MOVES.into_iter().find(|it| it.0 == case) {
-        Some((_, messages)) => move_queue(lab, case, messages),
+        Some((_, messages, keys)) => move_queue(lab, case, messages, keys),
         None => idle(lab),
     };
     result.map(|it| vec![it])
@@ -119,24 +121,42 @@ fn idle(lab: &Lab) -> Result<CaseResult, BenchError> {
 }
 
 /// The longest wait for a confirm on a queue that moves, and on one that stays in its group.
-fn move_queue(lab: &Lab, case: &str, messages: u64) -> Result<CaseResult, BenchError> {
+fn move_queue(lab: &Lab, case: &str, messages: u64, keys: u32) -> Result<CaseResult, BenchError> {
     let cluster = Cluster::start(lab, &[])?;
     let (node, [other, _]) = (&cluster.leader, &cluster.followers);
     let (moving, staying) = (lab.queue(node)?, lab.queue(node)?);
     put_leader(node, &moving, node)?;
     put_leader(node, &staying, node)?;
-    preload(lab, node, &shape(&moving, 100), messages)?;
-    let (length, mut result) = (lab.scale.measure / 4, CaseResult::new(case));
+    let messages = messages.min(lab.scale.backlog);
+    if messages > 0 {
+        preload(
+            lab,
+            node,
+            &Shape {
+                keys,
+                ..shape(&moving, 100)
+            },
+            messages,
+        )?;
+    }
+    let (margin, mut result) = (lab.scale.measure / 16, CaseResult::new(case));
     let addr = node.addr;
     for (names, target) in [
         (["moving_before_ms", "staying_before_ms"], None),
         (["moving_ms", "staying_ms"], Some(other)),
     ] {
+        let is_over = &AtomicBool::new(false);
         thread::scope(|scope| {
             let running = [&moving, &staying]
-                .map(|queue| scope.spawn(move || longest_wait_ms(addr, queue, length)));
-            thread::sleep(length / 4);
-            target.map_or(Ok(()), |it| put_leader(node, &moving, it))?;
+                .map(|queue| scope.spawn(move || longest_wait_ms(addr, queue, is_over)));
+            thread::sleep(margin);
+            let began = Instant::now();
+            let moved = target.map(|it| put_leader(node, &moving, it).map(|()| began.elapsed()));
+            thread::sleep(margin);
+            is_over.store(true, Ordering::Relaxed);
+            if let Some(length) = moved.transpose()? {
+                result.push("move_ms", length.as_secs_f64() * 1e3);
+            }
             for (name, thread) in names.into_iter().zip(running) {
                 let panicked = |_panic| BenchError::Protocol("a producer panicked".to_owned());
                 result.push(name, thread.join().map_err(panicked)??);
@@ -158,7 +178,7 @@ fn put_leader(node: &Server, queue: &str, target: &Server) -> Result<(), BenchEr
 }
 
 /// Sends one message after another, and returns the longest time between two confirms.
-fn longest_wait_ms(addr: SocketAddr, queue: &str, length: Duration) -> Result<f64, BenchError> {
+fn longest_wait_ms(addr: SocketAddr, queue: &str, is_over: &AtomicBool) -> Result<f64, BenchError> {
     let (mut pump, node) = (Pump::new(Limits::NONE)?, Server::running(addr, None));
     add_producers(
         &mut pump,
@@ -169,10 +189,13 @@ fn longest_wait_ms(addr: SocketAddr, queue: &str, length: Duration) -> Result<f6
             outstanding: 1,
         },
     )?;
-    let (began, mut longest) = (Instant::now(), Duration::ZERO);
-    while began.elapsed() < length {
+    let mut longest = Duration::ZERO;
+    while !is_over.load(Ordering::Relaxed) {
         let sent_at = Instant::now();
-        let reached = pump.run(length * 20, Goal::Confirmed(pump.counters.confirmed + 1))?;
+        let reached = pump.run(
+            Duration::from_secs(30),
+            Goal::Confirmed(pump.counters.confirmed + 1),
+        )?;
         check_done(&pump, reached, "publishing during a move")?;
         longest = longest.max(sent_at.elapsed());
     }
