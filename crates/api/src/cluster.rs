@@ -154,6 +154,18 @@ pub struct PlacedQueue {
     pub group: u8,
     /// The group to which the queue is being copied.
     pub moving_to: Option<u8>,
+    /// How far that copy is.
+    pub move_progress: Option<MoveProgress>,
+}
+
+/// The counts include the dead-letter queue, and follow publishes and acknowledgements.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct MoveProgress {
+    pub messages: u64,
+    pub messages_copied: u64,
+    /// The queue is paused for the last step of the move.
+    pub paused: bool,
 }
 
 /// `GET /api/tanda/cluster/rebalancing`.

@@ -9,18 +9,21 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tanda_api::cluster::{Cluster, RebalancingMode, SetRebalancing};
+use tanda_api::cluster::{Cluster, Placement, RebalancingMode, SetRebalancing};
+use tokio::time::{sleep, timeout};
 
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_client::{decode, queue_path, segment},
+    http_client::{HttpClient, decode, queue_path, segment},
     output::done,
+    progress::Progress,
     target::TargetArgs,
 };
 
 const PATH: &str = "/api/tanda/cluster";
-/// Longer than the broker waits for a drain, or for the move of a large queue.
+const MOVE_POLL: Duration = Duration::from_millis(500);
+/// Longer than the broker waits for a drain.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(360);
 
 #[derive(Debug, Subcommand)]
@@ -145,16 +148,43 @@ async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> 
     // Only the broker knows the default virtual host.
     let found = api.read(&queue).await?;
     let vhost = found.get("vhost").and_then(|it| it.as_str());
-    let (vhost, queue) = (segment(vhost.unwrap_or("/")), segment(&args.queue));
-    api.timeout = CHANGE_TIMEOUT;
-    api.put(
-        &format!("{PATH}/queues/{vhost}/{queue}/leader/{node}"),
-        &json!({}),
-    )
-    .await?;
+    let vhost = vhost.unwrap_or("/");
+    let path = format!(
+        "{PATH}/queues/{}/{}/leader/{node}",
+        segment(vhost),
+        segment(&args.queue)
+    );
+    let body = json!({});
+    // A copy takes as long as its queue needs.
+    api.timeout = Duration::MAX;
+    tokio::select! {
+        result = api.put(&path, &body) => _ = result?,
+        failure = follow_move(&api, vhost, &args.queue) => return Err(failure),
+    }
     let sentence = format!("node {node} leads {}", args.queue);
     let document = json!({"queue": args.queue, "leader": node});
     done(target.json, &document, &sentence)
+}
+
+/// Shows the progress of a move. Returns only if the node has stopped answering.
+async fn follow_move(api: &HttpClient, vhost: &str, queue: &str) -> Failure {
+    let (path, mut progress) = (format!("{PATH}/queues"), Progress::new("copied"));
+    loop {
+        sleep(MOVE_POLL).await;
+        let Ok(response) = timeout(CHANGE_TIMEOUT, api.read(&path)).await else {
+            return Failure::Refused(
+                "the node has stopped answering, and the move may continue; run `tanda cluster \
+                 status` on another node"
+                    .to_owned(),
+            );
+        };
+        let placement = response.ok().and_then(|it| decode::<Placement>(&it).ok());
+        let mut queues = placement.unwrap_or_default().queues.into_iter();
+        let found = queues.find(|it| it.vhost == vhost && it.name == queue);
+        if let Some(it) = found.and_then(|it| it.move_progress) {
+            progress.at(it.messages_copied, Some(it.messages));
+        }
+    }
 }
 
 async fn rebalance(command: RebalanceCommand, before: TargetArgs) -> Result<(), Failure> {

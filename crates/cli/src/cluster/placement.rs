@@ -67,9 +67,15 @@ fn queue_row(cluster: &Cluster, queue: &PlacedQueue) -> [String; 6] {
         .as_ref()
         .map(cells)
         .unwrap_or_default();
-    let group = match queue.moving_to {
-        Some(to) => format!("{}, moving to {to}", queue.group),
-        None => queue.group.to_string(),
+    let group = match (queue.moving_to, &queue.move_progress) {
+        (Some(to), Some(it)) => format!(
+            "{}, moving to {to} ({} of {} copied)",
+            queue.group,
+            grouped(it.messages_copied),
+            grouped(it.messages)
+        ),
+        (Some(to), None) => format!("{}, moving to {to}", queue.group),
+        (None, _) => queue.group.to_string(),
     };
     [
         queue.vhost.clone(),

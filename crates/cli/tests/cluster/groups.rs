@@ -2,17 +2,19 @@
 
 use std::{
     collections::BTreeSet,
+    thread,
     time::{Duration, Instant},
 };
 
 use serde_json::Value;
+use tanda_api::cluster::Placement;
 use tanda_client::{Client, Message, Subscription, Throttle};
 use tanda_test_support::{PATIENCE, amqp::AmqpPeer, temp_path, wait_for};
 use tanda_wire::amqp::{basic, confirm, tx};
 use tokio::time::timeout;
 
 use super::{across_nodes::amqp, harness::Cluster, status::get};
-use crate::cli::broker::Broker;
+use crate::cli::broker::{Broker, run};
 
 fn group_of(node: &Broker, queue: &str) -> u64 {
     // The status omits the queues if the meta group is slow to answer.
@@ -81,6 +83,49 @@ async fn a_move_takes_one_queue_and_keeps_its_leases() {
         assert_eq!((delivery.payload(), delivery.attempt()), (&b"next"[..], 1));
         held.ack().await.unwrap();
     }
+}
+
+#[test]
+fn a_kill_during_the_copy_of_a_queue_loses_and_repeats_nothing() {
+    const MESSAGES: u64 = 110_000;
+    let mut cluster = Cluster::start();
+    cluster.node(0).ok("cluster rebalance off");
+    declare_three(cluster.node(0), "");
+    let lines: String = (0..MESSAGES).map(|it| it.to_string() + "\n").collect();
+    cluster.node(0).ok_with("send q0 --lines --quiet", &lines);
+    let [source, target, other] = ["q0", "q1", "q2"].map(|it| cluster.leader_of(it));
+    let line = format!("cluster move q0 {}", cluster.id(target));
+
+    let command = cluster.node(other).command(&line);
+    let moving = thread::spawn(|| run(command, b""));
+    wait_for("a partial copy", || {
+        let body = get(cluster.node(other), "/api/tanda/cluster/queues")?;
+        let placement: Placement = serde_json::from_str(&body).unwrap();
+        let progress = placement
+            .queues
+            .into_iter()
+            .find_map(|it| it.move_progress)?;
+        assert_eq!(progress.messages, MESSAGES);
+        (progress.messages_copied > 0).then_some(())
+    });
+    cluster.kill(source);
+    moving.join().unwrap();
+    cluster.start_node(source, &[]);
+    cluster.wait_until_formed();
+
+    // If the target now leads the source's group too, it has nothing to copy.
+    let to = if cluster.leader_of("q0") == target {
+        other
+    } else {
+        target
+    };
+    let before = group_of(cluster.node(other), "q0");
+    cluster.retry(other, &format!("cluster move q0 {}", cluster.id(to)));
+    let node = cluster.node(to);
+    assert_ne!(group_of(node, "q0"), before);
+    assert_eq!(depth(node, "q0"), MESSAGES);
+    let received = node.ok(&format!("consume q0 --ack --count {MESSAGES}"));
+    assert!(received == lines, "the messages differ");
 }
 
 #[test]

@@ -195,6 +195,22 @@ impl LocalClient {
         tokio::spawn(backup::capture(self.shard.clone(), self.clone()))
     }
 
+    /// Like [`Self::ask`], without a timeout, for work whose duration has no bound.
+    ///
+    /// # Errors
+    /// If the engine stops, or the cluster cannot answer.
+    pub async fn ask_without_timeout<C: AdminCall>(
+        &self,
+        call: C,
+    ) -> Result<C::Reply, ClientError> {
+        let request = call.into_request();
+        let sent = self.send_within(Duration::MAX, |reply| Request::Admin { reply, request });
+        let Event::Admin { reply, .. } = sent.await? else {
+            return Err(ClientError::Stopped);
+        };
+        reply_to::<C>(*reply)
+    }
+
     /// Not generic, so that it is compiled once for all calls.
     async fn ask_untyped(&self, mut request: AdminRequest) -> Result<AdminReply, ClientError> {
         loop {
@@ -213,10 +229,18 @@ impl LocalClient {
     }
 
     async fn send(&self, request: impl FnOnce(ReplyTo) -> Request) -> Result<Event, ClientError> {
+        self.send_within(REPLY_TIMEOUT, request).await
+    }
+
+    async fn send_within(
+        &self,
+        limit: Duration,
+        request: impl FnOnce(ReplyTo) -> Request,
+    ) -> Result<Event, ClientError> {
         let (answer, receiver) = oneshot::channel();
         let token = self.register(answer).ok_or(ClientError::Busy)?;
         let error = match self.connection.send(token, request) {
-            Ok(()) => match timeout(REPLY_TIMEOUT, receiver).await {
+            Ok(()) => match timeout(limit, receiver).await {
                 Ok(Ok(event)) => return connection::check(event),
                 Ok(Err(_)) | Err(_) => ClientError::Stopped,
             },

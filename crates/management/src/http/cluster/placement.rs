@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use axum::{extract::Path, http::StatusCode};
-use tanda_api::cluster::{PlacedQueue, Placement};
+use tanda_api::cluster::{MoveProgress, PlacedQueue, Placement};
 use tanda_engine::{
     AdminCall, AdminReply, AdminRequest, ClusterChangeError, GroupReply, GroupRequest, NodeId,
-    QueueKey, VhostInfo, admin_call::InspectQueue,
+    QueueKey, VhostInfo,
+    admin_call::InspectQueue,
+    copy::{self, COPY_VERSION},
 };
 use tokio::time::sleep;
 
@@ -37,6 +39,7 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
     else {
         return Err(Problem::stopped());
     };
+    let copies = copies(&state).await?;
     let (mut queues, principal) = (Vec::new(), &auth.principal);
     for vhost in listing::vhosts(&state.client).await? {
         for (name, group) in listing::homes(&state.client, vhost.id).await? {
@@ -45,16 +48,34 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
                     .moves
                     .iter()
                     .find(|it| *it.vhost == vhost.name && it.queue == name);
+                let copy = copies
+                    .iter()
+                    .find(|it| *it.vhost == vhost.name && it.queue == name);
                 queues.push(PlacedQueue {
                     vhost: vhost.name.clone(),
                     name: name.to_string(),
                     group: group.0,
                     moving_to: moving.map(|it| it.to.0),
+                    move_progress: moving.and(copy).map(|it| MoveProgress {
+                        messages: it.progress.messages,
+                        messages_copied: it.progress.copied,
+                        paused: it.is_paused,
+                    }),
                 });
             }
         }
     }
     Ok(Json(Placement { queues }))
+}
+
+async fn copies(state: &ApiState) -> Result<Vec<copy::MoveProgress>, Problem> {
+    if state.client.cluster_version() < COPY_VERSION {
+        return Ok(Vec::new());
+    }
+    let GroupReply::MoveProgress(all) = state.client.ask(GroupRequest::MoveProgress).await? else {
+        return Err(Problem::stopped());
+    };
+    Ok(all)
 }
 
 async fn move_queue(
@@ -83,9 +104,9 @@ async fn move_queue(
                 name: name.clone(),
                 to,
             };
-            match state.client.ask(MoveQueue(request)).await {
+            match state.client.ask_without_timeout(MoveQueue(request)).await {
                 Ok(Ok(())) => Ok(()),
-                // A long move outlasts its request, and a new leader refuses one in progress.
+                // A new meta leader refuses the repeated request while it completes the move.
                 _ if leader_after_move(&state, info, &name).await == Some(to) => Ok(()),
                 failure => failure?,
             }
