@@ -7,11 +7,12 @@ use rand_xoshiro::rand_core::SeedableRng;
 use tanda_engine::call::{Call, CallKind, Order};
 use tanda_engine::copy::CopyChunk;
 use tanda_engine::manage::controls::{ControlChange, SetControl};
+use tanda_engine::manage::quotas::{ChangeQuota, ListQuotas};
 use tanda_engine::{
     AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, GroupHint,
     GroupId, GroupReply, GroupRequest, Journal, KeyKind, MessageId, MissingOrderingKey, NodeId,
-    Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request, Settlement, SubId, SubRequest,
-    VhostId, describe_snapshot, expand_state,
+    Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request, Resource, Settlement, SubId,
+    SubRequest, Subject, VhostId, describe_snapshot, expand_state,
 };
 
 use crate::harness::random::Random;
@@ -397,6 +398,38 @@ fn a_backup_delays_only_the_pause_and_a_repeated_request_joins() {
         1,
         "the pause copies only the settings"
     );
+}
+
+#[test]
+fn a_quota_counts_the_bytes_and_refusals_of_a_moving_queue_once() {
+    for seed in [1, 2] {
+        let mut w = World::new(seed, 2);
+        let (subject, changes) = (
+            Subject::Vhost("/".into()),
+            vec![(Resource::StoredBytes, Some(1))],
+        );
+        w.ask(0, ChangeQuota { subject, changes }.into_request());
+        let usage = |w: &mut World| {
+            for _ in 0..2 {
+                w.advance(250);
+                w.settle();
+            }
+            let reply = w.groups[0].admin(ListQuotas { subject: None }.into_request());
+            let bytes = ListQuotas::from_reply(reply)
+                .unwrap()
+                .remove(0)
+                .stored_bytes;
+            (bytes.used, bytes.refusals)
+        };
+        let (used, _) = usage(&mut w);
+        assert!(used > 0);
+        w.begin_move();
+        w.ask(0, GroupRequest::Hold(true));
+        let request = QueueRequest::Publish(batch(&[Msg::to("q")]));
+        w.handle(w.source, Request::Queue(build::reply_to(CONN, 0), request));
+        assert_eq!(usage(&mut w), (used, 1));
+        assert!(w.messages()[TARGET] > 0);
+    }
 }
 
 #[test]

@@ -117,6 +117,9 @@ pub enum ReturnKind {
     Copied(Box<CopyChunk>),
     /// The source of a copy cannot read a page or a content.
     Unreadable,
+    /// A survey, and the publishes that each quota on stored bytes has refused since the last one.
+    /// Needs cluster version 2.
+    SurveyedWithRefusals(Survey, Vec<(Subject, u64)>),
 }
 
 /// The part of the catalog that data groups need.
@@ -375,7 +378,10 @@ impl Return {
     /// Whether only an engine that still leads may send this result. The meta group verifies what
     /// a survey reports.
     pub const fn needs_leadership(&self) -> bool {
-        !matches!(self.0, ReturnKind::Surveyed(_))
+        !matches!(
+            self.0,
+            ReturnKind::Surveyed(_) | ReturnKind::SurveyedWithRefusals(..)
+        )
     }
 
     /// Approximate memory usage.

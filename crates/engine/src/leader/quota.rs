@@ -292,6 +292,22 @@ impl Quotas {
         }
     }
 
+    /// In a data group: the refusals since the last call, which the meta group adds to its own.
+    pub(crate) fn take_refusals(&mut self) -> Vec<(Subject, u64)> {
+        let all = self.accounts.iter_mut().flatten();
+        all.filter(|it| it.bytes.refusals > 0)
+            .map(|it| (it.subject.clone(), core::mem::take(&mut it.bytes.refusals)))
+            .collect()
+    }
+
+    pub(crate) fn add_refusals(&mut self, subject: &Subject, count: u64) {
+        if let Some(number) = self.by_subject.get(subject).copied()
+            && let Some(account) = self.account_mut(number)
+        {
+            account.bytes.refusals += count;
+        }
+    }
+
     /// The subjects that have bytes in this group.
     pub(crate) fn stored_bytes(&self) -> Vec<(Subject, u64)> {
         let used = self

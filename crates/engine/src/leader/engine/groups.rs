@@ -182,7 +182,7 @@ impl Engine {
                 with_queues,
             } => {
                 self.store.quotas.set_byte_limits(&limits);
-                ReturnKind::Surveyed(self.orders().survey(with_queues))
+                self.orders().survey(with_queues)
             }
             Order::Check(id) => index_of(id).map_or(ReturnKind::Missing, |_| ReturnKind::Done),
             Order::Create(record) => self.on_create_order(cx, &record),

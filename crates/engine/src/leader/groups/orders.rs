@@ -44,7 +44,7 @@ impl Orders<'_> {
         known.filter(|known| *known > epoch)
     }
 
-    pub(crate) fn survey(&self, with_queues: bool) -> Survey {
+    pub(crate) fn survey(&mut self, with_queues: bool) -> ReturnKind {
         let queues = with_queues.then(|| {
             let sources = self
                 .store
@@ -57,10 +57,16 @@ impl Orders<'_> {
             all.sort_unstable();
             all
         });
-        Survey {
+        let survey = Survey {
             stored_bytes: self.store.quotas.stored_bytes(),
             queues,
             next_id: self.store.state.queues.next_id().0,
+        };
+        let refusals =
+            (self.store.config.cluster_version >= 2).then(|| self.store.quotas.take_refusals());
+        match refusals.filter(|it| !it.is_empty()) {
+            Some(refusals) => ReturnKind::SurveyedWithRefusals(survey, refusals),
+            None => ReturnKind::Surveyed(survey),
         }
     }
 

@@ -241,7 +241,14 @@ impl Sharer<'_> {
         result: Option<ReturnKind>,
     ) {
         let copy = self.sharing.copies.entry(group).or_default();
-        let Some(ReturnKind::Surveyed(survey)) = result else {
+        if let Some(ReturnKind::SurveyedWithRefusals(_, refusals)) = &result {
+            for (subject, count) in refusals {
+                self.store.quotas.add_refusals(subject, *count);
+            }
+        }
+        let Some(ReturnKind::Surveyed(survey) | ReturnKind::SurveyedWithRefusals(survey, _)) =
+            result
+        else {
             copy.survey_at = Some(cx.now.after_ms(QUOTA_MS));
             return;
         };
