@@ -58,6 +58,9 @@ pub struct EngineConfig {
     pub unacked_message_bytes: u64,
     /// Messages per slice of a long operation such as a purge. A slice blocks all other requests.
     pub slice_messages: u32,
+    /// The wait between the chunks of an operator's move. The simulator sets it, so that changes
+    /// and faults occur during the copies of its small queues.
+    pub copy_interval_ms: u64,
     /// Seeds hash tables and message ids.
     pub seed: [u64; 4],
 }
@@ -87,6 +90,7 @@ impl Default for EngineConfig {
             connections_bytes_max: u64::MAX,
             unacked_message_bytes: 320,
             slice_messages: 1024,
+            copy_interval_ms: 0,
             seed: [1, 2, 3, 4],
         }
     }

@@ -122,6 +122,8 @@ impl Settings {
         config.snapshot_messages = random.between(50, 2000);
         config.engine.page_messages = u32::try_from(random.between(1, 12)).unwrap_or(1);
         config.engine.lane_hot = u32::try_from(random.between(1, 30)).unwrap_or(1);
+        let interval_ms = Random::stream(seed, "copies").pick(&[0, 500, 2_000, 5_000]);
+        config.engine.copy_interval_ms = *interval_ms.unwrap_or(&0);
         let mut saving = Random::stream(seed, "mixed pages");
         if saving.one_in(2) {
             config.engine.hot_bytes = *saving.pick(&[0, 16 << 10, 64 << 10]).unwrap_or(&0);

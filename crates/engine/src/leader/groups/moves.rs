@@ -12,7 +12,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::balance::Balancer;
 use super::calls::{CallPurpose, Calls};
-use super::copy::pace::{NextStep, Pace};
+use super::copy::pace::NextStep;
 use super::directory::{Directory, Placements};
 use super::grantor::Grantor;
 use super::running_move::{Phase, RunningMove, failed, refused, too_fast};
@@ -227,18 +227,29 @@ impl Mover<'_> {
             it.phase = Phase::Decided;
             return self.decide_move(cx, index, (to, from));
         }
-        let may_pause =
-            self.moves.held_until <= cx.now && self.directory.is_settled(self.store, index);
-        let pace = it.pace.as_ref().filter(|_| !it.is_paused());
-        match pace.map_or(NextStep::Copy, Pace::next_step) {
-            NextStep::Copy => self.request_chunk(cx, id),
-            NextStep::Pause if may_pause => {
-                self.pause(cx, index, id);
-                self.request_chunk(cx, id);
-            }
-            NextStep::Pause => it.retry_at = Some(cx.now.after_ms(HELD_RETRY_MS)),
-            NextStep::Fail => self.abort_move(cx, id, &too_fast()),
+        let is_held = it.next_step() == NextStep::Pause && cx.now < self.moves.held_until;
+        let is_paced = it.node.is_some() && !it.is_paused();
+        let interval_ms = self.store.config.copy_interval_ms * u64::from(is_paced);
+        match interval_ms.max(HELD_RETRY_MS * u64::from(is_held)) {
+            0 => self.advance(cx, id),
+            ms => it.retry_at = Some(cx.now.after_ms(ms)),
         }
+    }
+
+    /// Requests the next chunk, and pauses the queue first if the target has caught up.
+    fn advance(&mut self, cx: &mut Cx<'_>, id: QueueId) {
+        let step = self.moves.running.get(&id).map(RunningMove::next_step);
+        if step == Some(NextStep::Fail) {
+            return self.abort_move(cx, id, &too_fast());
+        }
+        if step == Some(NextStep::Pause)
+            && self.moves.held_until <= cx.now
+            && let Some(index) = self.store.index_of(id)
+            && self.directory.is_settled(self.store, index)
+        {
+            self.pause(cx, index, id);
+        }
+        self.request_chunk(cx, id);
     }
 
     fn abort_move(&mut self, cx: &mut Cx<'_>, id: QueueId, answer: &AdminReply) {
@@ -329,7 +340,7 @@ impl Mover<'_> {
                 continue;
             };
             if it.retry_at.take_if(|at| *at <= cx.now).is_some() {
-                self.request_chunk(cx, id);
+                self.advance(cx, id);
             } else if it.phase == Phase::Decided && is_settled {
                 self.end_move(cx, id, &AdminReply::ClusterChanged(Ok(())));
             }

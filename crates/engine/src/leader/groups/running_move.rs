@@ -3,7 +3,7 @@
 use tanda_model::call::{ExportCursor, Order, ReturnKind};
 use tanda_model::copy::{COPY_VERSION, CopyRequest};
 
-use super::copy::pace::Pace;
+use super::copy::pace::{NextStep, Pace};
 use crate::{
     AdminReply, ClusterChangeError, EngineConfig, GroupId, GroupReply, Millis, NodeId, QueueId,
     ReplyTo,
@@ -63,6 +63,11 @@ impl RunningMove {
     /// Whether the last chunk has been sent to the target.
     pub(super) fn is_complete(&self) -> bool {
         self.next.is_none() || self.pace.as_ref().is_some_and(|it| it.is_complete)
+    }
+
+    pub(super) fn next_step(&self) -> NextStep {
+        let pace = self.pace.as_ref().filter(|_| !self.is_paused());
+        pace.map_or(NextStep::Copy, Pace::next_step)
     }
 
     /// The order that has the source read the next chunk.
