@@ -2,9 +2,9 @@
 
 use tanda_cluster::{Packet, TrafficClass};
 use tanda_engine::{
-    AdminRequest, ClusterChange, ConnId, Event, GetSpec, GroupId, LeaseMode, QueueEvent,
-    QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue,
-    SettleResult, Settlement, SubId, SubRequest, SubscribeSpec,
+    AdminRequest, ClusterChange, ConnId, Event, FrameLimit, GetSpec, GroupId, LeaseMode,
+    QueueEvent, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem,
+    SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec, Take,
 };
 
 use crate::client::{QUEUE, batch};
@@ -147,6 +147,36 @@ fn a_connected_consumer_keeps_its_lease_however_late_it_finds_the_moved_queue() 
             it.net.pass(1_000);
         }
         assert!(matches!(it.commit(HOLDER), (Ok(_), true)));
+    }
+}
+
+#[test]
+fn the_lease_of_any_get_follows_a_move() {
+    for take in [
+        Take::NoAck,
+        Take::Held {
+            ack_timeout_ms: None,
+        },
+    ] {
+        let mut net = Net::with_groups(3);
+        net.create(0);
+        net.move_queue(QUEUE, 1);
+        net.publish(0, 0..1);
+        let get = QueueRequest::Get(GetSpec {
+            queue: QUEUE.to_owned(),
+            take,
+            frame_limit: FrameLimit::Amqp(1024),
+            ..GetSpec::default()
+        });
+        let holder = net.send(HOLDER, |reply| Request::Queue(reply, get));
+        let Event::Queue(_, QueueEvent::Got(Ok(got))) = net.next_event(HOLDER, holder) else {
+            panic!("no message")
+        };
+        assert!(got.batch.unwrap().items[0].is_leased);
+        let waiter = subscribe(&mut net, 0);
+        net.move_queue(QUEUE, 0);
+        net.pass(10_000);
+        assert!(!net.has_answer(0, waiter), "{take:?}");
     }
 }
 

@@ -10,7 +10,7 @@ use crate::request_kind::RequestKind;
 
 #[derive(Debug)]
 pub(super) struct PendingRequest {
-    /// A copy of the request, if it may be resent.
+    /// A copy of the request, if it may be resent or its reply may hold a lease.
     pub(super) copy: Option<Unsent>,
     /// The settlements of a transaction.
     pub(super) settlements: Vec<SettleItem>,
@@ -50,8 +50,10 @@ impl PendingRequests {
         if let Request::Queue(_, QueueRequest::Transaction(_, settle)) = request {
             settlements.clone_from(&settle.items);
         }
+        // Even a get without acknowledgements leases a message that may exceed its frame size.
+        let is_get = matches!(request, Request::Queue(_, QueueRequest::Get(_)));
         let pending = PendingRequest {
-            copy: (retry.is_harmless || retry.is_blocking).then(|| Unsent {
+            copy: (retry.is_harmless || retry.is_blocking || is_get).then(|| Unsent {
                 request: request.clone(),
                 ..*unsent
             }),
