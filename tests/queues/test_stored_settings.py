@@ -141,3 +141,9 @@ def test_the_orphans_of_format_5_open(start_broker, tmp_path):
         (death,) = properties.headers["x-death"]
         assert (body, death["queue"], death["reason"]) == (b"waiting", "waiting", "rejected")
         clients.expect("target")
+
+
+def test_a_partial_copy_of_format_5_opens(start_broker, tmp_path):
+    unpack("format-5-copy", "data", tmp_path)
+    with Clients(start_broker("--shards=2")) as clients:
+        clients.expect("moving", *(f"{it:02000}" for it in range(900)))

@@ -5598,6 +5598,11 @@ export interface components {
         MissingOrderingKey: ("reject" | "unordered") | string;
         MissingReason: ("unreachable" | "not_finalized" | "failed") | string;
         MissingThrottleKey: ("shared_bucket" | "unthrottled") | string;
+        MoveProgress: {
+            messages: number;
+            messages_copied: number;
+            paused: boolean;
+        };
         Node: {
             being_drained: boolean;
             disk_free: number | null;
@@ -5793,6 +5798,7 @@ export interface components {
         };
         PlacedQueue: {
             group: number;
+            move_progress: components["schemas"]["MoveProgress"] | null;
             moving_to: number | null;
             name: string;
             vhost: string;

@@ -158,7 +158,7 @@ async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> 
     // A copy takes as long as its queue needs.
     api.timeout = Duration::MAX;
     tokio::select! {
-        result = api.put(&path, &body) => _ = result?,
+        result = api.put(&path, &body) => drop(result?),
         failure = follow_move(&api, vhost, &args.queue) => return Err(failure),
     }
     let sentence = format!("node {node} leads {}", args.queue);
