@@ -5,10 +5,10 @@
 
 use std::time::{Duration, Instant};
 
-use tanda_engine::{ConnRequest, QueueRequest, Request, SubRequest};
+use tanda_engine::{ConnRequest, QueueRequest, Request, SubRequest, Take};
 
 /// A delayed flush begins this long after the previous flush began.
-pub(super) const INTERVAL: Duration = Duration::from_millis(10);
+pub(super) const INTERVAL: Duration = Duration::from_millis(2);
 /// A larger backlog is flushed at once, so that the next publish still gets a small commit.
 const BYTES_MAX: usize = 12 << 10;
 
@@ -30,14 +30,22 @@ impl FlushDelay {
         }
     }
 
-    /// Only the requests of a running consumer leave a flush waiting.
-    pub(super) const fn on_request(&mut self, request: &Request) {
-        if !matches!(
-            request,
-            Request::Queue(_, QueueRequest::Settle(_) | QueueRequest::Get(_))
-                | Request::Sub(_, SubRequest::Grant(_))
-                | Request::Conn(_, ConnRequest::Drained(_) | ConnRequest::Pool(..))
-        ) {
+    /// Only the requests of a running consumer leave a flush waiting, and none whose reply tells
+    /// the client that a message is gone.
+    pub(super) fn on_request(&mut self, request: &Request) {
+        let may_wait = if let Request::Queue(_, QueueRequest::Settle(batch)) = request {
+            // Fila and Amaquet name the queue, and reply to each settlement.
+            batch.items.iter().all(|it| it.queue.name().is_none())
+        } else if let Request::Queue(_, QueueRequest::Get(spec)) = request {
+            matches!(spec.take, Take::Leased { .. })
+        } else {
+            matches!(
+                request,
+                Request::Sub(_, SubRequest::Grant(_))
+                    | Request::Conn(_, ConnRequest::Drained(_) | ConnRequest::Pool(..))
+            )
+        };
+        if !may_wait {
             self.cancel();
         }
     }
@@ -67,7 +75,40 @@ impl FlushDelay {
 
 #[cfg(test)]
 mod tests {
+    use tanda_engine::{
+        ConnId, MessageId, QueueId, ReplyTo, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
+    };
+
     use super::*;
+
+    #[test]
+    fn a_settlement_that_gets_a_reply_is_not_delayed() {
+        let held = SettleQueue::Held {
+            queue: QueueId(1),
+            holder: 1,
+        };
+        for (queue, is_delayed) in [(held, true), (SettleQueue::Name(Span::default()), false)] {
+            let (mut delay, now) = (FlushDelay::new(INTERVAL), Instant::now());
+            let items = vec![SettleItem {
+                queue,
+                id: MessageId(1),
+                settlement: Settlement::Ack,
+            }];
+            let request = QueueRequest::Settle(SettleBatch {
+                items,
+                ..SettleBatch::default()
+            });
+            delay.on_flush_begun(now);
+            delay.on_request(&Request::Queue(
+                ReplyTo {
+                    conn: ConnId(1),
+                    token: 0,
+                },
+                request,
+            ));
+            assert_eq!(delay.delays(now, 1), is_delayed);
+        }
+    }
 
     #[test]
     fn further_records_do_not_extend_the_delay() {
