@@ -245,9 +245,8 @@ impl<D: Disk> Member<D> {
     /// A number that changes when an engine stops. The caller must then drop its deferred requests.
     #[must_use]
     pub fn engine_epoch(&self) -> u64 {
-        self.stage
-            .membership()
-            .map_or(u64::MAX, |it| it.engine_epoch)
+        let membership = self.stage.membership();
+        membership.map_or(u64::MAX, |it| it.engine_epoch)
     }
 
     /// Runs one bounded pass. Returns `true` if it should be called again at once.

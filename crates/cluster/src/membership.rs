@@ -260,12 +260,7 @@ impl<D: Disk> GroupMembership<D> {
             Role::Follower(it) => it.on_committed(group.commit()),
             Role::Closed(_) => {}
         }
-        if let Some(problem) = cx.role.store().and_then(|store| store.failed()) {
-            return Err(format!(
-                "this node's log failed: {problem}; repair its disk and restart it, or \
-                 delete its data directory so that it copies the state again"
-            ));
-        }
+        cx.check_log()?;
         while let Some((id, index)) = self.replication.group.take_read() {
             self.lease.on_answer(cx.now, id, index, cx.published);
         }

@@ -190,8 +190,8 @@ impl Peers {
         statuses.fold(PeerAlarms::default(), |all, it| all.or(it.alarms))
     }
 
-    /// Whether each peer `knows` of a change, or has no lease from before it. `led` is the time from
-    /// the start of this node's leadership to the change.
+    /// Whether each peer `knows` of a change, or has no lease from before it. `led` is the time
+    /// from the start of this node's leadership to the change.
     pub(crate) fn all_know(
         &self,
         now: Millis,

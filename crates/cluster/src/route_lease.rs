@@ -61,7 +61,7 @@ impl RouteLease {
         lease: &NodeLease,
         role: &'a Role<D>,
     ) -> Option<CurrentRoutes<'a>> {
-        // The node has acknowledged a newer leader's notice, and Raft has yet to learn of that term.
+        // The node has acknowledged a newer leader's notice before Raft has seen that term.
         if self.notice.revision.term > term {
             return None;
         }

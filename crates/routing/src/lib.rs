@@ -24,6 +24,7 @@ pub use last_route::LastRoute;
 pub use scoped_name::{ScopedName, ScopedNameRef};
 pub use search::{RouteSearch, SearchScratch};
 pub use tables::RouteTables;
+pub use topology::cascade::Cascade;
 pub use topology::record::{Declaration, TopologyRecord};
 pub use topology::snapshot::TopologyCursor;
 pub use topology::{ALTERNATE, DEFAULT_VHOST, Topology};

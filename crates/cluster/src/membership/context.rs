@@ -34,6 +34,16 @@ impl<D: Disk> Cx<'_, D> {
         })
     }
 
+    pub(super) fn check_log(&self) -> Result<(), String> {
+        if let Some(problem) = self.role.store().and_then(|store| store.failed()) {
+            return Err(format!(
+                "this node's log failed: {problem}; repair its disk and restart it, or \
+                 delete its data directory so that it copies the state again"
+            ));
+        }
+        Ok(())
+    }
+
     /// Updates the disk's health at each tick. A data group's member reports changes to the meta
     /// group's, because all members of a node share the disk.
     pub(super) fn check_disk(&mut self, disk: &mut DiskHealth) {

@@ -13,7 +13,7 @@ use tanda_model::{
     Settlement,
 };
 
-use super::item_queues::{queue_name, settle_key};
+use super::item_queues::{group_settlements, queue_name, settle_key};
 use super::local_router::RoutedItems;
 use super::places::Places;
 use super::sub_batch::{Failure, SubBatch, joined};
@@ -154,7 +154,7 @@ impl SplitBatch {
         }
         let (mut sub_batches, mut unknown) = (BTreeMap::<GroupId, SubBatch>::new(), Vec::new());
         self.add_copies(places, &mut sub_batches, &mut unknown);
-        let settlements = self.group_settlements(places, &mut unknown);
+        let settlements = group_settlements(&self.settle, &self.settlements, places, &mut unknown);
         if !unknown.is_empty() {
             return Err(unknown);
         }
@@ -199,7 +199,7 @@ impl SplitBatch {
                     let by_name = |it: &str| QueueKey::Name(self.publish.vhost, it.into());
                     let mut key =
                         name.map_or_else(|| QueueKey::Id(id.unwrap_or_default()), by_name);
-                    // The lookup of the name may be older than the queue that the meta group has named.
+                    // The lookup of the name may be older than the queue with this ID.
                     if let (Some(None), Some(id)) = (places.resolve(&key), id) {
                         key = QueueKey::Id(*id);
                     }
@@ -216,31 +216,6 @@ impl SplitBatch {
                 sub_batches.entry(group).or_default().add(*at, id);
             }
         }
-    }
-
-    fn group_settlements(
-        &self,
-        places: &Places,
-        unknown: &mut Vec<QueueKey>,
-    ) -> BTreeMap<GroupId, Vec<u32>> {
-        let (mut groups, mut last) = (BTreeMap::<_, Vec<_>>::new(), None);
-        for &at in &self.settlements {
-            let Some(item) = self.settle.items.get(at as usize) else {
-                continue;
-            };
-            let group = match last {
-                Some((known, group)) if self.settle.is_same_queue(known, item.queue) => group,
-                _ => {
-                    let key = settle_key(&self.settle, item.queue);
-                    let found = places.resolve(&key);
-                    unknown.extend(found.is_none().then_some(key));
-                    found.flatten().map_or(GroupId::META, |it| it.1)
-                }
-            };
-            last = Some((item.queue, group));
-            groups.entry(group).or_default().push(at);
-        }
-        groups
     }
 
     fn send(&mut self, group: GroupId, sub_batch: SubBatch, as_of: Option<u64>) -> QueueRequest {

@@ -1,5 +1,6 @@
 //! The catalog of virtual hosts, exchanges and bindings.
 
+pub(crate) mod cascade;
 mod invariants;
 pub(crate) mod record;
 pub(crate) mod snapshot;
@@ -413,47 +414,6 @@ impl Topology {
         }
     }
 
-    /// Computes the auto-delete exchanges that lose their last binding, transitively. `lost` counts
-    /// the removed bindings per source; the exchanges in `gone` are deleted regardless and returned
-    /// first.
-    pub fn cascade(
-        &self,
-        mut lost: BTreeMap<ExchangeId, usize>,
-        gone: Vec<ExchangeId>,
-    ) -> Vec<ExchangeId> {
-        let mut known: BTreeSet<_> = gone.iter().copied().collect();
-        let mut all = gone;
-        let mut at = 0;
-        let mut empty: Vec<_> = lost.keys().copied().collect();
-        loop {
-            for id in empty.drain(..) {
-                // In a cycle, the first removed binding is counted again when its target is
-                // deleted.
-                let Some(exchange) = self.at(id).filter(|_| !known.contains(&id)) else {
-                    continue;
-                };
-                let left = exchange.len() - lost.get(&id).copied().unwrap_or(0);
-                if exchange.declaration.auto_delete && left == 0 {
-                    known.insert(id);
-                    all.push(id);
-                }
-            }
-            let Some(id) = all.get(at).copied() else {
-                return all;
-            };
-            at += 1;
-            for (source, count) in self
-                .sources
-                .get(&Target::Exchange(id))
-                .into_iter()
-                .flatten()
-            {
-                *lost.entry(*source).or_default() += count;
-                empty.push(*source);
-            }
-        }
-    }
-
     /// The exchanges that have a binding to `target`, from the id `from` on.
     pub fn sources_from(
         &self,
@@ -465,16 +425,6 @@ impl Topology {
             .into_iter()
             .flatten()
             .filter_map(|(id, _)| self.at(*id))
-    }
-
-    /// The auto-delete exchanges that deleting a queue removes.
-    pub fn cascade_of_queues(&self, queues: impl Iterator<Item = QueueId>) -> Vec<ExchangeId> {
-        let mut lost = BTreeMap::new();
-        let sources = queues.filter_map(|it| self.sources.get(&Target::Queue(it)));
-        for (source, count) in sources.flatten() {
-            *lost.entry(*source).or_default() += count;
-        }
-        self.cascade(lost, Vec::new())
     }
 
     /// Approximate memory usage.

@@ -7,7 +7,7 @@ use tanda_routing::consistent_hash::{stable_hash, weight_of};
 use tanda_routing::exchange::NAME_BYTES_MAX;
 use tanda_routing::headers::Rule;
 use tanda_routing::topic::check_pattern;
-use tanda_routing::{Topology, TopologyRecord};
+use tanda_routing::{Cascade, Topology, TopologyRecord};
 
 use super::Decision;
 use super::exchanges::{check_vhost, exchange_text, no_exchange, refuse_default};
@@ -139,7 +139,7 @@ impl BindingAdmin<'_> {
             .map(|((binding, _), removed)| TopologyRecord::Unbound {
                 source: id,
                 binding: binding.clone(),
-                exchanges: self.topology.cascade([(id, removed)].into(), Vec::new()),
+                exchanges: Cascade(self.topology).of_bindings([(id, removed)].into(), Vec::new()),
             });
         Ok(Decision::new(records, ()))
     }

@@ -5,7 +5,7 @@ use tanda_model::args;
 use tanda_model::ids::ExchangeId;
 use tanda_routing::consistent_hash::HashInput;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
-use tanda_routing::{ALTERNATE, Declaration, Topology, TopologyRecord, WatchIndex};
+use tanda_routing::{ALTERNATE, Cascade, Declaration, Topology, TopologyRecord, WatchIndex};
 
 use super::Decision;
 use crate::leader::context::Space;
@@ -112,7 +112,7 @@ impl ExchangeAdmin<'_> {
             let text = format!("{of} in use");
             return Err(TopologyError::new(TopologyCode::PreconditionFailed, text));
         }
-        let deleted = self.topology.cascade([].into(), vec![id]);
+        let deleted = Cascade(self.topology).of_bindings([].into(), vec![id]);
         let record = TopologyRecord::ExchangesDeleted(deleted);
         Ok(Decision::new([record], ()))
     }

@@ -1,6 +1,7 @@
 //! Dispatches administrative requests, jobs and deletions.
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_routing::Cascade;
 
 use crate::leader::admin::controls::ControlAdmin;
 use crate::leader::admin::remove::OnlyIf;
@@ -383,7 +384,8 @@ impl Engine {
         let deleted = queues.into_iter().map(|index| {
             let both = self.store.lookup().with_dead_letters(index);
             let ids = both.map(|it| self.store.queue(it).identity().id);
-            self.delete_with(cx, index, self.store.state.topology.cascade_of_queues(ids))
+            let exchanges = Cascade(&self.store.state.topology).of_queues(ids);
+            self.delete_with(cx, index, exchanges)
         });
         deleted.max().unwrap_or(Lsn::ZERO)
     }
