@@ -184,7 +184,8 @@ impl Amqp {
         queue.life.freed = tick;
         let owners = core::mem::take(&mut queue.life.owners).into_keys();
         queue.life.past_owners.extend(owners.map(|it| (it, tick)));
-        queue.life.takers.clear();
+        // An unanswered consume may reach the next queue with this name.
+        queue.life.takers.retain(|_, it| it.started.is_none());
         self.counts.vanished += 1;
         self.mark_deleted(name, asked);
     }
