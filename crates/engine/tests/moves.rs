@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_engine::call::{Call, CallKind, Order};
+use tanda_engine::call::{Call, CallKind, Order, Return, ReturnKind};
 use tanda_engine::copy::CopyChunk;
 use tanda_engine::manage::controls::{ControlChange, SetControl};
 use tanda_engine::manage::quotas::{ChangeQuota, ListQuotas};
@@ -99,6 +99,10 @@ impl World {
         self.take(group, out);
     }
 
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "other replies do not matter"
+    )]
     fn take(&mut self, group: usize, out: Vec<Output>) {
         self.leased.extend(delivered_ids(&out));
         for output in out {
@@ -269,8 +273,10 @@ impl World {
     }
 
     fn assert_refused(&self, expected: &str) {
-        let is_expected = matches!(&self.answers[..], [Err(ClusterChangeError::Refused(text))] if text.contains(expected));
-        assert!(is_expected, "{:?}", self.answers);
+        let [Err(ClusterChangeError::Refused(text))] = &self.answers[..] else {
+            panic!("{:?}", self.answers)
+        };
+        assert!(text.contains(expected), "{text}");
     }
 }
 
@@ -337,7 +343,12 @@ fn a_restart_of_any_group_at_any_step_leaves_one_queue() {
 #[test]
 fn a_failed_copy_is_explained_and_deleted() {
     type Fault = fn(&mut World);
-    let faults: [(Fault, &str); 5] = [
+    let faults: [(Fault, &str); 7] = [
+        (
+            |w| w.groups[TARGET].journal.room_bytes = Some(10_000),
+            "short of space",
+        ),
+        (|w| w.groups[TARGET].restart(0), "changed its leader"),
         (
             |w| w.groups[TARGET].journal.room_bytes = Some(0),
             "short of space",
@@ -440,6 +451,8 @@ fn a_copy_begins_again_after_too_many_changes() {
     w.ask(0, GroupRequest::Hold(true));
     while w.step() {}
     w.ask(1, build::purge_queue("q"));
+    w.advance(100);
+    w.settle();
     w.ask(0, GroupRequest::Hold(false));
     w.advance(100);
     w.settle();
@@ -463,6 +476,51 @@ fn a_copy_that_cannot_catch_up_ends() {
             false => w.assert_refused("changes faster"),
         }
     }
+}
+
+#[test]
+fn a_copy_recovers_from_a_burst_and_its_chunks_shrink_again() {
+    let mut w = World::new(0, 2);
+    w.begin_move();
+    for _ in 0..8 {
+        w.copy_chunk();
+        let messages = [(); 30].map(|()| Msg::to("q").payload(&"x".repeat(5_000)));
+        let request = QueueRequest::Publish(batch(&messages));
+        w.handle(1, Request::Queue(build::reply_to(CONN, 0), request));
+    }
+    w.settle();
+    assert_eq!(w.answers, [Ok(())]);
+    assert!(w.chunks[20..].iter().all(|it| it.bytes() < 20_000));
+    let paused = w.chunks.iter().filter(|it| it.dedup_window_ms.is_none());
+    assert_eq!(paused.count(), 1);
+}
+
+#[test]
+fn a_copy_waits_for_a_busy_source_and_can_be_cancelled() {
+    let mut w = World::new(0, 2);
+    w.begin_move();
+    for _ in 0..200 {
+        if let Some((_, GroupRequest::Return(Some(Return(ReturnKind::Copied(chunk)))))) =
+            w.returns.front_mut()
+        {
+            chunk.is_busy = true;
+        }
+        if !w.step() {
+            w.advance(200);
+        }
+    }
+    assert_eq!(
+        (w.answers.len(), w.chunks.pop().unwrap().progress.backlog),
+        (0, 0)
+    );
+    let (vhost, name, to) = (VhostId::DEFAULT, "q".to_owned(), NodeId(1));
+    w.ask(0, GroupRequest::Move { vhost, name, to });
+    assert_eq!(w.answers.pop(), Some(Ok(())));
+    w.settle();
+    w.advance(200);
+    w.settle();
+    w.assert_refused("cancelled");
+    assert_eq!(w.state(TARGET), [""; 0]);
 }
 
 #[test]

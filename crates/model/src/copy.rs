@@ -62,6 +62,8 @@ pub struct CopyChunk {
     pub dedup_window_ms: Option<u64>,
     /// The state of the copy with this chunk.
     pub progress: CopyProgress,
+    /// A purge, a redrive or a script keeps the source from freezing the queue.
+    pub is_busy: bool,
     /// Only the last chunk has the graces: the queue is frozen, and the copy is complete.
     pub graces: Option<RemainingGraces>,
 }

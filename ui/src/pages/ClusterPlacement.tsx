@@ -141,7 +141,7 @@ function Move({ queue: { vhost, name } }: { queue: Queue }) {
   };
   return (
     <Action label="Move" title={`Move ${name} to another node?`} run={run}>
-      <p>Consumers keep their leases. A large queue takes the other queues of its group along.</p>
+      <p>Consumers keep their leases. A temporary queue takes its whole group along.</p>
       <Input name="id" label="Number of the node" required />
     </Action>
   );

@@ -5,7 +5,10 @@ mod force_recover;
 mod placement;
 mod status;
 
-use std::time::Duration;
+use std::{
+    io::{self, IsTerminal},
+    time::{Duration, Instant},
+};
 
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -169,8 +172,16 @@ async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> 
 /// Shows the progress of a move. Returns only if the node has stopped answering.
 async fn follow_move(api: &HttpClient, vhost: &str, queue: &str) -> Failure {
     let (path, mut progress) = (format!("{PATH}/queues"), Progress::new("copied"));
+    let least = if io::stderr().is_terminal() {
+        MOVE_POLL
+    } else {
+        CHANGE_TIMEOUT
+    };
+    let mut took = Duration::ZERO;
     loop {
-        sleep(MOVE_POLL).await;
+        // The meta leader lists all queues for each poll.
+        sleep(least.max(took * 20)).await;
+        let began = Instant::now();
         let Ok(response) = timeout(CHANGE_TIMEOUT, api.read(&path)).await else {
             return Failure::Refused(
                 "the node has stopped answering, and the move may continue; run `tanda cluster \
@@ -178,6 +189,7 @@ async fn follow_move(api: &HttpClient, vhost: &str, queue: &str) -> Failure {
                     .to_owned(),
             );
         };
+        took = began.elapsed();
         let placement = response.ok().and_then(|it| decode::<Placement>(&it).ok());
         let mut queues = placement.unwrap_or_default().queues.into_iter();
         let found = queues.find(|it| it.vhost == vhost && it.name == queue);

@@ -215,6 +215,9 @@ impl Merge {
         if queue.dead_letters != QueueId(0) {
             queue.dead_letters = self.stray_id(group, queue.dead_letters);
         }
+        if home_of(&queue) == QueuePlacement::Copying {
+            queue.name = format!("partial-{}", queue.id);
+        }
         let mut next_name = format!("lost-{}", queue.id);
         while names(&queue).any(|it| self.names.contains(&it)) {
             queue.name.clone_from(&next_name);

@@ -1,8 +1,7 @@
 //! Dispatches calls between groups, and their results.
 
-use bytes::Bytes;
 use tanda_model::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
-use tanda_model::copy::{CopyChunk, CopyRequest};
+use tanda_model::copy::CopyRequest;
 use tanda_model::group::QueuePlacement;
 
 use super::Engine;
@@ -14,7 +13,7 @@ use crate::leader::groups::departures;
 use crate::leader::groups::directory::Placements;
 use crate::leader::groups::export::Exporter;
 use crate::leader::groups::frozen::{FreezeCheck, Freezer};
-use crate::leader::groups::import::Importer;
+use crate::leader::groups::import::{Chunk, Importer};
 use crate::leader::groups::moves::LocalStep;
 use crate::leader::groups::orphans::OrphanKeeper;
 use crate::leader::groups::relay::relayed;
@@ -189,13 +188,8 @@ impl Engine {
             Order::Export { queue, .. } | Order::ReadCopy(CopyRequest { queue, .. }) => {
                 self.export(cx, queue, &order, QueuePlacement::Frozen)
             }
-            Order::Import(chunk) => {
-                match self.prepare_import(cx, chunk.records.first(), chunk.bytes()) {
-                    true => Importer::new(&mut self.store).import(cx, &chunk),
-                    false => ReturnKind::Busy,
-                }
-            }
-            Order::StoreCopy(chunk) => self.on_store_order(cx, *chunk),
+            Order::Import(chunk) => self.import(cx, Chunk::Frozen(&chunk)),
+            Order::StoreCopy(chunk) => self.import(cx, Chunk::Copy(&chunk)),
             Order::EndCopy(id) => {
                 CopySource::new(&mut self.store, &mut self.transfers.outgoing).end(id);
                 ReturnKind::Done
@@ -235,25 +229,18 @@ impl Engine {
         ReturnKind::Done
     }
 
-    /// Deletes the queues that a chunk's first record replaces. False if the chunk does not fit.
-    fn prepare_import(&mut self, cx: &mut Cx<'_>, first: Option<&Bytes>, bytes: usize) -> bool {
-        let importer = Importer::new(&mut self.store);
-        let has_room = importer.has_room_for(cx, bytes);
-        let replaced = first
-            .filter(|_| has_room)
-            .map(|it| importer.replaced_by(it));
-        self.delete_queues(cx, replaced.unwrap_or_default());
-        has_room
-    }
-
-    fn on_store_order(&mut self, cx: &mut Cx<'_>, chunk: CopyChunk) -> ReturnKind {
-        let first = chunk.records.first().filter(|_| chunk.id.sequence == 0);
-        if !self.prepare_import(cx, first, chunk.bytes()) {
+    fn import(&mut self, cx: &mut Cx<'_>, chunk: Chunk<'_>) -> ReturnKind {
+        let Some(replaced) = Importer::new(&mut self.store).admit(cx, chunk) else {
             return ReturnKind::Busy;
-        }
-        let result = self.transfers.incoming.store(cx, &mut self.store, &chunk);
-        if let Some(graces) = chunk.graces.filter(|_| result == ReturnKind::Done) {
-            self.graces().resume_graces(graces, cx.now);
+        };
+        self.delete_queues(cx, replaced);
+        let chunk = match chunk {
+            Chunk::Frozen(it) => return Importer::new(&mut self.store).import(cx, it),
+            Chunk::Copy(it) => it,
+        };
+        let result = self.transfers.incoming.store(cx, &mut self.store, chunk);
+        if let (Some(graces), ReturnKind::Done) = (&chunk.graces, &result) {
+            self.graces().resume_graces(graces.clone(), cx.now);
         }
         result
     }
@@ -270,6 +257,7 @@ impl Engine {
             return ReturnKind::Missing;
         };
         let check = FreezeCheck::new(&self.store, &self.inbound, &self.jobs, &self.calls);
+        let is_busy = check.check_freeze(index, u64::MAX).is_some();
         let freezes = match check.check_order(index, order, &self.transfers.outgoing) {
             Ok(freezes) => freezes,
             Err(refusal) => return refusal,
@@ -294,6 +282,7 @@ impl Engine {
                 index,
                 request,
                 self.calls.epoch,
+                is_busy,
             )
         } else if let Order::Export { from, .. } = order {
             Exporter::new(&mut self.store).export_chunk(cx, index, *from)

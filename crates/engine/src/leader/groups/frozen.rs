@@ -123,7 +123,7 @@ impl FreezeCheck<'_> {
             .map_or(Ok(freezes), Err)
     }
 
-    fn check_freeze(&self, index: QueueIndex, messages_max: u64) -> Option<ReturnKind> {
+    pub(crate) fn check_freeze(&self, index: QueueIndex, messages_max: u64) -> Option<ReturnKind> {
         let both = || {
             self.store
                 .lookup()

@@ -1,6 +1,7 @@
 //! Stores the queues that the meta group creates in this group or moves to it.
 
 use tanda_model::call::{MoveChunk, ReturnKind};
+use tanda_model::copy::CopyChunk;
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
@@ -16,6 +17,14 @@ use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 use crate::{Millis, ReplayError};
 
+/// A chunk of a moving queue.
+#[derive(Clone, Copy)]
+pub(crate) enum Chunk<'a> {
+    /// In cluster version 1.
+    Frozen(&'a MoveChunk),
+    Copy(&'a CopyChunk),
+}
+
 /// Adds queues to a data group.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Importer<'a> {
@@ -29,8 +38,19 @@ impl Importer<'_> {
             .is_ok_and(|it| self.store.index_of(it.queue).is_some())
     }
 
-    pub(crate) fn has_room_for(&self, cx: &Cx<'_>, bytes: usize) -> bool {
-        !self.store.space.is_full && cx.journal.has_room_for(bytes)
+    /// The queues to delete before a chunk is stored; `None` if it does not fit.
+    pub(crate) fn admit(&self, cx: &Cx<'_>, chunk: Chunk<'_>) -> Option<Vec<QueueIndex>> {
+        let (first, bytes) = match chunk {
+            Chunk::Frozen(it) => (it.records.first(), it.bytes()),
+            // The rest must fit too, or the copy would fill the disk of other queues before it
+            // fails. The log asks for twice a large size.
+            Chunk::Copy(it) => (
+                it.records.first().filter(|_| it.id.sequence == 0),
+                it.bytes() + usize::try_from(it.progress.backlog / 2).ok()?,
+            ),
+        };
+        let has_room = !self.store.space.is_full && cx.journal.has_room_for(bytes);
+        has_room.then(|| first.map(|it| self.replaced_by(it)).unwrap_or_default())
     }
 
     /// The queues whose names a queue record takes. The meta group has forgotten them, so they must

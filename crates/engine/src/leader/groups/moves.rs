@@ -15,7 +15,7 @@ use super::calls::{CallPurpose, Calls};
 use super::copy::pace::NextStep;
 use super::directory::{Directory, Placements};
 use super::grantor::Grantor;
-use super::running_move::{Phase, RunningMove, failed, refused, too_fast};
+use super::running_move::{Phase, RunningMove, failed, refused};
 use super::sharing::{Sharer, Sharing};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
@@ -33,7 +33,7 @@ const PASS_ORDERS: usize = 256;
 const MOVES_MAX: usize = 16;
 /// The requests that may wait for one move.
 const REQUESTERS_MAX: usize = 1024;
-/// The interval of chunks while a backup delays the pause.
+/// The interval of chunks while a backup or a busy source delays the pause.
 const HELD_RETRY_MS: u64 = 20;
 /// How long a move waits for a purge, a redrive or a script, and how often it looks.
 const BUSY_MS: u64 = 2_000;
@@ -115,6 +115,11 @@ impl Mover<'_> {
         let is_there = hints
             .iter()
             .any(|it| (it.group, it.leader) == (from, Some(node)));
+        let running = self.moves.running.get_mut(&id);
+        if let Some(it) = running.filter(|it| is_there && !it.is_paused()) {
+            it.is_cancelled = true;
+            return cx.answer(reply, AdminReply::ClusterChanged(Ok(())));
+        }
         let to = self.directory.emptiest(hints, Some(node));
         let answer = match to.filter(|_| !self.store.queue(index).is_transient()) {
             _ if !self.directory.is_settled(self.store, index)
@@ -179,6 +184,7 @@ impl Mover<'_> {
             return;
         };
         let to = it.to;
+        let may_retry = matches!(it.phase, Phase::Paused(until) if cx.now < until);
         // A first chunk would replace a new queue that has the name of a deleted one.
         match self
             .store
@@ -202,7 +208,7 @@ impl Mover<'_> {
                 self.calls
                     .order(cx, to, Order::KeepGraces(graces), CallPurpose::Notice);
             }
-            Some(ReturnKind::Busy) if matches!(it.phase, Phase::Paused(until) if cx.now < until) => {
+            Some(ReturnKind::Busy) if may_retry => {
                 it.retry_at = Some(cx.now.after_ms(BUSY_RETRY_MS));
             }
             result => {
@@ -221,13 +227,15 @@ impl Mover<'_> {
             return self.on_exported(cx, id, None);
         };
         let Some(ReturnKind::Done) = result else {
-            return self.abort_move(cx, id, &failed(to));
+            return self.abort_move(cx, id, &failed(to, result.as_ref()));
         };
         if it.is_complete() {
             it.phase = Phase::Decided;
             return self.decide_move(cx, index, (to, from));
         }
-        let is_held = it.next_step() == NextStep::Pause && cx.now < self.moves.held_until;
+        let step = it.next_step();
+        let is_held =
+            step == NextStep::Wait || step == NextStep::Pause && cx.now < self.moves.held_until;
         let is_paced = it.node.is_some() && !it.is_paused();
         let interval_ms = self.store.config.copy_interval_ms * u64::from(is_paced);
         match interval_ms.max(HELD_RETRY_MS * u64::from(is_held)) {
@@ -238,11 +246,11 @@ impl Mover<'_> {
 
     /// Requests the next chunk, and pauses the queue first if the target has caught up.
     fn advance(&mut self, cx: &mut Cx<'_>, id: QueueId) {
-        let step = self.moves.running.get(&id).map(RunningMove::next_step);
-        if step == Some(NextStep::Fail) {
-            return self.abort_move(cx, id, &too_fast());
+        let running = self.moves.running.get(&id);
+        if let Some(answer) = running.and_then(RunningMove::copy_failure) {
+            return self.abort_move(cx, id, &answer);
         }
-        if step == Some(NextStep::Pause)
+        if running.map(RunningMove::next_step) == Some(NextStep::Pause)
             && self.moves.held_until <= cx.now
             && let Some(index) = self.store.index_of(id)
             && self.directory.is_settled(self.store, index)

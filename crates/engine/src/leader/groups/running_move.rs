@@ -31,6 +31,8 @@ pub(super) struct RunningMove {
     pub(super) node: Option<NodeId>,
     pub(super) requesters: Vec<ReplyTo>,
     pub(super) phase: Phase,
+    /// The move ends once its open call has returned.
+    pub(super) is_cancelled: bool,
     /// `None` in cluster version 1, which pauses the queue first.
     pub(super) pace: Option<Pace>,
     /// The next chunk in cluster version 1; `None` once the last has been sent to the target.
@@ -50,6 +52,7 @@ impl RunningMove {
             node: requester.map(|it| it.1),
             requesters: Vec::from_iter(requester.map(|it| it.0)),
             phase: Phase::Copying,
+            is_cancelled: false,
             pace: (config.cluster_version >= COPY_VERSION).then(|| Pace::new(config)),
             next: Some(ExportCursor::default()),
             retry_at: None,
@@ -67,7 +70,11 @@ impl RunningMove {
 
     pub(super) fn next_step(&self) -> NextStep {
         let pace = self.pace.as_ref().filter(|_| !self.is_paused());
-        pace.map_or(NextStep::Copy, Pace::next_step)
+        match pace.map_or(NextStep::Copy, Pace::next_step) {
+            // A small queue is cheap to copy again, and the balancer waits for its move.
+            NextStep::Wait if self.node.is_none() => NextStep::Pause,
+            step @ (NextStep::Copy | NextStep::Wait | NextStep::Pause | NextStep::Fail) => step,
+        }
     }
 
     /// The order that has the source read the next chunk.
@@ -87,6 +94,17 @@ impl RunningMove {
                 messages_max: limit(PAUSED_MESSAGES_MAX),
             },
         }
+    }
+
+    /// The answer to the operator if the copy must not continue.
+    pub(super) fn copy_failure(&self) -> Option<AdminReply> {
+        if self.is_cancelled {
+            return Some(refused(
+                "a later request has cancelled the move, so the queue stays where it was"
+                    .to_owned(),
+            ));
+        }
+        (self.next_step() == NextStep::Fail).then(too_fast)
     }
 
     /// The answer to the operator if the source returns no chunk.
@@ -109,7 +127,7 @@ impl RunningMove {
                 "the queue was deleted, or group {from} changed its leader during the move; try \
                  again"
             )),
-            _ => failed(from),
+            _ => failed(from, None),
         }
     }
 }
@@ -118,14 +136,18 @@ pub(super) const fn refused(problem: String) -> AdminReply {
     AdminReply::ClusterChanged(Err(ClusterChangeError::Refused(problem)))
 }
 
-pub(super) fn failed(group: GroupId) -> AdminReply {
+pub(super) fn failed(group: GroupId, result: Option<&ReturnKind>) -> AdminReply {
+    let cause = match result {
+        Some(ReturnKind::Busy) => "is short of space on disk or in memory",
+        Some(ReturnKind::Missing) => "changed its leader",
+        _ => "did not answer",
+    };
     refused(format!(
-        "group {group} did not answer, changed its leader or is short of space, so the queue \
-         stays where it was; see `tanda cluster status`"
+        "group {group} {cause}, so the queue stays where it was; see `tanda cluster status`"
     ))
 }
 
-pub(super) fn too_fast() -> AdminReply {
+fn too_fast() -> AdminReply {
     refused(
         "the queue changes faster than it can be copied, so it stays where it was; slow its \
          publishers and try again"

@@ -2,16 +2,18 @@
 
 use tanda_model::copy::{ChunkId, CopyChunk, CopyProgress};
 
-use crate::EngineConfig;
+use crate::{EngineConfig, Millis};
 
 /// The budget of a chunk for each message of a page: 1 MiB by default.
 const BUDGET_PER_PAGE_MESSAGE: u64 = 2 << 10;
 /// Chunks grow to this multiple while the backlog does not shrink.
 const SCALE_MAX: u64 = 8;
-/// A copy does not converge if its backlog has not shrunk in this many chunks.
+/// A copy does not converge if this many chunks since its smallest backlog have not shrunk it.
 const STALLS_MAX: u64 = 64;
 /// The largest backlog that is then copied during the pause.
 const PAUSED_BACKLOG_MAX: u64 = 64 << 20;
+/// How long a copy that has caught up waits for its source to be able to freeze the queue.
+const BUSY_MS: u64 = 60_000;
 /// How often a copy may begin, because its source has dropped changes.
 const STARTS_MAX: u32 = 4;
 
@@ -19,6 +21,8 @@ const STARTS_MAX: u32 = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextStep {
     Copy,
+    /// The target has caught up, but the source is busy.
+    Wait,
     Pause,
     /// The queue changes faster than it can be copied.
     Fail,
@@ -36,6 +40,9 @@ pub(crate) struct Pace {
     lowest: u64,
     stalls: u64,
     starts: u32,
+    /// When the copy first waited for its source, and whether it waits now.
+    busy_since: Option<Millis>,
+    waits: bool,
 }
 
 impl Pace {
@@ -49,6 +56,8 @@ impl Pace {
             lowest: u64::MAX,
             stalls: 0,
             starts: 0,
+            busy_since: None,
+            waits: false,
         }
     }
 
@@ -60,19 +69,31 @@ impl Pace {
         let (before, backlog) = (self.progress.backlog, chunk.progress.backlog);
         let is_first = chunk.id.sequence == 0;
         self.starts += u32::from(is_first);
-        let has_shrunk = self.lowest.saturating_sub(backlog) >= self.base_budget / 2;
-        if is_first || before == 0 || has_shrunk {
+        let is_below = |other: u64| other.saturating_sub(backlog) >= self.base_budget / 2;
+        if is_first || before == 0 || is_below(self.lowest) {
             (self.lowest, self.stalls) = (backlog, 0);
-        } else {
+        } else if !is_below(before) {
             self.stalls += 1;
             self.scale = (self.scale + 1).min(SCALE_MAX);
         }
+        // A large chunk delays the other queues of both groups.
+        if before.saturating_sub(backlog) >= self.base_budget * 3 / 2 {
+            self.scale = (self.scale - 1).max(1);
+        }
+        self.waits = backlog == 0
+            && chunk.is_busy
+            && self
+                .busy_since
+                .get_or_insert(chunk.read_at)
+                .until(chunk.read_at)
+                < BUSY_MS;
         (self.last, self.progress) = (Some(chunk.id), chunk.progress);
         self.is_complete = chunk.graces.is_some();
     }
 
     pub(crate) const fn next_step(&self) -> NextStep {
         match self.progress.backlog {
+            0 if self.waits => NextStep::Wait,
             0 => NextStep::Pause,
             _ if self.stalls < STALLS_MAX && self.starts <= STARTS_MAX => NextStep::Copy,
             1..=PAUSED_BACKLOG_MAX => NextStep::Pause,

@@ -68,6 +68,7 @@ impl CopySource<'_> {
         index: QueueIndex,
         request: &CopyRequest,
         epoch: u64,
+        is_busy: bool,
     ) -> ReturnKind {
         let continues = request.after.is_some() && !has_overflowed(self.store, index);
         let running = self.copies.running.remove(&request.queue);
@@ -81,7 +82,7 @@ impl CopySource<'_> {
             self.end(request.queue);
         }
         chunk.map_or(ReturnKind::Unreadable, |it| {
-            ReturnKind::Copied(Box::new(it))
+            ReturnKind::Copied(Box::new(CopyChunk { is_busy, ..it }))
         })
     }
 
@@ -164,6 +165,7 @@ impl CopySource<'_> {
             queue: queue.identity().id,
             id: copy.next,
             read_at: cx.now,
+            is_busy: false,
             // A frozen queue has no policies.
             dedup_window_ms: (!is_frozen).then(|| queue.settings().dedup_window_ms),
             progress,

@@ -31,7 +31,7 @@ pub(crate) struct IncomingCopies(BTreeMap<QueueId, Incoming>);
 #[derive(Debug)]
 struct Incoming {
     next: ChunkId,
-    /// Added to due times. It is the same for all chunks, so that delayed messages keep their order.
+    /// Added to due times. All chunks share it, so that delayed messages keep their order.
     ahead_ms: u64,
     /// The messages in memory, by queue and position.
     slots: BTreeMap<(QueueIndex, u64), Slot>,
@@ -85,7 +85,15 @@ impl ChunkWriter<'_> {
     fn write(&mut self, cx: &mut Cx<'_>, chunk: &CopyChunk) -> Option<()> {
         let (own, records) = chunk.records.split_first()?;
         let known = self.store.index_of(chunk.queue);
-        if known.is_some_and(|it| self.store.placement(it) != QueuePlacement::Copying) {
+        let (pressure, queues) = (&self.store.pressure, &self.store.state.queues);
+        let lacks_memory = |it| {
+            pressure
+                .on_queue(queues, it)
+                .any(|it| pressure.is_refusing(it))
+        };
+        if known.is_some_and(|it| {
+            self.store.placement(it) != QueuePlacement::Copying || lacks_memory(it)
+        }) {
             return None;
         }
         let index = self
@@ -97,7 +105,11 @@ impl ChunkWriter<'_> {
             .try_for_each(|it| self.write_record(cx, it, ahead_ms));
         if let Some(window_ms) = chunk.dedup_window_ms {
             let queue = &mut self.store.queue_mut(index).state;
-            queue.expire_dedup_keys(window_ms, chunk.read_at, EXPIRED_KEYS_MAX);
+            queue.expire_dedup_keys(
+                window_ms,
+                chunk.read_at.after_ms(ahead_ms),
+                EXPIRED_KEYS_MAX,
+            );
         }
         for index in self.store.lookup().with_dead_letters(index) {
             // The view depends on the settings, which may have changed.
