@@ -1,7 +1,6 @@
 //! Dispatches administrative requests, jobs and deletions.
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
-use tanda_routing::Cascade;
 
 use crate::leader::admin::controls::ControlAdmin;
 use crate::leader::admin::remove::OnlyIf;
@@ -382,9 +381,7 @@ impl Engine {
         queues: impl IntoIterator<Item = QueueIndex>,
     ) -> Lsn {
         let deleted = queues.into_iter().map(|index| {
-            let both = self.store.lookup().with_dead_letters(index);
-            let ids = both.map(|it| self.store.queue(it).identity().id);
-            let exchanges = Cascade(&self.store.state.topology).of_queues(ids);
+            let exchanges = self.store.lookup().dependent_exchanges(index);
             self.delete_with(cx, index, exchanges)
         });
         deleted.max().unwrap_or(Lsn::ZERO)

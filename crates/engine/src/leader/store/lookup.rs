@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use tanda_model::group::QueuePlacement;
-use tanda_model::ids::QueueIndex;
+use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::policy::arguments::queue_text;
+use tanda_routing::Cascade;
 
 use super::QueueStore;
 use crate::leader::context::Cx;
@@ -88,6 +89,14 @@ impl Lookup<'_> {
     ) -> impl Iterator<Item = QueueIndex> + use<> {
         let both = [Some(index), self.store.dead_letters_of(index)];
         both.into_iter().flatten()
+    }
+
+    /// The auto-delete exchanges that deleting a queue and its dead-letter queue removes.
+    pub(crate) fn dependent_exchanges(&self, index: QueueIndex) -> Vec<ExchangeId> {
+        let ids = self
+            .with_dead_letters(index)
+            .map(|it| self.store.queue(it).identity().id);
+        Cascade(&self.store.state.topology).of_queues(ids)
     }
 
     pub(crate) fn index_in(&self, it: &AttachedConsumer) -> Option<QueueIndex> {
