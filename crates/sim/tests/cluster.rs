@@ -7,7 +7,7 @@ use tanda_sim::{Canary, Coverage, Options, Report, run};
 /// The number of fixed seeds. `tanda-sim --cluster` runs others.
 const SEEDS: u64 = 16;
 /// Few seeds end with messages that only a pause or a limit holds back.
-const HOLDS_MESSAGES: u64 = 22;
+const HOLDS_MESSAGES: [u64; 3] = [22, 40, 59];
 /// Only runs without data groups have clocks that are wrong by hours.
 const SEEDS_WITHOUT_GROUPS: u64 = 4;
 
@@ -21,7 +21,7 @@ fn passes(seed: u64, shards: Option<u8>) -> Report {
     let options = Options {
         shards,
         // A new queue setting must not change the events of the regression seeds.
-        draws_settings: seed < SEEDS || seed == HOLDS_MESSAGES,
+        draws_settings: seed < SEEDS || HOLDS_MESSAGES.contains(&seed),
         ..Options::for_cluster()
     };
     run(seed, &options).unwrap_or_else(|failure| panic!("{failure}"))
@@ -31,7 +31,7 @@ fn passes(seed: u64, shards: Option<u8>) -> Report {
 fn the_fixed_seeds_hold_every_invariant() {
     let (mut totals, mut coverage) = (BTreeMap::new(), Coverage::default());
     let with_groups = (0..SEEDS)
-        .chain([HOLDS_MESSAGES])
+        .chain(HOLDS_MESSAGES)
         .chain(FOUND_WITH_GROUPS.iter().copied());
     let without = (0..SEEDS_WITHOUT_GROUPS).chain(FOUND.iter().copied());
     let reports = with_groups.map(|seed| passes(seed, None));
