@@ -50,6 +50,17 @@ impl Requeuer<'_> {
         consumer: u32,
         held: Held,
     ) -> Option<QueueIndex> {
+        self.end_with(cx, consumer, held, RequeueCause::Failed)
+    }
+
+    /// The consumer leaves before the requeue, which may deliver to enforce a length limit.
+    fn end_with(
+        &mut self,
+        cx: &mut Cx<'_>,
+        consumer: u32,
+        held: Held,
+        cause: RequeueCause,
+    ) -> Option<QueueIndex> {
         let it = self.consumers.at(consumer)?;
         let (index, was_live) = (it.queue, it.state == ConsumerState::Live);
         let once = it.options.once.is_some();
@@ -68,7 +79,7 @@ impl Requeuer<'_> {
             self.consumers.keep(consumer);
             self.store.queue_mut(index).cancelled.push(consumer);
         } else {
-            self.requeue_held(cx, consumer, RequeueCause::Failed);
+            self.requeue_held(cx, consumer, cause);
             self.flow().drop_consumer(index, consumer);
         }
         if was_live && !once && self.store.queue(index).is_abandoned() {
@@ -106,8 +117,7 @@ impl Requeuer<'_> {
             QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut { timeout_ms }),
         );
         cx.emit(sub.conn, queue.last_lsn, event);
-        self.requeue_held(cx, consumer, RequeueCause::Returned);
-        self.end_consumer(cx, consumer, Held::Requeue)
+        self.end_with(cx, consumer, Held::Requeue, RequeueCause::Returned)
     }
 
     /// Requeues a consumer's connection-scoped leases.

@@ -115,6 +115,21 @@ fn a_consumer_timeout_applies_to_existing_consumers() {
 }
 
 #[test]
+fn a_consumer_that_has_timed_out_gets_nothing_from_a_full_queue() {
+    for limit in ["max-length", "max-length-bytes"] {
+        let mut b = small();
+        let c = b.client();
+        b.declared(c, durable("jobs"));
+        b.consumer(c, "w", consume("jobs", None));
+        b.send(&[job("a"), job("b")]);
+        b.define(&[("consumer-timeout", int(500)), (limit, int(1))]);
+        assert_eq!(b.consumer_events(), ["w: a b"]);
+        b.advance(500);
+        assert_eq!(b.consumer_events(), ["w AckTimedOut { timeout_ms: 500 }"]);
+    }
+}
+
+#[test]
 fn waiting_dead_letters_do_not_return_when_their_exchange_is_removed() {
     let mut b = small();
     b.declared(CLIENT, durable("jobs"));
