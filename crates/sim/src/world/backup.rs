@@ -125,8 +125,15 @@ impl World {
     /// Takes a backup of the idle broker, which must succeed despite earlier faults.
     pub(super) fn back_up_when_idle(&mut self) -> Check {
         let before = self.backups_done;
+        let leaders = self.cluster.counts.leaders;
         self.begin_backup();
         self.end_backup()?;
+        // Rebalancing may move a leadership, which cancels a backup.
+        if self.backups_done == before && self.cluster.counts.leaders > leaders {
+            self.converge()?;
+            self.begin_backup();
+            self.end_backup()?;
+        }
         ensure(self.backups_done > before, recovers::NAME, || {
             "an idle broker takes no backup".to_owned()
         })
