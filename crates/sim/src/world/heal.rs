@@ -255,6 +255,9 @@ impl World {
 
     /// Checks that the log frees its segments once the deduplication windows have passed.
     fn shrink(&mut self) -> Check {
+        for request in self.policies.clearing() {
+            self.slow_admin_request(request)?;
+        }
         let declared_bytes = self.declared_bytes()?;
         let windows = self
             .history

@@ -35,6 +35,23 @@ impl PolicyOperator {
         }
     }
 
+    /// The requests that clear every policy that the operator may have set.
+    pub(super) fn clearing(&self) -> Vec<AdminRequest> {
+        // "overridden" would apply if "overriding" went first.
+        let names = ["overridden", "unmatched", "overriding", "p0", "p1"];
+        let clear = |name: &str| {
+            [PolicyKind::Regular, PolicyKind::Operator].map(|kind| {
+                let (vhost, name) = (VhostId::DEFAULT, name.to_owned());
+                ClearPolicy { vhost, kind, name }.into_request()
+            })
+        };
+        names
+            .into_iter()
+            .filter(|_| self.is_active)
+            .flat_map(clear)
+            .collect()
+    }
+
     pub(super) fn next_request(&mut self) -> Option<AdminRequest> {
         let random = &mut self.random;
         if !self.is_active || !random.one_in(CHANGE_OF) {
