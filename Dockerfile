@@ -9,6 +9,8 @@ RUN useradd --uid 10001 --user-group --no-create-home --home-dir /var/lib/tanda 
     && install -d -o tanda -g tanda -m 700 /var/lib/tanda
 COPY --from=build /out/bin/tanda /usr/local/bin/tanda
 COPY --from=build /out/THIRD-PARTY-LICENSES /usr/share/doc/tanda/
+# The CAs that verify an identity provider.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY LICENSE-APACHE LICENSE-MIT /usr/share/doc/tanda/
 # Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 10001:10001

@@ -52,6 +52,7 @@ test-processes:
 test-clients:
 	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/amaquet
 	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/queues
+	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/tokens
 	$(call in_each,$(SDKS) conformance,test)
 
 conformance: test-build clients sdks ## every scenario of the SDKs on every transport, then their examples and packages
@@ -173,8 +174,8 @@ lint-sdks:
 lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
-	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues $(WORKERS)
-	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues $(WORKERS)
+	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues tests/tokens $(WORKERS)
+	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues tests/tokens $(WORKERS)
 	npm run --silent --prefix ui check
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
@@ -189,7 +190,7 @@ lint-containers: ## the Helm chart and the Compose files; needs helm and Docker 
 verify: lint test ## what CI runs
 
 fix: clients ## format, and apply the fixes that the linters are sure of
-	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues $(WORKERS)
+	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues tests/tokens $(WORKERS)
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(CARGO) fmt --all

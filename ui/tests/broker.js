@@ -42,12 +42,12 @@ export class Broker {
     throw new Error(`${TANDA} exited before it was ready`);
   }
 
-  /** Starts three nodes, of which the first founds the cluster. */
-  static async startCluster() {
+  /** Starts three nodes, of which the first founds the cluster. @param {string[]} flags */
+  static async startCluster(flags = []) {
     const folder = mkdtempSync(join(tmpdir(), "tanda-ui-"));
     const secret = join(folder, "secret");
     writeFileSync(secret, ROOT_KEY, { mode: 0o600 });
-    const common = ["--cluster-listen", "127.0.0.1:0", "--cluster-secret-file", secret];
+    const common = [...flags, "--cluster-listen", "127.0.0.1:0", "--cluster-secret-file", secret];
     const first = await Broker.start({ options: [...common, "--cluster-init"] });
     const options = [...common, "--cluster-join", String(first.addresses.cluster)];
     const second = await Broker.start({ options });

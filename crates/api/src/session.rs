@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 pub struct Session {
     /// `null` when the caller must log in.
     pub account: Option<Account>,
+    /// Where a browser logs in through the identity provider, if single sign-on is configured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login_url: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

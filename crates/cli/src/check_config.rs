@@ -34,6 +34,10 @@ pub(crate) fn run(args: &ConfigArgs) -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
+    if let Err(problem) = tanda_server::TokenVerifier::load(&loaded.config) {
+        note(problem);
+        return ExitCode::FAILURE;
+    }
     if !definitions_are_valid(&loaded.config) {
         return ExitCode::FAILURE;
     }

@@ -89,6 +89,7 @@ fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
         AuditOutcome::Refused(reason) => ("refused", *reason),
         AuditOutcome::Forbidden => ("forbidden", ""),
         AuditOutcome::Denied(error) => ("denied", error.reason()),
+        AuditOutcome::TokenDenied(reason) => ("denied", *reason),
     };
     tracing::info!(
         target: TARGET,

@@ -104,6 +104,8 @@ pub fn advise(config: &Config, authentication: Authentication, keys: &ApiKeyTabl
         |key: &&std::sync::Arc<tanda_engine::ApiKey>| key.is_superadmin && !key.is_expired(now);
     let has_login = is_public || config.default_user.is_some();
     match authentication {
+        // A token with the administrator tag can create keys.
+        Authentication::On if config.accepts_tokens() => {}
         Authentication::On if keys.is_empty() && has_login => crate::log!(
             info,
             "authentication is on, and Fila and Amaquet clients need an API key: create one with \

@@ -19,6 +19,7 @@ pub mod keys;
 pub mod listen;
 pub mod logging;
 pub mod node_key;
+pub mod oauth;
 pub mod open_files;
 pub mod platform;
 pub mod random;

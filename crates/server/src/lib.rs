@@ -29,6 +29,8 @@ pub use tanda_cluster::{RETIRING, Survivor};
 pub use tanda_management::definitions::{DefinitionsCheck, check_definitions, parse_definitions};
 #[doc(hidden)]
 pub use tanda_runtime::cluster::link::codec as link_codec;
+#[doc(hidden)]
+pub use tanda_runtime::oauth::TokenVerifier;
 pub use tanda_runtime::{
     config,
     data_dir::{DataDir, DataDirError},

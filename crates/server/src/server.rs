@@ -21,6 +21,7 @@ use tanda_runtime::{
     host::Host,
     keys,
     node_key::NodeKey,
+    oauth::TokenVerifier,
     open_files, platform, settings,
     shard::{Shard, Threads},
     startup_gate::StartupGate,
@@ -78,6 +79,7 @@ struct Startup {
     sockets: Sockets,
     node_key: NodeKey,
     bootstrap_secret: Option<ConfiguredSecret>,
+    tokens: Option<TokenVerifier>,
     http_connections_max: u32,
     cluster_file: Option<ClusterFile>,
 }
@@ -126,6 +128,7 @@ impl Server {
         let certificates = certificates.map_err(StartError::Tls)?;
         let bootstrap_secret = keys::bootstrap_secret(&config).map_err(StartError::Bootstrap)?;
         let cluster_secrets = cluster::secrets::read(&config).map_err(StartError::Limits)?;
+        let tokens = TokenVerifier::load(&config).map_err(StartError::Limits)?;
         let mut sockets = Sockets::bind(&config)?;
         let addresses = sockets.addresses();
         let temporary = config.ephemeral.then(|| use_temp_dir(&mut config));
@@ -179,6 +182,7 @@ impl Server {
             sockets,
             node_key,
             bootstrap_secret,
+            tokens,
             http_connections_max,
             cluster_file,
         };
@@ -196,13 +200,18 @@ impl Server {
         self.helpers
             .spawn(users::write_hashes(hashes, client.clone()));
         let (principals, rules) = (self.shard.principals(), Rules::of(&config));
+        let mut authenticator = Authenticator::new(principals, clock.clone(), rules, rehash);
+        authenticator.tokens = startup.tokens.map(Arc::new);
+        if let Some(tokens) = authenticator.tokens.clone() {
+            self.helpers.spawn(tokens.fetch_keys());
+        }
         let deps = ListenerDeps {
             config,
-            clock: clock.clone(),
+            clock,
             clock_watcher: Arc::clone(&self.clock_watcher),
             shard: self.shard.clone(),
             client,
-            authenticator: Arc::new(Authenticator::new(principals, clock, rules, rehash)),
+            authenticator: Arc::new(authenticator),
             node_key: Arc::new(startup.node_key),
             disk,
             tls: self.certificates.as_deref().map(Certificates::current),

@@ -38,6 +38,8 @@ pub enum AuditOutcome {
     Forbidden,
     /// The peer's credential is invalid, expired or revoked. Rate-limit this too.
     Denied(CredentialError),
+    /// Like `Denied`, for a token, with the reason.
+    TokenDenied(&'static str),
 }
 
 impl AuditEvent {
@@ -71,7 +73,9 @@ impl AuditEvent {
     pub const fn is_denial(&self) -> bool {
         match self.outcome {
             AuditOutcome::Done | AuditOutcome::Refused(_) => false,
-            AuditOutcome::Forbidden | AuditOutcome::Denied(_) => true,
+            AuditOutcome::Forbidden | AuditOutcome::Denied(_) | AuditOutcome::TokenDenied(_) => {
+                true
+            }
         }
     }
 }

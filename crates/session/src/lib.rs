@@ -9,6 +9,7 @@
 //!  socket bytes ◄── output   ◄─ on_event     ◄── engine
 //! ```
 
+pub mod access_token;
 mod actor;
 pub mod amaquet;
 pub mod amqp;

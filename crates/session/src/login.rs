@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use core::fmt;
 
-use tanda_model::{Subject, User};
+use tanda_model::{Grant, Millis, Subject, User};
+
+use crate::access_token::{TokenError, is_jwt};
 
 /// Whether clients of a protocol without users must present an API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +36,8 @@ impl Login {
     pub fn account(&self) -> String {
         let mechanism = self.mechanism;
         match &self.proof {
+            // A misconfigured client may send its token as the user name.
+            Proof::Password { user, .. } if is_jwt(user.as_bytes()) => mechanism.to_owned(),
             Proof::Password { user, .. } => format!("{user} ({mechanism})"),
             Proof::Certificate { name } => format!("{name} ({mechanism})"),
             Proof::Token(_) => mechanism.to_owned(),
@@ -59,7 +63,7 @@ pub enum Proof {
         /// The certificate's name, as the driver passed it to the session.
         name: String,
     },
-    /// An opaque token.
+    /// A JWT.
     Token(Password),
 }
 
@@ -114,6 +118,19 @@ pub enum LoginError {
     Overloaded,
     /// The node cannot confirm that its users and keys are current; see [`STALE_NODE`].
     Stale,
+    /// The secret is a token that was refused.
+    Token(TokenError),
+}
+
+impl LoginError {
+    /// The text for a client that should try again with the same credentials.
+    pub(crate) const fn retry_text(self) -> Option<&'static str> {
+        match self {
+            Self::Stale => Some(STALE_NODE),
+            Self::Token(error @ TokenError::Unavailable) => Some(error.reason()),
+            Self::Refused | Self::LoopbackOnly | Self::Overloaded | Self::Token(_) => None,
+        }
+    }
 }
 
 /// The error text of a cluster node that does not check credentials at present.
@@ -173,13 +190,21 @@ impl Role {
     /// The highest role that the user's tags give.
     #[must_use]
     pub fn of(user: &User) -> Self {
+        Self::of_tags(&user.tags)
+    }
+
+    /// The highest role that these tags give.
+    #[must_use]
+    pub fn of_tags(tags: &[Box<str>]) -> Self {
         let roles = [
             ("administrator", Self::Administrator),
             ("monitoring", Self::Monitoring),
             ("policymaker", Self::Management),
             ("management", Self::Management),
         ];
-        let found = roles.into_iter().find(|(tag, _)| user.has_tag(tag));
+        let found = roles
+            .into_iter()
+            .find(|(tag, _)| tags.iter().any(|it| **it == **tag));
         found.map_or(Self::Messaging, |(_, role)| role)
     }
 }
@@ -217,6 +242,16 @@ pub trait Identity: fmt::Debug + Send + Sync {
     /// Whether the identity never expires. That holds for users, but not for all API keys.
     fn needs_no_renewal(&self) -> bool {
         false
+    }
+
+    /// When the token expires, by the wall clock; `None` for other credentials.
+    fn token_expiry(&self) -> Option<Millis> {
+        None
+    }
+
+    /// A token's scopes in a virtual host, as far as the grants of an API key can express them.
+    fn grants(&self, _vhost: &str) -> Vec<Grant> {
+        Vec::new()
     }
 
     /// Whether the user may open a virtual host.

@@ -28,6 +28,8 @@ pub struct Summary {
 pub struct Status {
     /// The user's name, the API key's id, or `anonymous`.
     pub user: String,
+    /// The name comes from a token, and so is not that of a stored user.
+    pub is_token: bool,
     /// The virtual host's name.
     pub vhost: String,
     /// The login mechanism's name in its protocol; empty without a login.
@@ -88,11 +90,13 @@ impl Status {
     pub(crate) fn of_caller(caller: Option<&Actor>, vhost: &str) -> Self {
         let (user, mechanism) = match caller {
             Some(Actor::User(identity, _)) => (identity.name().to_owned(), "HTTP"),
+            Some(Actor::Token(identity, ..)) => (identity.name().to_owned(), "token"),
             Some(Actor::Caller(Caller::Key(key))) => (key.id.to_string(), "API key"),
             Some(Actor::Caller(Caller::Anyone)) | None => ("anonymous".to_owned(), ""),
         };
         Self {
             user,
+            is_token: caller.and_then(Actor::token).is_some(),
             vhost: vhost.to_owned(),
             mechanism,
             ..Self::default()

@@ -5985,6 +5985,7 @@ export interface components {
         ScriptFailure: ("reject" | "park") | string;
         Session: {
             account: components["schemas"]["Account"] | null;
+            login_url?: string | null;
         };
         Settings: {
             dead_letter_queue: string | null;

@@ -6,11 +6,16 @@ import { useSubmit } from "../components/form";
 import { Failure, Notice } from "../components/status";
 import { Prose } from "../components/values";
 import { logIn } from "../state/session";
+import { beginSignOn, signOnFailure } from "../state/signOn";
+import { useStore } from "../state/store";
 
 export function Login() {
   const [usesKey, setUsesKey] = useState(false);
-  const { partial } = useApi("/api/tanda/session", {}, { everyMs: 0 });
+  const { data, partial } = useApi("/api/tanda/session", {}, { everyMs: 0 });
+  const signOnUrl = data?.login_url;
+  const failure = useStore(signOnFailure);
   const { busy, error, onSubmit } = useSubmit(async (values) => {
+    signOnFailure.set(undefined);
     try {
       await logIn(values.text("user"), values.text("password") || values.text("key").trim());
     } catch (error) {
@@ -38,6 +43,12 @@ export function Login() {
             </p>
           </Notice>
         )}
+        <Failure message={failure} />
+        {signOnUrl && (
+          <button type="button" class="primary" onClick={() => beginSignOn(signOnUrl)}>
+            Log in with single sign-on
+          </button>
+        )}
         {usesKey ? (
           <Input key="key" name="key" label="API key" type="password" required />
         ) : (
@@ -53,7 +64,7 @@ export function Login() {
           </>
         )}
         <Failure message={error} />
-        <button type="submit" class="primary" aria-busy={busy}>
+        <button type="submit" class={signOnUrl ? undefined : "primary"} aria-busy={busy}>
           Log in
         </button>
         <button type="button" class="link" onClick={() => setUsesKey(!usesKey)}>

@@ -90,6 +90,7 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
         .route(probe::STOP_PATH, get(probe::stoppable))
         .route(tanda_api::identity::PATH, get(probe::identity))
         .merge(ui::router())
+        .merge(super::oauth::router())
         .layer(middleware::map_response(ui::add_security_headers))
         .with_state(state)
 }

@@ -1,6 +1,6 @@
 //! Authenticates HTTP requests: an API key as `Authorization: Bearer KEY` or as the password of
 //! `Basic` with any user name, or a user's name and password with `Basic`. The web UI sends a
-//! session cookie instead.
+//! session cookie instead. A token goes where an API key does.
 //!
 //! Credentials that are presented are always checked. The request then has their permissions,
 //! unless it would have full access without them: authentication is off and the `Host` is known.
@@ -17,6 +17,7 @@ use axum::{
 use tanda_engine::{Caller, CredentialError, Permission, Subject};
 use tanda_runtime::{audit::Attempt, config::Config, users::GUEST};
 use tanda_session::{
+    access_token::{TokenError, is_jwt},
     audit::{AuditEvent, AuditOutcome},
     fila::Authentication,
     login::{Login, LoginError, Password, Proof},
@@ -82,7 +83,7 @@ pub(super) async fn authenticate(
             let auth = AuthContext {
                 state,
                 peer,
-                login: login.or_else(|| principal.user_name().map(str::to_owned)),
+                login: login.or_else(|| Some(principal.stored_user()?.name.to_string())),
                 principal,
             };
             request.extensions_mut().insert(auth);
@@ -109,6 +110,7 @@ pub(super) async fn authenticate(
             response.headers_mut().insert(header::CONNECTION, close);
             response
         }
+        Err(AuthError::Token(error)) => refuse_token(&state, peer, &request, error),
         Err(AuthError::Overloaded) => Problem::busy().into_response(),
     }
 }
@@ -134,6 +136,7 @@ enum AuthError {
     Rejected(CredentialError),
     /// The password is correct, but the user may not log in from this address.
     LoopbackOnly(CredentialError),
+    Token(TokenError),
     Overloaded,
 }
 
@@ -141,7 +144,7 @@ impl AuthError {
     const fn unless_correct(self) -> Result<(), Self> {
         match self {
             Self::LoopbackOnly(_) => Ok(()),
-            Self::Rejected(_) | Self::Overloaded => Err(self),
+            Self::Rejected(_) | Self::Token(_) | Self::Overloaded => Err(self),
         }
     }
 }
@@ -166,7 +169,12 @@ async fn find(
     activity: &Activity,
 ) -> Result<Principal, AuthError> {
     let (found, name) = (verify(state, peer, presented), presented.user.as_deref());
-    let found = if name.is_some_and(|it| state.authenticator.is_low_priority(it)) {
+    // A token with an unknown key ID waits for the identity provider.
+    let is_token = presented
+        .secret
+        .as_ref()
+        .is_some_and(|it| is_jwt(it.as_bytes()));
+    let found = if is_token || name.is_some_and(|it| state.authenticator.is_low_priority(it)) {
         activity
             .evictable(found)
             .await
@@ -195,6 +203,13 @@ async fn verify(
         Ok(key) => return Ok(Principal::of_key(key, state)),
         Err(error) => error,
     };
+    let token = match presented.user {
+        None if is_jwt(secret) => Some(state.authenticator.verify_token(secret).await),
+        _ => state.authenticator.try_token(secret).await,
+    };
+    if let Some(token) = token {
+        return token.map(Principal::of_token).map_err(AuthError::Token);
+    }
     let Some(user) = presented.user.clone() else {
         return Err(AuthError::Rejected(error));
     };
@@ -208,12 +223,45 @@ async fn verify(
     let admitted = match state.authenticator.admit(&login, peer).await {
         Ok(admitted) => admitted,
         Err(LoginError::Overloaded | LoginError::Stale) => return Err(AuthError::Overloaded),
-        Err(LoginError::Refused) => return Err(AuthError::Rejected(error)),
+        Err(LoginError::Refused | LoginError::Token(_)) => return Err(AuthError::Rejected(error)),
         Err(LoginError::LoopbackOnly) => return Err(AuthError::LoopbackOnly(error)),
     };
     let user = admitted.user().cloned().ok_or(AuthError::Rejected(error))?;
-    let identity = admitted.identity;
-    Ok(Principal::User { user, identity })
+    Ok(Principal::of_user(user, state))
+}
+
+fn refuse_token(
+    state: &ApiState,
+    peer: Option<SocketAddr>,
+    request: &Request,
+    error: TokenError,
+) -> Response {
+    let (action, reason) = (format!("HTTP {}", request.method()), error.reason());
+    let outcome = AuditOutcome::TokenDenied(reason);
+    state.audit.note(
+        peer,
+        &AuditEvent::new(None, action, request.uri().path(), outcome),
+    );
+    if error == TokenError::Unavailable {
+        let (status, hint) = (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the broker's log has the cause",
+        );
+        return Problem::new(status, "provider_unavailable", reason, hint).into_response();
+    }
+    let hint = "get a token for this broker from the identity provider";
+    let headers = [
+        (
+            header::WWW_AUTHENTICATE,
+            r#"Bearer realm="tanda", error="invalid_token""#,
+        ),
+        (header::CONNECTION, "close"),
+    ];
+    (
+        headers,
+        Problem::new(StatusCode::UNAUTHORIZED, "unauthorized", reason, hint),
+    )
+        .into_response()
 }
 
 fn audit_denial(

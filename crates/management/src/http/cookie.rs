@@ -22,7 +22,16 @@ pub(super) fn token(headers: &HeaderMap) -> Option<&str> {
     if !is_from_ui(headers) {
         return None;
     }
-    let prefix = format!("{}=", name(headers));
+    find(headers, "session")
+}
+
+/// The PKCE verifier of a login at the identity provider.
+pub(super) fn verifier(headers: &HeaderMap) -> Option<&str> {
+    find(headers, "login")
+}
+
+fn find<'a>(headers: &'a HeaderMap, purpose: &str) -> Option<&'a str> {
+    let prefix = format!("{}=", name(headers, purpose));
     // Other services on the same host may set cookies that are not ASCII.
     let lines = headers.get_all(header::COOKIE).iter();
     let mut cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
@@ -36,16 +45,27 @@ pub(super) fn set(request: &HeaderMap, tls: OverTls, token: &str, lifetime_secon
     let origin = request.get(header::ORIGIN);
     let is_secure = tls.0 || origin.is_some_and(|it| it.as_bytes().starts_with(b"https://"));
     let secure = if is_secure { "; Secure" } else { "" };
-    let name = name(request);
+    let name = name(request, "session");
     format!("{name}={token}; Path=/; Max-Age={lifetime_seconds}; HttpOnly; SameSite=Strict{secure}")
 }
 
+/// Like [`set`]. A browser would not send a `Strict` cookie with the provider's redirect.
+pub(super) fn set_verifier(
+    request: &HeaderMap,
+    tls: OverTls,
+    verifier: &str,
+    lifetime_seconds: u64,
+) -> String {
+    let (name, secure) = (name(request, "login"), if tls.0 { "; Secure" } else { "" });
+    format!("{name}={verifier}; Max-Age={lifetime_seconds}; HttpOnly; SameSite=Lax{secure}")
+}
+
 /// Browsers share cookies between the ports of a host, so the name contains the port.
-fn name(headers: &HeaderMap) -> String {
+fn name(headers: &HeaderMap, purpose: &str) -> String {
     let host = headers.get(header::HOST).and_then(|it| it.to_str().ok());
     let host = host.unwrap_or_default();
     let port = host.strip_prefix(without_port(host)).unwrap_or_default();
-    format!("tanda_session{}", port.replace(':', "_"))
+    format!("tanda_{purpose}{}", port.replace(':', "_"))
 }
 
 #[cfg(test)]

@@ -1,15 +1,21 @@
-//! Identifies the password or API key of a login, without its secret and alike on every node.
+//! Identifies the credential of a login, without its secret and alike on every node.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tanda_engine::ApiKeyId;
+use tanda_runtime::oauth::Token;
+use tanda_session::login::Identity;
 
-use super::{ApiState, principal::Principal};
+use super::{
+    ApiState,
+    principal::{Principal, UserSource},
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum SessionCredential {
     Key(ApiKeyId),
+    Token(Arc<Token>),
     Password {
         user: Arc<str>,
         user_id: u64,
@@ -22,7 +28,14 @@ impl SessionCredential {
     pub(super) fn of(principal: &Principal) -> Option<Self> {
         match principal {
             Principal::Caller(caller, _) => caller.key().map(|it| Self::Key(it.id)),
-            Principal::User { user, .. } => Some(Self::Password {
+            Principal::User {
+                user: UserSource::Token(token),
+                ..
+            } => Some(Self::Token(Arc::clone(token))),
+            Principal::User {
+                user: UserSource::Stored(user),
+                ..
+            } => Some(Self::Password {
                 user: Arc::clone(&user.name),
                 user_id: user.id.0,
                 version: user.password_version,
@@ -40,9 +53,12 @@ impl SessionCredential {
                 Principal::of_key(Arc::clone(key), state)
             }
             Self::Password { user, .. } => {
-                let user = Arc::clone(newest.users.find(user)?);
-                let identity = state.authenticator.identity_of(&user);
-                Principal::User { user, identity }
+                Principal::of_user(Arc::clone(newest.users.find(user)?), state)
+            }
+            Self::Token(token) => {
+                let is_valid = state.authenticator.tokens.is_some()
+                    && state.clock.wall_now() < token.expires_at();
+                return is_valid.then(|| Principal::of_token(Arc::clone(token)));
             }
         };
         Some(principal).filter(|it| Self::of(it).as_ref() == Some(self))
@@ -51,6 +67,7 @@ impl SessionCredential {
     pub(super) fn is_same_account(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Password { user: a, .. }, Self::Password { user: b, .. }) => a == b,
+            (Self::Token(a), Self::Token(b)) => a.name() == b.name(),
             _ => self == other,
         }
     }

@@ -81,6 +81,13 @@ fn describe(
         status,
         warnings: warning
             .into_iter()
+            .chain(
+                state
+                    .authenticator
+                    .tokens
+                    .as_ref()
+                    .and_then(|it| it.warning()),
+            )
             .chain(state.clock_watcher.warnings(view))
             .collect(),
         ready: snapshot.failed.is_none() && outage.is_none(),

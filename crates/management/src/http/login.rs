@@ -19,6 +19,7 @@ use super::{
     body::{Json, bad},
     cookie::{self, OverTls},
     credential::SessionCredential,
+    oauth,
     peers::{self, Missing},
     principal::Principal,
     problem::Problem,
@@ -58,9 +59,9 @@ pub(super) async fn resume(
     let login = sessions::find(state, token).await?;
     let login = login.filter(|it| !it.is_loopback_only || is_loopback(peer));
     let principal = login.and_then(|it| it.credential.principal(state));
-    Ok(principal.filter(|it| match it {
-        Principal::User { user, .. } => state.authenticator.check_loopback(user, peer).is_ok(),
-        Principal::Caller(..) => true,
+    Ok(principal.filter(|it| {
+        it.stored_user()
+            .is_none_or(|user| state.authenticator.check_loopback(user, peer).is_ok())
     }))
 }
 
@@ -70,7 +71,11 @@ fn is_loopback(peer: Option<SocketAddr>) -> bool {
 
 async fn show(state: Api, auth: Option<Extension<AuthContext>>) -> (Missing, Json<Session>) {
     let account = auth.map(|auth| account(&state, &auth.principal));
-    (Missing::until_finalized(&state), Json(Session { account }))
+    let login_url = oauth::login_url(&state);
+    (
+        Missing::until_finalized(&state),
+        Json(Session { account, login_url }),
+    )
 }
 
 /// `authenticate` has checked the `Authorization` header, as for any other request.
@@ -97,21 +102,35 @@ async fn log_in(
     }
     let body = Json(Session {
         account: Some(account),
+        login_url: None,
     });
     let Some(credential) = SessionCredential::of(&auth.principal) else {
         return Ok((Missing::default(), body.into_response()));
     };
+    let (missing, cookie) = begin(&state, credential, peer, tls, &headers).await?;
+    auth.audit_success("Login", "");
+    Ok((
+        missing,
+        ([(header::SET_COOKIE, cookie)], body).into_response(),
+    ))
+}
+
+/// Begins a session. Returns the nodes without a copy of it, and the value of `Set-Cookie`.
+pub(super) async fn begin(
+    state: &ApiState,
+    credential: SessionCredential,
+    peer: Option<SocketAddr>,
+    tls: OverTls,
+    headers: &HeaderMap,
+) -> Result<(Missing, String), Problem> {
     let token = BASE64URL_NOPAD.encode(&random::secret().ok_or_else(Problem::busy)?);
     let login = Login {
         credential,
         // A load balancer may share its machine with one node of a cluster.
-        is_loopback_only: is_loopback(peer) && peers::is_alone(&state),
+        is_loopback_only: is_loopback(peer) && peers::is_alone(state),
     };
-    let missing = sessions::begin(&state, &token, login).await?;
-    auth.audit_success("Login", "");
-    let cookie = cookie::set(&headers, tls, &token, LIFETIME_SECONDS);
-    let response = ([(header::SET_COOKIE, cookie)], body).into_response();
-    Ok((missing, response))
+    let missing = sessions::begin(state, &token, login).await?;
+    Ok((missing, cookie::set(headers, tls, &token, LIFETIME_SECONDS)))
 }
 
 async fn log_out(
@@ -135,8 +154,8 @@ fn account(state: &ApiState, principal: &Principal) -> Account {
     let (kind, name, is_policymaker) = match principal {
         Principal::Caller(Caller::Anyone, _) => (AccountKind::Anonymous, "", false),
         Principal::Caller(Caller::Key(key), _) => (AccountKind::Key, &*key.name, false),
-        Principal::User { user, .. } => {
-            (AccountKind::User, &*user.name, user.has_tag("policymaker"))
+        Principal::User { user, identity } => {
+            (AccountKind::User, identity.name(), user.is_policymaker())
         }
     };
     let grants_vhost = match principal {

@@ -32,6 +32,7 @@ mod metrics;
 mod node_metrics;
 mod node_totals;
 mod nodes;
+mod oauth;
 mod openapi;
 mod overview;
 mod pagination;

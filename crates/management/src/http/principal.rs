@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tanda_engine::{ApiKey, Caller, Permission, Subject, User, VhostInfo};
+use tanda_runtime::oauth::Token;
 use tanda_session::login::{Identity, Role};
 
 use super::{ApiState, credential::SessionCredential};
@@ -11,28 +12,63 @@ use super::{ApiState, credential::SessionCredential};
 pub(super) enum Principal {
     /// An anonymous caller or an API key, and the virtual host in which its grants apply.
     Caller(Caller, Arc<str>),
-    /// A user who logged in with a password. Tags determine access: `administrator` may do
+    /// A user with a password or a token. Tags determine access: `administrator` may do
     /// everything and `monitoring` may read everything. These two, `management` and `policymaker`
     /// may also do what their permissions allow. Other users have no access.
     User {
-        user: Arc<User>,
+        user: UserSource,
         identity: Arc<dyn Identity>,
     },
 }
 
-fn is_administrator(user: &User) -> bool {
-    Role::of(user) == Role::Administrator
+/// The source of a user's name and tags. A token has nothing of the stored user with its name.
+#[derive(Clone, Debug)]
+pub(super) enum UserSource {
+    Stored(Arc<User>),
+    Token(Arc<Token>),
 }
 
-fn has_monitoring_access(user: &User) -> bool {
-    Role::of(user) >= Role::Monitoring
+impl UserSource {
+    pub(super) fn is_policymaker(&self) -> bool {
+        self.tags().iter().any(|it| &**it == "policymaker")
+    }
+
+    fn tags(&self) -> &[Box<str>] {
+        match self {
+            Self::Stored(user) => &user.tags,
+            Self::Token(token) => token.tags(),
+        }
+    }
 }
 
-fn can_use_http_api(user: &User) -> bool {
-    Role::of(user) >= Role::Management
+fn is_administrator(user: &UserSource) -> bool {
+    Role::of_tags(user.tags()) == Role::Administrator
+}
+
+fn has_monitoring_access(user: &UserSource) -> bool {
+    Role::of_tags(user.tags()) >= Role::Monitoring
+}
+
+fn can_use_http_api(user: &UserSource) -> bool {
+    Role::of_tags(user.tags()) >= Role::Management
 }
 
 impl Principal {
+    pub(super) fn of_user(user: Arc<User>, state: &ApiState) -> Self {
+        let identity = state.authenticator.identity_of(&user);
+        Self::User {
+            user: UserSource::Stored(user),
+            identity,
+        }
+    }
+
+    pub(super) fn of_token(token: Arc<Token>) -> Self {
+        Self::User {
+            user: UserSource::Token(Arc::clone(&token)),
+            identity: token,
+        }
+    }
+
     pub(super) fn of_key(key: Arc<ApiKey>, state: &ApiState) -> Self {
         let vhost = state.authenticator.vhost_of(&key);
         Self::Caller(Caller::Key(key), vhost)
@@ -104,7 +140,7 @@ impl Principal {
     pub(super) fn subject(&self) -> Option<Subject> {
         match self {
             Self::Caller(caller, _) => caller.subject(),
-            Self::User { user, .. } => Some(Subject::User(Arc::clone(&user.name))),
+            Self::User { identity, .. } => identity.subject(),
         }
     }
 
@@ -117,7 +153,7 @@ impl Principal {
                     caller.may_administer_all() && vhost == Some(&**granted)
                 }
                 Self::User { user, identity } => {
-                    user.has_tag("policymaker") && vhost.is_none_or(|it| identity.may_open(it))
+                    user.is_policymaker() && vhost.is_none_or(|it| identity.may_open(it))
                 }
             }
     }
@@ -169,10 +205,30 @@ impl Principal {
         }
     }
 
+    pub(super) const fn stored_user(&self) -> Option<&Arc<User>> {
+        match self {
+            Self::User {
+                user: UserSource::Stored(user),
+                ..
+            } => Some(user),
+            Self::User { .. } | Self::Caller(..) => None,
+        }
+    }
+
+    pub(super) const fn is_token(&self) -> bool {
+        matches!(
+            self,
+            Self::User {
+                user: UserSource::Token(_),
+                ..
+            }
+        )
+    }
+
     pub(super) fn user_name(&self) -> Option<&str> {
         match self {
             Self::Caller(..) => None,
-            Self::User { user, .. } => Some(&user.name),
+            Self::User { identity, .. } => Some(identity.name()),
         }
     }
 
@@ -189,9 +245,9 @@ impl Principal {
                 };
                 (key.id.to_string(), tags)
             }
-            Self::User { user, .. } => {
-                let tags = user.tags.iter().map(|tag| tag.to_string());
-                (user.name.to_string(), tags.collect())
+            Self::User { user, identity } => {
+                let tags = user.tags().iter().map(|tag| tag.to_string());
+                (identity.name().to_owned(), tags.collect())
             }
         }
     }

@@ -4,7 +4,12 @@
 use tanda_runtime::users::{KeyedSemaphore, tenant_of};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{ApiState, activity::Activity, principal::Principal, problem::Problem};
+use super::{
+    ApiState,
+    activity::Activity,
+    principal::{Principal, UserSource},
+    problem::Problem,
+};
 
 /// A quarter of the requests that the API can have in flight to the shard.
 const REQUESTS_MAX: usize = 16;
@@ -28,9 +33,16 @@ pub(super) async fn admit(
         return Ok(None);
     }
     let vhost = match principal {
-        Principal::Caller(_, vhost) => vhost,
-        Principal::User { user, .. } => tenant_of(user),
+        Principal::Caller(_, vhost) => vhost.to_string(),
+        Principal::User {
+            user: UserSource::Stored(user),
+            ..
+        } => tenant_of(user).to_owned(),
+        Principal::User {
+            user: UserSource::Token(token),
+            ..
+        } => token.tenant(),
     };
-    let permit = state.tenant_requests.0.acquire(vhost.to_owned());
+    let permit = state.tenant_requests.0.acquire(vhost);
     activity.evictable(permit).await.ok_or_else(Problem::busy)
 }

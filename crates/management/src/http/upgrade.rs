@@ -22,7 +22,7 @@ use super::{
     body::bad,
     cookie::OverTls,
     pagination::Query,
-    principal::Principal,
+    principal::{Principal, UserSource},
     problem::Problem,
     routes::Routes,
     vhosts,
@@ -157,7 +157,7 @@ async fn open_vhost(
     };
     let message = if !may_open {
         format!("this login has no access to the virtual host {name:?}")
-    } else if is_amaquet && !principal.can_manage() {
+    } else if is_amaquet && !principal.can_manage() && !principal.is_token() {
         // Such a user has no other access to the key-value store either.
         "a user needs a management tag for Amaquet".to_owned()
     } else {
@@ -182,7 +182,7 @@ fn log_in(
 ) -> Result<SessionLogin, Problem> {
     let (presented, authenticator) = (auth::presented(headers), &state.authenticator);
     // The connection would outlast a logout.
-    if presented.is_none() && principal.subject().is_some() {
+    if presented.is_none() && (principal.subject().is_some() || principal.is_token()) {
         return Err(bad(
             "an upgrade needs an Authorization header, not a cookie",
         ));
@@ -194,7 +194,17 @@ fn log_in(
                 .map(|it| Authenticated::by_key(it, authenticator));
             (admitted, Actor::Caller(caller))
         }
-        Principal::User { user, identity } => {
+        Principal::User {
+            user: UserSource::Token(token),
+            identity,
+        } => (
+            Some(Authenticated::by_token(token)),
+            Actor::of_token(identity, &vhost.name),
+        ),
+        Principal::User {
+            user: UserSource::Stored(user),
+            identity,
+        } => {
             let is_default = presented.is_some_and(|it| it.is_default_login());
             let admitted = Authenticated::by_password(user, is_default, authenticator);
             (

@@ -267,7 +267,7 @@ async fn check(
     let ok = match state.authenticator.admit(&login, Some(here)).await {
         Ok(admitted) => admitted.user().is_some_and(|user| *user.name == *name),
         Err(LoginError::Overloaded | LoginError::Stale) => return Err(Problem::busy()),
-        Err(LoginError::Refused | LoginError::LoopbackOnly) => false,
+        Err(LoginError::Refused | LoginError::LoopbackOnly | LoginError::Token(_)) => false,
     };
     Ok(Json(Authenticated { ok }))
 }

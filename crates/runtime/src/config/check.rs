@@ -53,6 +53,7 @@ impl Config {
         }
         problems.extend(self.incomplete_tls());
         problems.extend(self.contradicting_keys());
+        problems.extend(super::oauth::contradictions(self));
         problems.extend(
             self.default_user
                 .iter()
@@ -191,7 +192,11 @@ impl Config {
         match self.auth_enabled {
             Authenticate::True => true,
             Authenticate::False => false,
-            Authenticate::Auto => self.has_bootstrap_key() || self.bind_requires_credentials(),
+            Authenticate::Auto => {
+                self.has_bootstrap_key()
+                    || self.accepts_tokens()
+                    || self.bind_requires_credentials()
+            }
         }
     }
 

@@ -217,12 +217,13 @@ fn origins(layers: &mut Layers) -> Vec<(&'static str, String, Source)> {
 
 /// `TANDA_*` variables that are not broker options: the configuration file's path and the CLI's
 /// connection settings.
-const NON_OPTION_VARIABLES: [&str; 14] = [
+const NON_OPTION_VARIABLES: [&str; 15] = [
     "TANDA_CONFIG",
     "TANDA_URL",
     "TANDA_ADDR",
     "TANDA_API_KEY",
     "TANDA_API_KEY_FILE",
+    "TANDA_TOKEN_FILE",
     "TANDA_USER",
     "TANDA_PASSWORD",
     "TANDA_PASSWORD_FILE",

@@ -13,6 +13,7 @@ mod document;
 mod foreign;
 mod load;
 mod nearest;
+mod oauth;
 mod options;
 mod setting;
 mod users;

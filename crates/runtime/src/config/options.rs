@@ -176,8 +176,8 @@ options! {
     /// addition to this machine and the HTTP listener itself. Pages from other origins need another
     /// user.
     firemq_ws_origins: Vec<String> = "firemq_ws_origins", "";
-    /// Whether clients must present an API key. `auto`: if other machines can reach `bind`, or a
-    /// bootstrap key is configured or was ever created in this data directory.
+    /// Whether clients must present an API key. `auto`: if other machines can reach `bind`, token
+    /// login is on, or a bootstrap key is configured or was ever created in this data directory.
     auth_enabled: Authenticate = "auth.enabled", "auto";
     /// Secret of the first API key, which is a superadmin key: at least 32 characters. Prefer the
     /// environment or a file, because all users of the machine can see a flag.
@@ -191,6 +191,40 @@ options! {
     auth_loopback_users: Vec<String> = "auth.loopback_users", "guest";
     /// Which name in a client certificate is the user name for EXTERNAL logins.
     auth_certificate_name: CertificateName = "auth.certificate_name", "common_name";
+    /// URL of the OpenID provider, for the discovery of its keys; it must be each token's `iss`.
+    oauth_issuer: Option<String> = "oauth.issuer", "";
+    /// URL of the provider's signing keys, instead of discovery.
+    oauth_jwks_uri: Option<String> = "oauth.jwks_uri", "";
+    /// Public signing keys as `KEY_ID=FILE`, in PEM or JWK format.
+    oauth_signing_keys: Vec<String> = "oauth.signing_keys", "";
+    /// Key ID for tokens that have none.
+    oauth_default_key: Option<String> = "oauth.default_key", "";
+    /// The broker's name in each token's `aud`; required for token login.
+    oauth_resource_server_id: Option<String> = "oauth.resource_server_id", "";
+    /// Whether `aud` is checked.
+    oauth_verify_aud: bool = "oauth.verify_aud", "true";
+    /// Prefix of the broker's scopes. Not set: `oauth.resource_server_id` and a dot.
+    oauth_scope_prefix: String = "oauth.scope_prefix", "";
+    /// Further claims with scopes or roles, as dotted paths.
+    oauth_additional_scopes_key: Vec<String> = "oauth.additional_scopes_key", "";
+    /// Roles that stand for scopes, as `ROLE=SCOPE SCOPE`.
+    oauth_scope_aliases: Vec<String> = "oauth.scope_aliases", "";
+    /// Claims with the user name, which are tried before `sub` and `client_id`.
+    oauth_preferred_username_claims: Vec<String> = "oauth.preferred_username_claims", "";
+    /// Accepted signature algorithms. RS384, RS512, PS384, PS512 and ES384 may be added.
+    oauth_algorithms: Vec<String> = "oauth.algorithms", "RS256,PS256,ES256,EdDSA";
+    /// PEM file with the CAs of the provider's certificate. Empty: the system's CAs.
+    oauth_https_cacertfile: Option<PathBuf> = "oauth.https.cacertfile", "";
+    /// The web UI's client ID at the provider; it turns single sign-on on.
+    oauth_client_id: Option<String> = "oauth.client_id", "";
+    /// File that contains only the client's secret. Empty: a public client.
+    oauth_client_secret_file: Option<PathBuf> = "oauth.client_secret_file", "";
+    /// Scopes that the web UI requests.
+    oauth_scopes: Vec<String> = "oauth.scopes", "openid,profile";
+    /// Further parameters of that request as `NAME=VALUE`, such as `audience`.
+    oauth_authorization_endpoint_params: Vec<String> = "oauth.authorization_endpoint_params", "";
+    /// URL at which browsers reach the web UI.
+    oauth_public_url: Option<String> = "oauth.public_url", "";
     /// Definitions file to load at every start: virtual hosts, users, permissions, exchanges,
     /// queues and bindings, in RabbitMQ's export format.
     load_definitions: Option<PathBuf> = "load_definitions", "";

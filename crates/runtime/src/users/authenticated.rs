@@ -6,6 +6,7 @@ use tanda_engine::{ApiKey, Millis, User};
 use tanda_session::login::Identity;
 
 use super::{Authenticator, Principals, key_identity::KeyIdentity};
+use crate::oauth::Token;
 
 /// A peer's identity and the credential that it logged in with.
 #[derive(Clone)]
@@ -24,6 +25,8 @@ pub(super) enum Credential {
     },
     Certificate(Arc<User>),
     Key(Arc<ApiKey>),
+    /// The session enforces the expiry, because it decides whether a renewal applies.
+    Token,
 }
 
 /// The effect of a change to users or keys on an authenticated peer.
@@ -61,18 +64,26 @@ impl Authenticated {
         }
     }
 
-    /// `None` for an API key.
-    pub const fn user(&self) -> Option<&Arc<User>> {
-        match &self.credential {
-            Credential::Password { user, .. } | Credential::Certificate(user) => Some(user),
-            Credential::Key(_) => None,
+    /// The login of a verified token.
+    pub fn by_token(identity: Arc<Token>) -> Self {
+        Self {
+            identity,
+            credential: Credential::Token,
         }
     }
 
-    /// When the credentials expire.
+    /// `None` for an API key or a token.
+    pub const fn user(&self) -> Option<&Arc<User>> {
+        match &self.credential {
+            Credential::Password { user, .. } | Credential::Certificate(user) => Some(user),
+            Credential::Key(_) | Credential::Token => None,
+        }
+    }
+
+    /// When the API key expires.
     pub fn expires_at(&self) -> Option<Millis> {
         match &self.credential {
-            Credential::Password { .. } | Credential::Certificate(_) => None,
+            Credential::Password { .. } | Credential::Certificate(_) | Credential::Token => None,
             Credential::Key(key) => key.expires_at,
         }
     }
@@ -95,6 +106,7 @@ impl Authenticated {
             return Renewal::Gone("authentication is now on, which ends guest's login".to_owned());
         }
         match &self.credential {
+            Credential::Token => Renewal::Same,
             Credential::Key(key) => match newest.keys.find(key.id) {
                 Some(now) if Arc::ptr_eq(now, key) => Renewal::Same,
                 Some(now) => Renewal::Changed(Self::by_key(now, authenticator)),
@@ -115,10 +127,12 @@ impl Authenticated {
                 }
                 let credential = match self.credential {
                     Credential::Certificate(_) => Credential::Certificate(Arc::clone(now)),
-                    Credential::Password { .. } | Credential::Key(_) => Credential::Password {
-                        user: Arc::clone(now),
-                        is_default,
-                    },
+                    Credential::Password { .. } | Credential::Key(_) | Credential::Token => {
+                        Credential::Password {
+                            user: Arc::clone(now),
+                            is_default,
+                        }
+                    }
                 };
                 let identity = authenticator.identity_of(now);
                 Renewal::Changed(Self {

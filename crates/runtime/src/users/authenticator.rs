@@ -8,7 +8,10 @@ use std::{
 
 use parking_lot::Mutex;
 use tanda_engine::{ApiKeyTable, PasswordHash, User, UserId, admin_call::Rehash};
-use tanda_session::login::{Authentication, Identity, Login, LoginError, Proof};
+use tanda_session::{
+    access_token::{TokenError, is_jwt},
+    login::{Authentication, Identity, Login, LoginError, Proof},
+};
 use tokio::sync::{mpsc, watch};
 
 use super::{
@@ -19,7 +22,10 @@ use super::{
     password,
     password_checks::{CheckOutcome, PasswordAttempt, PasswordChecks},
 };
-use crate::clock::Clock;
+use crate::{
+    clock::Clock,
+    oauth::{Token, TokenVerifier},
+};
 
 /// Maximum checks for one login whose user's hash keeps changing.
 const CHECKS_MAX: usize = 3;
@@ -40,6 +46,8 @@ pub struct Authenticator {
     rehash: mpsc::Sender<Rehash>,
     /// Login counts for the HTTP API.
     pub attempts: Attempts,
+    /// `None` if token login is off.
+    pub tokens: Option<Arc<TokenVerifier>>,
 }
 
 impl Authenticator {
@@ -61,6 +69,7 @@ impl Authenticator {
             identities: Mutex::default(),
             rehash,
             attempts: Attempts::default(),
+            tokens: None,
         }
     }
 
@@ -112,12 +121,30 @@ impl Authenticator {
                     credential: Credential::Certificate(Arc::clone(user)),
                 }
             }
-            Proof::Token(token) => self.by_key(token.reveal()).ok_or(LoginError::Refused)?,
+            Proof::Token(token) => {
+                let token = self.verify_token(token.reveal()).await;
+                Authenticated::by_token(token.map_err(LoginError::Token)?)
+            }
         };
         if let Some(user) = admitted.user() {
             self.check_loopback(user, peer)?;
         }
         Ok(admitted)
+    }
+
+    /// Verifies a secret that can only be a token.
+    ///
+    /// # Errors
+    /// If the token is refused.
+    pub async fn verify_token(&self, secret: &[u8]) -> Result<Arc<Token>, TokenError> {
+        let verifier = self.tokens.as_ref().ok_or(TokenError::Disabled)?;
+        verifier.verify(secret, &self.clock).await
+    }
+
+    /// Verifies a password as a token. `None` if it may be a user's password instead.
+    pub async fn try_token(&self, secret: &[u8]) -> Option<Result<Arc<Token>, TokenError>> {
+        let verified = self.verify_token(is_jwt(secret).then_some(secret)?).await;
+        Some(verified).filter(|it| !matches!(it, Err(TokenError::Disabled | TokenError::Malformed)))
     }
 
     /// Checks that `user` may log in from `peer`.
@@ -162,6 +189,11 @@ impl Authenticator {
         // Keys are random and cannot be guessed, so they need no slow hash.
         if let Some(admitted) = self.by_key(secret) {
             return Ok(admitted);
+        }
+        if let Some(token) = self.try_token(secret).await {
+            return token
+                .map(Authenticated::by_token)
+                .map_err(LoginError::Token);
         }
         let user = self.check(name, secret, peer).await?;
         let is_default = name == GUEST && secret == GUEST.as_bytes();

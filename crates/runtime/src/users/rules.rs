@@ -107,7 +107,8 @@ fn requires_credentials(config: &Config) -> When {
 /// Without a bootstrap key, guest on loopback may be the only way into a broker that `bind` closed.
 fn refuses_local_default_login(config: &Config) -> When {
     let is_local = config.auth_loopback_users.iter().any(|name| name == GUEST);
-    if is_local && config.bind_requires_credentials() && !config.has_bootstrap_key() {
+    let has_other_login = config.has_bootstrap_key() || config.accepts_tokens();
+    if is_local && config.bind_requires_credentials() && !has_other_login {
         When::OnceBootstrapped
     } else {
         requires_credentials(config)

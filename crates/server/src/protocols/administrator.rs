@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::Subject;
+use tanda_engine::{Millis, Subject};
 use tanda_session::login::{Identity, Permission, Role, TopicAccess};
 
 /// Has every permission on queues and exchanges, as in the HTTP API. Topic permissions and the
@@ -35,6 +35,10 @@ impl Identity for Administrator {
 
     fn may_impersonate(&self) -> bool {
         self.0.may_impersonate()
+    }
+
+    fn token_expiry(&self) -> Option<Millis> {
+        self.0.token_expiry()
     }
 
     fn may_open(&self, _vhost: &str) -> bool {

@@ -259,7 +259,7 @@ impl<P: Protocol> Connection<P> {
             self.service.authenticator.attempts.count(P::NAME, &answer);
         }
         let identity = answer.map(|admitted| {
-            let identity = Arc::clone(&admitted.identity);
+            let identity = self.identity_of(&admitted);
             self.presence.is_user = admitted.user().is_some();
             self.admitted = Some(admitted);
             identity

@@ -10,7 +10,7 @@ use std::{
 
 use tanda_engine::{ClusterView, OwnState};
 use tanda_runtime::users::{Authenticated, Authenticator};
-use tanda_session::login::{Login, LoginError};
+use tanda_session::login::{Login, LoginError, Proof};
 use tokio::{
     sync::{oneshot, watch},
     time::timeout,
@@ -38,7 +38,8 @@ impl LoginCheck {
         let (mut sender, answer) = oneshot::channel();
         tokio::spawn(async move {
             let check = async {
-                if let Some(cluster) = cluster {
+                // A token depends on no replicated state, and its renewal must outlast an election.
+                if let Some(cluster) = cluster.filter(|_| !matches!(login.proof, Proof::Token(_))) {
                     until_current(cluster).await?;
                 }
                 authenticator.admit(&login, peer).await

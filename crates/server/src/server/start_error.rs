@@ -55,8 +55,8 @@ pub enum StartError {
     /// A thread cannot be spawned.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] io::Error),
-    /// The configuration cannot work on this host: its limits are too low, or the file with the
-    /// cluster's secret is unusable.
+    /// The configuration cannot work on this host: its limits are too low, or a file for the
+    /// cluster's secret or for token login is unusable.
     #[error("{0}")]
     Limits(String),
 }

@@ -4,8 +4,6 @@
 //! the key is revoked or expires, the connection returns to its state before AUTH: subscriptions
 //! and waits end, and the client may authenticate again.
 
-use std::sync::Arc;
-
 use tanda_model::{Caller, Permission, Subject};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
@@ -16,8 +14,9 @@ use super::fields::PayloadFields;
 use super::link::{Amaquet, Link};
 use super::outbound::CallOrigin;
 use crate::Actor;
+use crate::access_token::{self, TokenError};
 use crate::audit::AuditOutcome;
-use crate::login::{Identity, Role, STALE_NODE};
+use crate::login::{Login, LoginResult, Role, STALE_NODE};
 
 impl Amaquet {
     /// The role of the published dialect that is closest to the caller's grants.
@@ -35,14 +34,17 @@ impl Amaquet {
     /// Whether the caller has a grant other than `consume`.
     pub(super) fn may_write_any(&self) -> bool {
         self.caller.as_ref().is_some_and(|caller| {
-            let mut grants = caller.key().into_iter().flat_map(|key| key.grants.iter());
+            let key = caller.as_caller().and_then(Caller::key);
+            let mut grants = key.into_iter().flat_map(|key| key.grants.iter());
             caller.is_superadmin() || grants.any(|it| it.permission != Permission::Consume)
         })
     }
 
-    /// Whether the caller is a bound key, which gets no statistics of the whole broker.
+    /// Whether the caller is a bound key or token, which gets no statistics of the whole broker.
     pub(super) fn is_bound(&self) -> bool {
-        self.caller.as_ref().and_then(Actor::bound_vhost).is_some()
+        self.caller.as_ref().is_some_and(|it| {
+            it.bound_vhost().is_some() || it.token().is_some_and(|it| it.role() < Role::Monitoring)
+        })
     }
 
     pub(super) fn may(&self, permission: Permission, name: &str) -> bool {
@@ -59,6 +61,11 @@ impl Link {
     /// not admitted.
     pub(super) fn on_auth(&mut self, asked: CallOrigin, payload: &[u8]) -> Result<(), Failure> {
         let secret = PayloadFields::read(payload)?.text("api_key")?;
+        if self.access.is_token(&secret) && (self.needs_auth() || self.token_expiry.is_some()) {
+            self.protocol.token_request = Some(asked);
+            self.access.login = Some(Login::of_token(secret.as_bytes()));
+            return Ok(());
+        }
         if self.protocol.is_upgraded
             || matches!(self.protocol.caller, Some(Actor::Caller(Caller::Anyone)))
                 && !self.access.is_bound(Some(&secret))
@@ -76,19 +83,45 @@ impl Link {
             false => &key.vhost,
         };
         self.admit(vhost.clone(), Some(Subject::Key(key.id)))?;
-        self.protocol.caller = Some(Actor::of_key(Arc::clone(&key)));
-        self.access.watched = Some(key);
+        self.log_in(asked, Actor::of_key(key));
+        Ok(())
+    }
+
+    /// Completes an AUTH with a token.
+    ///
+    /// # Errors
+    /// The token is refused, or the connection is not admitted.
+    pub(super) fn on_token(
+        &mut self,
+        asked: CallOrigin,
+        answer: LoginResult,
+    ) -> Result<(), Failure> {
+        let vhost = self.protocol.initial_vhost.clone();
+        let name = vhost.as_ref().map_or(&self.config.vhost, |it| &it.name);
+        let current = self.protocol.caller.as_ref().and_then(Actor::token);
+        let identity = access_token::check(answer, current, name).map_err(|error| {
+            self.audit_token("AUTH", error);
+            match error == TokenError::Unavailable {
+                true => self.overloaded(error.reason()),
+                false => Failure::new(ErrorCode::Unauthenticated, error.to_string()),
+            }
+        })?;
+        self.admit(vhost, None)?;
+        self.log_in(asked, Actor::of_token(identity, self.vhost_name()));
+        Ok(())
+    }
+
+    fn log_in(&mut self, asked: CallOrigin, actor: Actor) {
+        self.access.watched = actor.key().cloned();
+        self.token_expiry = actor.token().and_then(|it| it.token_expiry());
+        self.protocol.caller = Some(actor);
         self.reply_login(asked);
         self.enforce_permissions();
-        Ok(())
     }
 
     fn reply_login(&mut self, asked: CallOrigin) {
         let caller = self.protocol.caller.clone().unwrap_or(Actor::ANYONE);
-        let (key, user) = (
-            caller.key(),
-            caller.user().map_or("anonymous", Identity::name),
-        );
+        let (key, user) = (caller.key(), caller.user_name().unwrap_or("anonymous"));
         let role = self.is_published().then(|| self.protocol.role());
         self.reply_object(asked, |out| {
             match key {

@@ -157,7 +157,7 @@ pub(super) fn stop_failure(stopped: Option<CancelReason>) -> Failure {
         ),
         Some(CancelReason::KeyLost) => (
             ErrorCode::Unauthenticated,
-            "the API key of this connection was revoked or has expired",
+            "the API key or token of this connection was revoked or has expired",
         ),
         Some(CancelReason::Closing) => (ErrorCode::Cancelled, "the connection is being closed"),
         Some(CancelReason::Cancelled) | None => (ErrorCode::Cancelled, "the command was cancelled"),

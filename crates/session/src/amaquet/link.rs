@@ -39,6 +39,8 @@ pub struct Amaquet {
     pub(super) caller: Option<Actor>,
     /// The connection began as an HTTP request, which chose the caller and the virtual host.
     pub(super) is_upgraded: bool,
+    /// The AUTH whose token is being checked. Later frames wait for the result.
+    pub(super) token_request: Option<CallOrigin>,
     /// The cluster node cannot confirm that its API keys are current.
     pub(super) is_stale: bool,
     pub(super) vhost: VhostLookup,

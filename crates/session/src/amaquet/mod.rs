@@ -112,6 +112,7 @@ impl AmaquetSession {
     #[must_use]
     pub fn upgraded(mut self, actor: Actor) -> Self {
         self.link.access.watched = actor.key().cloned();
+        self.link.token_expiry = actor.token().and_then(|it| it.token_expiry());
         self.link.protocol.caller = Some(actor);
         self.link.protocol.is_upgraded = true;
         // Until its first frame, the connection counts against no quota, and cannot be evicted.

@@ -21,7 +21,7 @@ use super::undelivered::Undelivered;
 use super::{AmaquetConfig, Dialect, long_work, published};
 use crate::Actor;
 use crate::lifecycle::{CloseReason, ClosingState, KeyAccess, OpenState, Protocol, Transition};
-use crate::login::Identity;
+use crate::login::{Identity, LoginResult};
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::Status;
 use crate::{Buffers, Work};
@@ -44,6 +44,7 @@ impl Protocol for Amaquet {
     #[inline]
     fn has_capacity(link: &Link) -> bool {
         link.protocol.vhost != VhostLookup::Asked
+            && link.protocol.token_request.is_none()
             && link.pending.may_read()
             && !link.protocol.subs.are_starting()
             && link.outbound.unwritten() <= link.config.limits.reply_bytes_max
@@ -94,6 +95,11 @@ impl Protocol for Amaquet {
         }
         link.stop_all(CancelReason::KeyLost);
         link.end_forbidden_subscriptions();
+    }
+
+    fn on_token_expired(link: &mut Link) -> bool {
+        Self::on_key_changed(link, Err(CredentialError::Missing));
+        link.protocol.is_upgraded
     }
 
     fn on_user_changed(link: &mut Link, identity: &Arc<dyn Identity>) {
@@ -171,6 +177,15 @@ impl OpenState<Amaquet> for Open {
     #[inline]
     fn on_engine_event(&mut self, link: &mut Link, event: Event) -> Result<(), Infallible> {
         link.on_event(event);
+        Ok(())
+    }
+
+    fn on_new_secret(&mut self, link: &mut Link, answer: LoginResult) -> Result<(), Infallible> {
+        if let Some(asked) = link.protocol.token_request.take()
+            && let Err(failure) = link.on_token(asked, answer)
+        {
+            link.outbound.failure(asked, &failure);
+        }
         Ok(())
     }
 }

@@ -313,7 +313,7 @@ impl Link {
             ),
             None => (
                 ErrorCode::Unauthenticated,
-                "the API key of this connection was revoked or has expired",
+                "the API key or token of this connection was revoked or has expired",
             ),
         };
         let failure = Failure::new(code, text.to_owned());

@@ -159,7 +159,12 @@ impl Open {
         Ok(())
     }
 
-    fn on_subscription_ended(&mut self, link: &mut Link, token: u32, reason: SubscriptionEnd) {
+    pub(super) fn on_subscription_ended(
+        &mut self,
+        link: &mut Link,
+        token: u32,
+        reason: SubscriptionEnd,
+    ) {
         let Some(consumer) = self.consumers.by_token.get(&token) else {
             return;
         };

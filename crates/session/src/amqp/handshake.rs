@@ -21,7 +21,7 @@ use super::sasl;
 use crate::amqp_family::{AmqpFamily, Negotiation};
 use crate::heartbeat::Heartbeat;
 use crate::lifecycle::{self, CloseReason};
-use crate::login::{LoginError, LoginResult, STALE_NODE};
+use crate::login::LoginResult;
 use crate::status::client_properties;
 
 /// The AMQP 0-9 protocol header, which old clients send. Its frames are the same.
@@ -230,8 +230,8 @@ impl Negotiation<Amqp> for Handshake {
         match answer {
             Ok(identity) => link.access.identity = identity,
             // Clients retry after this code, but not after a refused password.
-            Err(LoginError::Stale) => {
-                return Transition::fail(Fault::new(ReplyCode::ConnectionForced, STALE_NODE));
+            Err(error) if let Some(text) = error.retry_text() => {
+                return Transition::fail(Fault::new(ReplyCode::ConnectionForced, text));
             }
             Err(error) => {
                 link.on_login_error(&self.account, error);

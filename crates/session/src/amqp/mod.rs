@@ -39,6 +39,7 @@ mod pending;
 mod protocol;
 mod publish;
 mod published;
+mod renewal;
 mod repeat;
 mod replies;
 mod sasl;

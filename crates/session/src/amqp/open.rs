@@ -367,7 +367,7 @@ fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<FrameEffect,
                 let fault = Fault::new(ReplyCode::CommandInvalid, text);
                 return Err(fault.by(connection::UpdateSecret::ID));
             }
-            link.access.login = Some(sasl::renewal(link.access.identity.name(), it.new_secret));
+            link.access.login = Some(sasl::renewal(&*link.access.identity, it.new_secret));
             Ok(FrameEffect::Stay)
         }
         Method::Connection(_)

@@ -12,7 +12,7 @@ use super::link::Link;
 use super::open::{CallOrigin, Open};
 use super::outbound::Encoder;
 use super::pending::{Call, Waiting};
-use super::{Amqp, AmqpConfig, input};
+use super::{Amqp, AmqpConfig, input, renewal};
 use crate::Buffers;
 use crate::amqp_family::{AmqpFamily, CloseHandshake, Opening};
 use crate::heartbeat::Heartbeat;
@@ -217,30 +217,11 @@ impl OpenState<Amqp> for Open {
         link.pending.len() > 0 || !self.channels.released.is_empty()
     }
 
-    /// `connection.update-secret`: an authenticated client presents a new secret.
     fn on_new_secret(&mut self, link: &mut Link, answer: LoginResult) -> Result<(), Fault> {
         if !core::mem::take(&mut link.protocol.is_renewing) {
             return Ok(());
         }
-        let is_foreign = |vhost: &str| vhost != link.access.vhost_name;
-        match answer {
-            Ok(identity) if !identity.bound_vhost().is_some_and(is_foreign) => {
-                link.access.identity = identity;
-                self.forget_permissions();
-                // The new secret may be another API key.
-                link.admit()
-                    .map_err(|fault| fault.by(connection::UpdateSecret::ID))?;
-            }
-            // As with RabbitMQ's internal users, the identity stays unchanged.
-            Err(_) if link.access.identity.needs_no_renewal() => {}
-            Ok(_) | Err(_) => {
-                let text = "New secret was refused by one of the backends";
-                let fault = Fault::new(ReplyCode::NotAllowed, text);
-                return Err(fault.by(connection::UpdateSecret::ID));
-            }
-        }
-        link.outbound.method(0, connection::UpdateSecretOk {});
-        Ok(())
+        renewal::finish(self, link, answer).map_err(|fault| fault.by(connection::UpdateSecret::ID))
     }
 
     fn forget_permissions(&mut self) {

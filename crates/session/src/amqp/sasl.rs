@@ -2,11 +2,11 @@
 
 use tanda_wire::amqp::{LongStr, ShortStr, Table};
 
-use crate::login::{Login, Password, Proof};
+use crate::login::{Identity, Login, Password, Proof};
 
 const USER_BYTES_MAX: usize = 255;
-/// Limits the memory and time of a password check.
-const PASSWORD_BYTES_MAX: usize = 4096;
+/// A password may be a token.
+const PASSWORD_BYTES_MAX: usize = crate::access_token::TOKEN_BYTES_MAX;
 
 /// Why a response could not be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,11 +73,14 @@ fn password_proof(user: &[u8], password: &[u8]) -> Option<Proof> {
 }
 
 /// The login that verifies a new secret for `user`. An overlong secret never matches.
-pub(super) fn renewal(user: &str, secret: LongStr<'_>) -> Login {
+pub(super) fn renewal(user: &dyn Identity, secret: LongStr<'_>) -> Login {
     let secret = secret.as_bytes();
+    if user.token_expiry().is_some() {
+        return Login::of_token(secret);
+    }
     let secret = secret.get(..PASSWORD_BYTES_MAX + 1).unwrap_or(secret);
     let proof = Proof::Password {
-        user: user.to_owned(),
+        user: user.name().to_owned(),
         password: Password::new(secret.to_vec()),
     };
     let mechanism = "update-secret";
@@ -135,7 +138,7 @@ mod tests {
         ] {
             assert_eq!(read("PLAIN", response, None), bad, "{response:?}");
         }
-        let long = [b"\0a\0".to_vec(), vec![b'x'; 5_000]].concat();
+        let long = [b"\0a\0".to_vec(), vec![b'x'; PASSWORD_BYTES_MAX + 1]].concat();
         assert_eq!(read("PLAIN", &long, None), bad);
         let table = b"\x05LOGINS\0\0\0\x04anna\x08PASSWORDS\0\0\0\x02pw";
         for len in 0..table.len() {

@@ -4,8 +4,9 @@ use tanda_model::{AdminRequest, DeliveryBatch, Request, SettleItem, Subject, Vho
 use tanda_wire::amqp::ReplyCode;
 
 use super::{AmqpFamily, Waiting};
+use crate::access_token::{self, TokenError};
 use crate::lifecycle::{Link, Stall, Transition};
-use crate::login::{LoginError, Permission};
+use crate::login::{LoginError, LoginResult, Permission};
 use crate::pending::NO_ANSWER;
 use crate::permits::Permits;
 use crate::quota::Pace;
@@ -15,6 +16,7 @@ impl<P: AmqpFamily> Link<P> {
     pub(crate) fn status(&self) -> Status {
         Status {
             user: self.access.identity.name().to_owned(),
+            is_token: self.token_expiry.is_some(),
             vhost: self.access.vhost_name.clone(),
             mechanism: self.access.mechanism,
             heartbeat_ms: self.timer.interval_ms,
@@ -31,12 +33,23 @@ impl<P: AmqpFamily> Link<P> {
             LoginError::LoopbackOnly => "this user may connect only from loopback",
             LoginError::Stale => crate::login::STALE_NODE,
             LoginError::Overloaded => "too many logins are being checked",
+            LoginError::Token(error) => return self.audit_token("login", error),
         };
         self.audit_denial(account, reason);
     }
 
+    /// Replaces the connection's token, or audits why it stays.
+    pub(crate) fn renew_token(&mut self, answer: LoginResult) -> Result<(), TokenError> {
+        let current = Some(&*self.access.identity);
+        let checked = access_token::check(answer, current, &self.access.vhost_name);
+        self.access.identity = checked.inspect_err(|error| self.audit_token("renewal", *error))?;
+        self.token_expiry = self.access.identity.token_expiry();
+        Ok(())
+    }
+
     /// Registers the connection with the engine and looks up its virtual host.
     pub(crate) fn connect(&mut self) {
+        self.token_expiry = self.access.identity.token_expiry();
         self.register();
         let name = self.access.vhost_name.clone();
         self.ask(Waiting::Vhost, AdminRequest::OpenVhost { name });

@@ -3,6 +3,7 @@
 //! A key that is revoked or expires ends its subscriptions at once; the next request is refused and
 //! the connection closes.
 
+use core::fmt;
 use std::sync::Arc;
 
 use tanda_model::{
@@ -11,26 +12,38 @@ use tanda_model::{
 };
 use tanda_wire::fila::ErrorCode;
 
+use super::access_token;
 use super::cluster::Cluster;
 use super::config::Authentication;
 use super::link::{Link, RawRequest};
 use super::unsent::Undelivered;
 use crate::Actor;
+use crate::access_token::TokenError;
 use crate::audit::AuditOutcome;
 
 /// How long a connection with an invalidated key waits for a request before closing.
 const LOST_KEY_MS: u64 = 2_000;
 
-/// An invalidated API key.
+/// An invalidated API key or token.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LostKey {
-    pub(super) error: CredentialError,
+    /// `None` for a token, which can only expire.
+    error: Option<CredentialError>,
     /// When the connection closes if no request arrives.
     pub(super) close_at: Millis,
 }
 
+impl fmt::Display for LostKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.error {
+            Some(error) => error.fmt(f),
+            None => TokenError::Expired.fmt(f),
+        }
+    }
+}
+
 impl Link {
-    /// Authenticates a handshake. Returns false after sending the error.
+    /// Authenticates a handshake, or starts to for a token. Returns false after sending the error.
     pub(super) fn authenticate(&mut self, secret: Option<&str>) -> bool {
         if self.protocol.is_upgraded {
             return true;
@@ -40,6 +53,10 @@ impl Link {
         }
         if self.refuses(0, Cluster::key_refusal) {
             return false;
+        }
+        if let Some(token) = secret.filter(|it| self.access.is_token(it)) {
+            access_token::begin(self, 0, token);
+            return true;
         }
         match self.find_key("Handshake", secret) {
             Ok(key) => {
@@ -59,7 +76,7 @@ impl Link {
     }
 
     /// Answers `Error` with `Unauthorized`.
-    pub(super) fn unauthorized(&mut self, request_id: u32, error: CredentialError) {
+    pub(super) fn unauthorized(&mut self, request_id: u32, error: impl fmt::Display) {
         let text = error.to_string();
         self.outbound
             .error(request_id, ErrorCode::Unauthorized, &text, &[]);
@@ -67,10 +84,18 @@ impl Link {
 
     pub(super) fn lose_key(&mut self, error: CredentialError) {
         self.note_outcome("connection", "", AuditOutcome::Denied(error));
+        self.lose_access(Some(error));
+    }
+
+    pub(super) fn lose_access(&mut self, error: Option<CredentialError>) {
         let close_at = self.now.after_ms(LOST_KEY_MS);
-        self.protocol.lost = Some(LostKey { error, close_at });
+        let text = self
+            .protocol
+            .lost
+            .insert(LostKey { error, close_at })
+            .to_string();
         for request_id in self.pending.subscribed_ids() {
-            self.end_subscription(request_id, ErrorCode::Unauthorized, &error.to_string());
+            self.end_subscription(request_id, ErrorCode::Unauthorized, &text);
         }
         self.requeue_unwritten();
     }

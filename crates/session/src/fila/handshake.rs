@@ -6,9 +6,11 @@ use tanda_wire::fila::error::META_MAX_VERSION;
 use tanda_wire::fila::frame::FrameHeader;
 use tanda_wire::fila::{Capabilities, ErrorCode, Opcode, PROTOCOL_VERSION};
 
+use super::access_token;
 use super::input::take_frame;
 use super::link::{Fila, Link, RawRequest};
 use crate::lifecycle::{HandshakeState, Protocol, Transition};
+use crate::login::LoginResult;
 
 const SERVER_CAPABILITIES: Capabilities = Capabilities::CREDIT_FLOW_CONTROL;
 
@@ -27,7 +29,15 @@ impl HandshakeState<Fila> for AwaitHandshake {
             return Some(Transition::END);
         };
         let accepted = Self::on_handshake(link, &RawRequest::new(header, body));
-        Some(accepted.map_or(Transition::END, |()| Transition::Open))
+        Some(match (accepted, link.protocol.token_request) {
+            (None, _) => Transition::END,
+            (Some(()), Some(_)) => Transition::Stay,
+            (Some(()), None) => Self::open(link),
+        })
+    }
+
+    fn on_login(&mut self, link: &mut Link, answer: LoginResult) -> Transition<Fila> {
+        access_token::finish(link, answer).map_or(Transition::END, |_| Self::open(link))
     }
 }
 
@@ -57,40 +67,33 @@ impl AwaitHandshake {
     /// Handles the handshake. Returns `None` after sending an error; the caller must close.
     fn on_handshake(link: &mut Link, call: &RawRequest) -> Option<()> {
         let handshake: Handshake<'_> = link.decode(call)?;
-        let Some(negotiated_version) = negotiate(handshake.protocol_version) else {
+        if handshake.protocol_version < PROTOCOL_VERSION {
             refuse_version(link, handshake.protocol_version);
-            return None;
-        };
-        if !link.authenticate(handshake.api_key) {
-            return None;
-        }
-        let subject = link.protocol.caller.subject();
-        if let Err(error) = link.quota.admit(&link.protocol.vhost.name, subject) {
-            link.retry_later(0, &error.to_string(), None);
             return None;
         }
         let active = handshake.client_capabilities & SERVER_CAPABILITIES;
+        link.protocol.has_credit = active.contains(Capabilities::CREDIT_FLOW_CONTROL);
+        link.authenticate(handshake.api_key).then_some(())
+    }
+
+    /// Answers an authenticated handshake.
+    fn open(link: &mut Link) -> Transition<Fila> {
+        let subject = link.protocol.caller.subject();
+        if let Err(error) = link.quota.admit(&link.protocol.vhost.name, subject) {
+            link.retry_later(0, &error.to_string(), None);
+            return Transition::END;
+        }
         link.frame_max = link.outbound.encoder.max_frame_size;
         let node_id = link.protocol.cluster.as_ref().and_then(|it| it.view.own_id);
         let answer = HandshakeOk {
-            negotiated_version,
+            negotiated_version: PROTOCOL_VERSION,
             node_id: node_id.map_or(0, |id| id.0),
             max_frame_size: link.frame_max,
             server_capabilities: SERVER_CAPABILITIES,
         };
         link.outbound.body(0, &answer);
         link.register();
-        link.protocol.has_credit = active.contains(Capabilities::CREDIT_FLOW_CONTROL);
-        Some(())
-    }
-}
-
-/// The highest version that both sides support.
-const fn negotiate(client_max: u16) -> Option<u16> {
-    if client_max < PROTOCOL_VERSION {
-        None
-    } else {
-        Some(PROTOCOL_VERSION)
+        Transition::Open
     }
 }
 

@@ -85,7 +85,7 @@ impl PeerTimer<Fila> for Keepalive {
             return Some(CloseReason::Ended);
         }
         if let Some(lost) = link.protocol.lost.filter(|lost| lost.close_at <= now) {
-            link.unauthorized(0, lost.error);
+            link.unauthorized(0, lost);
             return Some(CloseReason::Ended);
         }
         if link.timer.ping.is_some() {

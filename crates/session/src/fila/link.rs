@@ -44,7 +44,9 @@ pub struct Fila {
     pub(super) is_upgraded: bool,
     /// The virtual host of all requests. It does not change after the handshake.
     pub(super) vhost: VhostInfo,
-    /// Set once the key is revoked or expired.
+    /// The ID of the request whose token is being checked.
+    pub(super) token_request: Option<u32>,
+    /// Set once the key or token is revoked or expired.
     pub(super) lost: Option<LostKey>,
     /// `None` on a single node.
     pub(super) cluster: Option<Cluster>,

@@ -11,6 +11,7 @@
 //!
 //! Drive it as described in [`crate::Session`].
 
+mod access_token;
 mod authority;
 mod cluster;
 mod cluster_replies;
@@ -81,6 +82,7 @@ impl FilaSession {
             caller: Actor::ANYONE,
             is_upgraded: false,
             vhost: config.default_vhost(),
+            token_request: None,
             lost: None,
             cluster: None,
             reasons: PendingReasons::default(),
@@ -103,6 +105,7 @@ impl FilaSession {
     #[must_use]
     pub fn upgraded(mut self, actor: Actor) -> Self {
         self.link.access.watched = actor.key().cloned();
+        self.link.token_expiry = actor.token().and_then(|it| it.token_expiry());
         self.link.protocol.caller = actor;
         self.link.protocol.is_upgraded = true;
         self

@@ -14,10 +14,11 @@ use super::input::{InvalidStream, take_frame};
 use super::link::{Fila, Link, RawRequest};
 use super::name::ConnectionName;
 use super::{
-    events, on_admin, on_cluster, on_keys, on_publish, on_settle, on_subscribe, permissions,
-    throttles,
+    access_token, events, on_admin, on_cluster, on_keys, on_publish, on_settle, on_subscribe,
+    permissions, throttles,
 };
 use crate::lifecycle::{OpenState, Protocol, Transition};
+use crate::login::LoginResult;
 use crate::status::Summary;
 
 /// A frame's effect on the connection.
@@ -62,6 +63,11 @@ impl OpenState<Fila> for Open {
     #[inline]
     fn on_engine_event(&mut self, link: &mut Link, event: Event) -> Result<(), Infallible> {
         events::on_event(link, event);
+        Ok(())
+    }
+
+    fn on_new_secret(&mut self, link: &mut Link, answer: LoginResult) -> Result<(), Infallible> {
+        access_token::on_renewed(link, answer);
         Ok(())
     }
 
@@ -123,6 +129,9 @@ impl Open {
             return FrameEffect::Stay;
         }
         match call.opcode {
+            Opcode::Ping if access_token::is_renewal(&call) => {
+                access_token::on_renewal(link, &call)
+            }
             Opcode::Ping => self.name.on_ping(link, &call),
             Opcode::Pong => link.timer.on_pong(call.request_id),
             Opcode::Disconnect => return FrameEffect::Close,
@@ -146,7 +155,7 @@ fn on_lost_key(link: &mut Link, header: FrameHeader, lost: LostKey) -> FrameEffe
         return FrameEffect::Stay;
     }
     if header.opcode != Opcode::Disconnect {
-        link.unauthorized(header.request_id, lost.error);
+        link.unauthorized(header.request_id, lost);
     }
     FrameEffect::Close
 }

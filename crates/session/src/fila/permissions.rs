@@ -52,6 +52,8 @@ pub(super) fn refuses(link: &mut Link, call: &RawRequest) -> bool {
         RequiredPermission::WholeBroker => (caller.may_administer_broker(), ""),
         RequiredPermission::Superadmin => (caller.is_superadmin(), ""),
     };
+    let is_restricted_token = caller.token().is_some() && !caller.is_superadmin();
+    let is_allowed = is_allowed && !(is_restricted_token && sets_script(call));
     if caller
         .user()
         .map_or(is_allowed, |it| role_allows(it.role(), call, is_allowed))
@@ -69,20 +71,24 @@ pub(super) fn refuses(link: &mut Link, call: &RawRequest) -> bool {
     reason = "other requests are for administrators"
 )]
 fn role_allows(role: Role, call: &RawRequest, is_permitted: bool) -> bool {
-    let has_script = |it: CreateQueue<'_>| it.on_enqueue_script.or(it.on_failure_script).is_some();
-    let changes_script = |it: UpdateQueue<'_>| {
-        let changes = [it.on_enqueue_change, it.on_failure_change].map(ScriptChange::from_wire);
-        changes != [Some(ScriptChange::Unchanged); 2]
-    };
     let needed = match call.opcode {
         Opcode::GetThrottleStats | Opcode::GetThrottleBucket => return role >= Role::Monitoring,
-        Opcode::CreateQueue if body_is(call, has_script) => Role::Administrator,
-        Opcode::UpdateQueue if body_is(call, changes_script) => Role::Administrator,
+        _ if sets_script(call) => Role::Administrator,
         Opcode::Consume | Opcode::CreateQueue | Opcode::DeleteQueue => Role::Messaging,
         Opcode::UpdateQueue | Opcode::GetStats | Opcode::ListQueues => Role::Management,
         _ => Role::Administrator,
     };
     is_permitted && role >= needed
+}
+
+fn sets_script(call: &RawRequest) -> bool {
+    let has_script = |it: CreateQueue<'_>| it.on_enqueue_script.or(it.on_failure_script).is_some();
+    let changes_script = |it: UpdateQueue<'_>| {
+        let changes = [it.on_enqueue_change, it.on_failure_change].map(ScriptChange::from_wire);
+        changes != [Some(ScriptChange::Unchanged); 2]
+    };
+    call.opcode == Opcode::CreateQueue && body_is(call, has_script)
+        || call.opcode == Opcode::UpdateQueue && body_is(call, changes_script)
 }
 
 /// False for a malformed body, which its handler refuses.

@@ -44,6 +44,7 @@ impl Protocol for Fila {
         link.pending.waiting() < link.config.requests_in_flight_max
             && link.pending.admin_waiting() < link.config.admin_in_flight_max
             && link.outbound.unwritten_replies() <= link.config.reply_bytes_max
+            && link.protocol.token_request.is_none()
     }
 
     fn announced_bytes(link: &Link, input: &[u8]) -> Option<usize> {
@@ -73,6 +74,11 @@ impl Protocol for Fila {
             }
             Err(error) => link.lose_key(error),
         }
+    }
+
+    fn on_token_expired(link: &mut Link) -> bool {
+        link.lose_access(None);
+        false
     }
 
     fn on_user_changed(link: &mut Link, identity: &Arc<dyn Identity>) {

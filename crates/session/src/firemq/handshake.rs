@@ -23,12 +23,12 @@ use super::topology::arguments;
 use crate::amqp_family::Negotiation;
 use crate::heartbeat::Heartbeat;
 use crate::lifecycle::{self, CloseReason};
-use crate::login::{Login, LoginError, LoginResult, Password, Proof, STALE_NODE};
+use crate::login::{Login, LoginResult, Password, Proof};
 use crate::status::client_properties;
 
 const USER_BYTES_MAX: usize = 255;
-/// Limits the memory and time of a password check.
-const PASSWORD_BYTES_MAX: usize = 4096;
+/// A password may be a token.
+const PASSWORD_BYTES_MAX: usize = crate::access_token::TOKEN_BYTES_MAX;
 /// The mechanism for client certificates.
 const MECHANISM_EXTERNAL: &str = "external";
 /// The virtual host for an empty name.
@@ -156,8 +156,8 @@ impl Negotiation<Fire> for Handshake {
                 Transition::Stay
             }
             // Clients retry after this code, but not after a refused password.
-            Err(LoginError::Stale) => {
-                Transition::fail(Fault::new(ReplyCode::ConnectionForced, STALE_NODE))
+            Err(error) if let Some(text) = error.retry_text() => {
+                Transition::fail(Fault::new(ReplyCode::ConnectionForced, text))
             }
             Err(error) => {
                 link.on_login_error(&self.account, error);

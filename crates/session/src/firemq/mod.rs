@@ -49,6 +49,7 @@ mod pending;
 mod protocol;
 mod publish;
 mod published;
+mod renewal;
 mod replies;
 mod settle;
 mod subscribe;

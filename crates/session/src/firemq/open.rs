@@ -11,6 +11,7 @@ use super::confirms::Confirms;
 use super::fault::Fault;
 use super::link::Link;
 use super::pending::Batch;
+use super::renewal;
 use super::subscribe::Subs;
 use crate::permits::WritableExchange;
 use crate::reasons::PendingReasons;
@@ -51,6 +52,8 @@ pub(crate) struct Open {
     pub(super) awaits_script_check: bool,
     /// The input contains the peer's `close`.
     pub(super) is_leaving: bool,
+    /// The `rid` of the `hello` whose token is being checked.
+    pub(super) renewal: Option<u64>,
 }
 
 impl Open {
@@ -96,6 +99,9 @@ impl Open {
                 }
             });
         };
+        if let (ToServer::Hello(hello), Some(_)) = (&message, link.token_expiry) {
+            return renewal::begin(self, link, rid(), hello).map(|()| FrameEffect::Stay);
+        }
         self.on_message(link, &message)
     }
 

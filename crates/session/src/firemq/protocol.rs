@@ -12,11 +12,12 @@ use super::link::Link;
 use super::open::{FrameEffect, Open};
 use super::outbound::Encoder;
 use super::pending::{Call, Confirmed, Waiting};
-use super::{Fire, FireConfig};
+use super::{Fire, FireConfig, renewal};
 use crate::Buffers;
 use crate::amqp_family::{AmqpFamily, CloseHandshake, Opening};
 use crate::heartbeat::Heartbeat;
 use crate::lifecycle::{CloseReason, OpenState, Protocol, Stall, Transition, UserAccess};
+use crate::login::LoginResult;
 use crate::pending::Pending;
 use crate::status::Status;
 
@@ -154,6 +155,11 @@ impl OpenState<Fire> for Open {
 
     fn on_engine_event(&mut self, link: &mut Link, event: Event) -> Result<(), Fault> {
         self.on_event(link, event)
+    }
+
+    fn on_new_secret(&mut self, link: &mut Link, answer: LoginResult) -> Result<(), Fault> {
+        renewal::finish(self, link, answer);
+        Ok(())
     }
 
     fn forget_permissions(&mut self) {

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_model::{ApiKey, ApiKeyTable, CredentialError, Millis, VhostId};
 
+use crate::access_token::is_jwt;
 use crate::login::{Identity, Login, Nobody};
 
 /// Selects the kind of credentials at compile time.
 pub(crate) trait Access: Debug + Default {
+    fn take_login(&mut self) -> Option<Login>;
+
     fn user(&mut self) -> Option<&mut UserAccess> {
         None
     }
@@ -61,6 +64,10 @@ impl Default for UserAccess {
 }
 
 impl Access for UserAccess {
+    fn take_login(&mut self) -> Option<Login> {
+        self.login.take()
+    }
+
     fn user(&mut self) -> Option<&mut Self> {
         Some(self)
     }
@@ -76,9 +83,17 @@ pub(crate) struct KeyAccess {
     pub(crate) table: Arc<ApiKeyTable>,
     /// The key whose changes the protocol is told of.
     pub(crate) watched: Option<Arc<ApiKey>>,
+    /// A token that the driver has not yet taken.
+    pub(crate) login: Option<Login>,
 }
 
 impl KeyAccess {
+    /// Whether a secret is a token. An operator may have chosen a bootstrap key of the same form.
+    pub(crate) fn is_token(&self, secret: &str) -> bool {
+        let secret = secret.as_bytes();
+        is_jwt(secret) && self.table.authenticate(Some(secret), Millis(0)).is_err()
+    }
+
     /// Whether this is the secret of a bound key, even an expired one. Such a key applies also with
     /// authentication off, or its client would unknowingly use another virtual host.
     pub(crate) fn is_bound(&self, secret: Option<&str>) -> bool {
@@ -107,6 +122,10 @@ impl KeyAccess {
 }
 
 impl Access for KeyAccess {
+    fn take_login(&mut self) -> Option<Login> {
+        self.login.take()
+    }
+
     fn key(&mut self) -> Option<&mut Self> {
         Some(self)
     }

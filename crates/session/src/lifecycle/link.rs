@@ -62,6 +62,8 @@ pub(crate) struct Link<P: Protocol> {
     pub(crate) requests: Requests,
     pub(crate) outbound: Outflow<P::Undelivered, P::Encoder>,
     pub(crate) access: P::Access,
+    /// When the token of the login expires, by the wall clock.
+    pub(crate) token_expiry: Option<Millis>,
     pub(crate) timer: P::Timer,
     /// The current frame size limit.
     pub(crate) frame_max: u32,
@@ -98,6 +100,7 @@ impl<P: Protocol> Link<P> {
             requests: Requests::new(conn),
             outbound: Outflow::new(encoder),
             access: P::Access::default(),
+            token_expiry: None,
             timer: P::Timer::default(),
             frame_max: limits.handshake_frame_max,
             audit: Vec::new(),
@@ -132,6 +135,10 @@ impl<P: Protocol> Link<P> {
     /// When the API key expires.
     pub(super) fn key_deadline(&self) -> Option<Millis> {
         Some(self.wall_offset.to_own(self.access.expires_at()?))
+    }
+
+    pub(super) fn token_deadline(&self) -> Option<Millis> {
+        Some(self.wall_offset.to_own(self.token_expiry?))
     }
 
     pub(crate) fn audit(&mut self, event: AuditEvent) {
@@ -181,9 +188,7 @@ impl<P: Protocol> Link<P> {
     /// Discards the output and unregisters the connection from the engine.
     pub(super) fn disconnect(&mut self) {
         self.outbound.shut();
-        if let Some(user) = self.access.user() {
-            user.login = None;
-        }
+        self.access.take_login();
         self.quota.release();
         if core::mem::take(&mut self.is_connected) {
             self.was_connected = self.requests.on_gone();

@@ -23,7 +23,8 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use tanda_model::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId, WallOffset};
 
-use crate::audit::AuditEvent;
+use crate::access_token::TokenError;
+use crate::audit::{AuditEvent, AuditOutcome};
 use crate::login::{Identity, Login, LoginResult};
 use crate::quota::Ledger;
 use crate::status::{Status, Summary};
@@ -49,6 +50,7 @@ pub struct Lifecycle<P: Protocol> {
 impl<P: Protocol> Session for Lifecycle<P> {
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
         self.link.set_now(now);
+        self.check_token();
         if input.len() > self.reading.seen_bytes && self.state.is_open() {
             P::Timer::on_received(&mut self.link);
         }
@@ -114,6 +116,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn on_timer(&mut self, now: Millis) {
         self.link.set_now(now);
+        self.check_token();
         match &mut self.state {
             State::Handshake(_) if self.open_by <= self.link.now => {
                 self.begin_closing(CloseReason::HandshakeTimeout)
@@ -136,7 +139,10 @@ impl<P: Protocol> Session for Lifecycle<P> {
             State::Handshake(_) => earlier(Some(self.open_by), P::Timer::deadline(link)),
             State::Open(_) => {
                 let own = earlier(self.reading.deadline(link.now), link.key_deadline());
-                earlier(own, P::Timer::deadline(link))
+                earlier(
+                    earlier(own, link.token_deadline()),
+                    P::Timer::deadline(link),
+                )
             }
             State::Closing(_) | State::Gone => (!self.is_closing()).then_some(link.close_by),
         };
@@ -272,7 +278,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn take_login(&mut self) -> Option<Login> {
-        self.link.access.user()?.login.take()
+        self.link.access.take_login()
     }
 
     fn on_login(&mut self, now: Millis, answer: LoginResult) {
@@ -286,7 +292,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
             State::Closing(_) | State::Gone => Transition::Stay,
         };
         self.apply(transition);
-        self.after_input();
+        self.after_output();
     }
 
     fn on_identity(&mut self, now: Millis, identity: Arc<dyn Identity>) {
@@ -356,6 +362,30 @@ impl<P: Protocol> Lifecycle<P> {
         }
     }
 
+    #[inline]
+    fn check_token(&mut self) {
+        if self
+            .link
+            .token_deadline()
+            .is_some_and(|at| at <= self.link.now)
+            && self.state.is_open()
+        {
+            self.on_token_expired();
+        }
+    }
+
+    #[cold]
+    fn on_token_expired(&mut self) {
+        let outcome = AuditOutcome::TokenDenied(TokenError::Expired.reason());
+        let event = AuditEvent::new(None, "connection", "", outcome);
+        let user = self.status().user;
+        self.link.audit(event.by_user(Some(&user)));
+        self.link.token_expiry = None;
+        if P::on_token_expired(&mut self.link) {
+            self.on_dismissed(self.link.now, "credential expired");
+        }
+    }
+
     fn on_pause_changed(&mut self) {
         self.reading.probes = 0;
         if let State::Open(open) = &mut self.state {
@@ -400,6 +430,7 @@ impl<P: Protocol> Lifecycle<P> {
                 let mut open = P::Open::new(&self.link);
                 open.on_alarm(&mut self.link);
                 self.state = State::Open(open);
+                self.check_token();
             }
             Transition::Stall(stall) => self.reading.on_stalled(&mut self.link, stall),
             Transition::Drain => self.reading.closes_at = Some(self.link.close_deadline()),

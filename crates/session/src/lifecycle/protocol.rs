@@ -60,6 +60,11 @@ pub(crate) trait Protocol: Debug + Sized {
     /// The connection's API key has new permissions, or is no longer valid.
     fn on_key_changed(_link: &mut Link<Self>, _key: Result<Arc<ApiKey>, CredentialError>) {}
 
+    /// The token has expired. Returns whether the connection must close now.
+    fn on_token_expired(_link: &mut Link<Self>) -> bool {
+        true
+    }
+
     /// The user of an upgraded HTTP connection has new permissions.
     fn on_user_changed(_link: &mut Link<Self>, _identity: &Arc<dyn Identity>) {}
 

@@ -18,11 +18,13 @@ pub(super) struct Access {
     owner: Owner,
 }
 
-/// The user or API key with which a client logged in. A user may be named like a key's id.
+/// The user, API key or token with which a client logged in. Their names may be equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Owner {
     pub(super) name: String,
     is_user: bool,
+    #[serde(default)]
+    is_token: bool,
 }
 
 impl Owner {
@@ -30,6 +32,7 @@ impl Owner {
         Self {
             name: status.session.user.clone(),
             is_user: status.is_user,
+            is_token: status.session.is_token,
         }
     }
 }
@@ -54,7 +57,8 @@ impl Access {
             vhost: None,
             owner: Owner {
                 name: principal.name_and_tags().0,
-                is_user: principal.user_name().is_some(),
+                is_user: principal.stored_user().is_some(),
+                is_token: principal.is_token(),
             },
         }
     }

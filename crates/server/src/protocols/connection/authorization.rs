@@ -8,7 +8,7 @@ use tanda_management::http::SessionLogin;
 use tanda_runtime::users::{Authenticated, Renewal};
 use tanda_session::{
     Session,
-    login::{Authentication, Identity, Login, LoginError, Unrestricted},
+    login::{Authentication, Identity, Login, LoginError, Proof, Unrestricted},
 };
 
 use super::Connection;
@@ -33,9 +33,9 @@ impl<P: Protocol> Connection<P> {
         self
     }
 
-    /// Starts to verify a login. An upgraded connection keeps that of its request instead.
+    /// Starts to verify a login. An upgraded connection keeps that of its request, or renews it.
     pub(super) fn check_login(&mut self, login: Login) {
-        if self.is_upgraded {
+        if self.is_upgraded && !matches!(login.proof, Proof::Token(_)) {
             let identity = match (&self.admitted, self.authentication) {
                 (Some(admitted), _) => Ok(self.identity_of(admitted)),
                 (None, Authentication::Off) => Ok(Arc::new(Unrestricted::new("anonymous")) as _),
@@ -52,7 +52,7 @@ impl<P: Protocol> Connection<P> {
         );
     }
 
-    fn identity_of(&self, admitted: &Authenticated) -> Arc<dyn Identity> {
+    pub(super) fn identity_of(&self, admitted: &Authenticated) -> Arc<dyn Identity> {
         let identity = Arc::clone(&admitted.identity);
         if self.is_upgraded {
             Administrator::widen(identity)

@@ -3,7 +3,7 @@
 use tanda_model::typed::{self, Document, Right, Rights};
 use tanda_model::{
     AdminCall, AdminRequest, Caller, Event, KvError, KvReply, Millis, Permission, QueueEvent,
-    QueueRequest, VhostId,
+    QueueRequest, Subject, VhostId,
 };
 
 use super::refusal::{Code, Refusal};
@@ -71,7 +71,7 @@ impl StepContext<'_> {
     }
 
     pub(super) fn caller(&self) -> Result<&Caller, Refusal> {
-        let text = "the API key of this connection was revoked or has expired";
+        let text = "the API key or token of this connection was revoked or has expired";
         let caller = self
             .link
             .protocol
@@ -79,6 +79,11 @@ impl StepContext<'_> {
             .as_ref()
             .and_then(Actor::as_caller);
         caller.ok_or_else(|| Refusal::new(Code::Unauthorized, text))
+    }
+
+    pub(super) fn subject(&self) -> Result<Option<Subject>, Refusal> {
+        self.caller()?;
+        Ok(self.link.protocol.caller.as_ref().and_then(Actor::subject))
     }
 
     /// The caller's rights on a name, which must include those in `needed`.

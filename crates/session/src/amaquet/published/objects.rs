@@ -57,7 +57,7 @@ impl Creation {
                 false => u32::MAX,
             },
             backoff: Some(Backoff::None),
-            creator: run.caller()?.subject(),
+            creator: run.subject()?,
             ..QueueSpec::default()
         };
         ask_admin(CreateQueue { spec }, move |run, result| match result {

@@ -203,7 +203,7 @@ fn revoking_a_key_ends_waits_and_subscriptions() {
     );
     peer.event(cancelled(wait));
     peer.ask(7, r#"{"command":"server.ping"}"#);
-    let text = "the API key of this connection was revoked or has expired";
+    let text = "the API key or token of this connection was revoked or has expired";
     let nobody = "this connection is not authenticated: send AUTH with an API key";
     let all = [
         failed("SUBSCRIBE", 6, "UNAUTHENTICATED", text),

@@ -134,7 +134,7 @@ fn a_failed_authentication_is_a_fatal_403_and_audited() {
 
 #[test]
 fn the_mechanism_is_plain_and_nothing_else() {
-    let long = "x".repeat(5_000);
+    let long = "x".repeat(crate::access_token::TOKEN_BYTES_MAX + 1);
     let all = [
         ("", "guest", "guest"),
         ("scram", "guest", "guest"),

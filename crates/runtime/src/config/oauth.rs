@@ -1,0 +1,143 @@
+//! Checks the options for token login.
+
+use hyper::Uri;
+use tanda_text::redact_url;
+
+use super::{Authenticate, Config};
+use crate::oauth::{parse_algorithm, parse_url};
+
+impl Config {
+    /// Whether an option names a source of signing keys.
+    pub(crate) const fn accepts_tokens(&self) -> bool {
+        self.oauth_issuer.is_some()
+            || self.oauth_jwks_uri.is_some()
+            || !self.oauth_signing_keys.is_empty()
+    }
+
+    pub(crate) fn scope_prefix(&self) -> String {
+        let is_set = self.set_keys.iter().any(|it| it == "oauth.scope_prefix");
+        match &self.oauth_resource_server_id {
+            Some(id) if !is_set && self.oauth_scope_prefix.is_empty() => format!("{id}."),
+            _ => self.oauth_scope_prefix.clone(),
+        }
+    }
+}
+
+pub(super) fn contradictions(config: &Config) -> Vec<String> {
+    if !config.accepts_tokens() {
+        let sources = ["oauth.issuer", "oauth.jwks_uri", "oauth.signing_keys"];
+        let keys = config.set_keys.iter();
+        let unused = keys.filter(|it| it.starts_with("oauth.") && !sources.contains(&it.as_str()));
+        return unused
+            .map(|key| format!("{key} needs one of {}", sources.join(", ")))
+            .collect();
+    }
+    let mut problems = [
+        missing_options(config),
+        invalid_urls(config),
+        invalid_lists(config),
+    ]
+    .concat();
+    if config.auth_enabled == Authenticate::False {
+        problems.push("token login is configured but auth.enabled is false: remove one".to_owned());
+    }
+    problems
+}
+
+fn missing_options(config: &Config) -> Vec<String> {
+    let (has_client, has_issuer) = (
+        config.oauth_client_id.is_some(),
+        config.oauth_issuer.is_some(),
+    );
+    let fetches = has_issuer || config.oauth_jwks_uri.is_some();
+    let mut problems = Vec::new();
+    if config.oauth_resource_server_id.is_none() {
+        problems.push(
+            "token login needs oauth.resource_server_id, the audience of the tokens".to_owned(),
+        );
+    }
+    for key in config
+        .set_keys
+        .iter()
+        .filter_map(|it| it.strip_prefix("oauth."))
+    {
+        let needed = match key {
+            "client_id" if has_client && !has_issuer => "issuer",
+            "client_id" if has_client && config.oauth_public_url.is_none() => "public_url",
+            "https.cacertfile" if !fetches => "issuer or oauth.jwks_uri",
+            "client_secret_file" | "scopes" | "public_url" | "authorization_endpoint_params"
+                if !has_client =>
+            {
+                "client_id"
+            }
+            _ => continue,
+        };
+        problems.push(format!("oauth.{key} needs oauth.{needed}"));
+    }
+    problems
+}
+
+fn invalid_urls(config: &Config) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (key, url) in [
+        ("issuer", &config.oauth_issuer),
+        ("jwks_uri", &config.oauth_jwks_uri),
+    ] {
+        if let Some(url) = url.as_ref().filter(|it| parse_url(it).is_none()) {
+            problems.push(format!(
+                "oauth.{key} = {:?}: expected an https:// URL without credentials; http:// is \
+                 allowed only on loopback",
+                redact_url(url)
+            ));
+        }
+    }
+    let is_web = |it: Uri| matches!(it.scheme_str(), Some("http" | "https"));
+    if let Some(url) = &config.oauth_public_url
+        && (url.contains(['?', '#', '@']) || !url.parse().is_ok_and(is_web))
+    {
+        problems.push(format!(
+            "oauth.public_url = {:?}: expected the web UI's URL, like \"https://mq.example.com\"",
+            redact_url(url)
+        ));
+    }
+    problems
+}
+
+fn invalid_lists(config: &Config) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (key, items, form) in [
+        ("signing_keys", &config.oauth_signing_keys, "KEY_ID=FILE"),
+        (
+            "scope_aliases",
+            &config.oauth_scope_aliases,
+            "ROLE=SCOPE SCOPE",
+        ),
+        (
+            "authorization_endpoint_params",
+            &config.oauth_authorization_endpoint_params,
+            "NAME=VALUE",
+        ),
+    ] {
+        let invalid = items
+            .iter()
+            .filter(|it| !it.trim_matches('=').contains('='));
+        problems.extend(invalid.map(|it| format!("oauth.{key} has {it:?}: expected {form:?}")));
+    }
+    let prefix = config.scope_prefix();
+    let aliases = config
+        .oauth_scope_aliases
+        .iter()
+        .filter_map(|it| it.split_once('='));
+    let scopes = aliases.flat_map(|(_, scopes)| scopes.split_whitespace());
+    problems.extend(scopes.filter(|it| !it.starts_with(&prefix)).map(|it| {
+        format!("oauth.scope_aliases has the scope {it:?}: expected the prefix {prefix:?}")
+    }));
+    let algorithms = &config.oauth_algorithms;
+    if algorithms.is_empty() || algorithms.iter().any(|it| parse_algorithm(it).is_none()) {
+        problems.push(format!(
+            "oauth.algorithms = {algorithms:?}: expected some of RS256, RS384, RS512, PS256, \
+             PS384, PS512, ES256, ES384 and EdDSA"
+        ));
+    }
+    problems
+}

@@ -1,0 +1,192 @@
+//! The client of the authorization code flow with PKCE (RFC 6749 section 4.1, RFC 7636).
+//!
+//! The browser keeps the flow's only state, the [`CodeVerifier`], so any node can finish a login.
+
+use std::{path::Path, sync::Arc};
+
+use data_encoding::{BASE64, BASE64URL_NOPAD};
+use hyper::{
+    Method, Request, Uri,
+    header::{self, HeaderValue},
+};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Deserialize;
+use sha2::{Digest, Sha256};
+use tokio::sync::Semaphore;
+
+use super::{
+    pairs,
+    provider::{Metadata, Provider},
+};
+use crate::{config::Config, random, secret_file};
+
+/// Concurrent requests to the token endpoint. Anyone can cause one.
+const EXCHANGES_MAX: usize = 16;
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+/// The secret that ties an authorization code to the browser that asked for it.
+pub struct CodeVerifier(pub String);
+
+impl CodeVerifier {
+    /// `None` if the OS provides no randomness.
+    pub fn generate() -> Option<Self> {
+        Some(Self(BASE64URL_NOPAD.encode(&random::secret()?)))
+    }
+
+    /// The `state` parameter of this login.
+    pub fn state(&self) -> String {
+        hash(&format!("state {}", self.0))
+    }
+}
+
+/// Gets access tokens for the users of the web UI.
+#[derive(Debug)]
+pub struct CodeFlow {
+    /// The web UI's URL, without a final slash.
+    pub public_url: String,
+    provider: Arc<Provider>,
+    client_id: String,
+    /// `None` for a public client.
+    authorization: Option<HeaderValue>,
+    /// The configured part of the authorization request's query.
+    parameters: String,
+    exchanges: Semaphore,
+}
+
+#[derive(Default, Deserialize)]
+struct TokenResponse {
+    access_token: Option<String>,
+    error: Option<String>,
+}
+
+impl CodeFlow {
+    /// The path to which the provider redirects the browser.
+    pub const CALLBACK_PATH: &str = "/api/tanda/oauth/callback";
+
+    pub(super) fn of(
+        config: &Config,
+        provider: Option<Arc<Provider>>,
+    ) -> Result<Option<Self>, String> {
+        let (Some(client_id), Some(url), Some(provider)) =
+            (&config.oauth_client_id, &config.oauth_public_url, provider)
+        else {
+            return Ok(None);
+        };
+        let (secret_file, scopes) = (
+            config.oauth_client_secret_file.as_ref(),
+            config.oauth_scopes.join(" "),
+        );
+        let extra = pairs(&config.oauth_authorization_endpoint_params);
+        Ok(Some(Self {
+            public_url: url.trim_end_matches('/').to_owned(),
+            provider,
+            client_id: client_id.clone(),
+            authorization: secret_file
+                .map(|it| basic_auth(client_id, it))
+                .transpose()?,
+            parameters: form(extra.chain([("scope", scopes.as_str())])),
+            exchanges: Semaphore::new(EXCHANGES_MAX),
+        }))
+    }
+
+    /// The provider's page that starts a login.
+    ///
+    /// # Errors
+    /// If discovery has not found it.
+    pub async fn authorization_url(&self, verifier: &CodeVerifier) -> Result<String, String> {
+        let url = self
+            .endpoint(|it| it.authorization_endpoint.clone())
+            .await?;
+        let query = form([
+            ("response_type", "code"),
+            ("client_id", &self.client_id),
+            ("redirect_uri", &self.redirect_uri()),
+            ("state", &verifier.state()),
+            ("code_challenge", &hash(&verifier.0)),
+            ("code_challenge_method", "S256"),
+        ]);
+        let separator = if url.query().is_some() { '&' } else { '?' };
+        Ok(format!("{url}{separator}{query}&{}", self.parameters))
+    }
+
+    /// Exchanges an authorization code for an access token, which the caller must verify.
+    ///
+    /// # Errors
+    /// If the provider is unreachable or refuses. The text contains no secret.
+    pub async fn exchange(&self, code: &str, verifier: &CodeVerifier) -> Result<String, String> {
+        let _permit = self
+            .exchanges
+            .try_acquire()
+            .ok()
+            .ok_or("too many logins are in progress")?;
+        let url = self.endpoint(|it| it.token_endpoint.clone()).await?;
+        let redirect_uri = self.redirect_uri();
+        let mut fields = vec![
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", &redirect_uri),
+            ("code_verifier", &verifier.0),
+        ];
+        let mut request = Request::builder()
+            .method(Method::POST)
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+        match &self.authorization {
+            Some(value) => request = request.header(header::AUTHORIZATION, value),
+            None => fields.push(("client_id", &self.client_id)),
+        }
+        let response = self.provider.http.send(&url, request, form(fields)).await?;
+        let TokenResponse {
+            access_token,
+            error,
+        } = serde_json::from_slice(response.body()).unwrap_or_default();
+        let error = error.unwrap_or_else(|| response.status().to_string());
+        access_token.ok_or_else(|| format!("{url} returned no access token: {error}"))
+    }
+
+    async fn endpoint(&self, select: fn(&Metadata) -> Option<Uri>) -> Result<Uri, &'static str> {
+        if select(&self.provider.metadata()).is_none() {
+            self.provider.refresh().await;
+        }
+        select(&self.provider.metadata()).ok_or("discovery has found no HTTPS endpoint for logins")
+    }
+
+    fn redirect_uri(&self) -> String {
+        format!("{}{}", self.public_url, Self::CALLBACK_PATH)
+    }
+}
+
+fn basic_auth(client_id: &str, path: &Path) -> Result<HeaderValue, String> {
+    let file = format!("{} (oauth.client_secret_file)", path.display());
+    let secret = secret_file::warn_if_exposed(path, "the client secret's file")
+        .and_then(|()| tanda_text::read_file(path))
+        .map_err(|error| format!("cannot read {file}: {error}"))?;
+    if secret.trim().is_empty() {
+        return Err(format!(
+            "{file} is empty: remove the option for a public client"
+        ));
+    }
+    let pair = [client_id, secret.trim()].map(escape).join(":");
+    let value = HeaderValue::try_from(format!("Basic {}", BASE64.encode(pair.as_bytes())));
+    let mut value = value.map_err(|error| format!("{file}: {error}"))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+fn form<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+    let fields = fields
+        .into_iter()
+        .map(|(name, value)| [name, value].map(escape).join("="));
+    fields.collect::<Vec<_>>().join("&")
+}
+
+fn escape(text: &str) -> String {
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+fn hash(text: &str) -> String {
+    BASE64URL_NOPAD.encode(&Sha256::digest(text))
+}

@@ -1,0 +1,162 @@
+//! Fetches and caches the identity provider's signing keys and endpoints.
+
+use std::{sync::Arc, time::Duration};
+
+use hyper::Uri;
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
+
+use super::{
+    http::{HttpClient, is_https, parse_url},
+    signing_key::SigningKey,
+};
+use crate::config::Config;
+
+const REFRESH_INTERVAL: Duration = Duration::from_hours(1);
+/// The time between retries, and between the fetches that clients cause.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct Provider {
+    pub(super) http: HttpClient,
+    /// `None` if nothing needs discovery.
+    issuer: Option<String>,
+    jwks_uri: Option<Uri>,
+    state: watch::Sender<State>,
+}
+
+/// The result of the last successful fetch.
+#[derive(Debug, Default)]
+pub(super) struct Metadata {
+    pub(super) keys: Vec<SigningKey>,
+    pub(super) authorization_endpoint: Option<Uri>,
+    pub(super) token_endpoint: Option<Uri>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    metadata: Arc<Metadata>,
+    /// Why the last fetch failed.
+    error: Option<String>,
+    /// No fetch is running or due.
+    is_idle: bool,
+    /// When a client last caused a fetch.
+    requested_at: Option<Instant>,
+}
+
+#[derive(Deserialize)]
+struct Discovery {
+    issuer: String,
+    jwks_uri: String,
+    authorization_endpoint: Option<String>,
+    token_endpoint: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct KeySet {
+    /// Parsed one by one, so that a key of an unknown type does not hide the others.
+    keys: Vec<Value>,
+}
+
+impl Provider {
+    /// `None` if all keys are in files.
+    pub(super) fn of(config: &Config) -> Result<Option<Self>, String> {
+        let jwks_uri = config.oauth_jwks_uri.as_deref().and_then(parse_url);
+        let discovers = jwks_uri.is_none() || config.oauth_client_id.is_some();
+        let issuer = config.oauth_issuer.as_deref().filter(|_| discovers);
+        if issuer.is_none() && jwks_uri.is_none() {
+            return Ok(None);
+        }
+        Ok(Some(Self {
+            http: HttpClient::new(config.oauth_https_cacertfile.as_deref())?,
+            issuer: issuer.map(|it| it.trim_end_matches('/').to_owned()),
+            jwks_uri,
+            state: watch::Sender::default(),
+        }))
+    }
+
+    pub(super) fn metadata(&self) -> Arc<Metadata> {
+        Arc::clone(&self.state.borrow().metadata)
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.state.borrow().error.is_some()
+    }
+
+    /// Starts a fetch unless a client did so recently, and waits for any running fetch.
+    pub(super) async fn refresh(&self) {
+        self.state.send_if_modified(|state| {
+            let is_recent = state
+                .requested_at
+                .is_some_and(|at| at.elapsed() < RETRY_INTERVAL);
+            let starts = state.is_idle && !is_recent;
+            if starts {
+                (state.is_idle, state.requested_at) = (false, Some(Instant::now()));
+            }
+            starts
+        });
+        drop(self.state.subscribe().wait_for(|it| it.is_idle).await);
+    }
+
+    /// Runs all fetches, so that a client that disconnects cancels none. Never returns.
+    pub(super) async fn run(&self) {
+        let mut state = self.state.subscribe();
+        loop {
+            let fetched = self.fetch().await;
+            let pause = if fetched.is_ok() {
+                REFRESH_INTERVAL
+            } else {
+                RETRY_INTERVAL
+            };
+            self.state.send_modify(|it| it.on_fetched(fetched));
+            drop(timeout(pause, state.wait_for(|it| !it.is_idle)).await);
+            self.state.send_modify(|it| it.is_idle = false);
+        }
+    }
+
+    async fn fetch(&self) -> Result<Metadata, String> {
+        let (mut metadata, mut jwks_uri) = (Metadata::default(), self.jwks_uri.clone());
+        if let Some(issuer) = &self.issuer {
+            let url = parse_url(&format!("{issuer}/.well-known/openid-configuration"));
+            let url = url.ok_or("oauth.issuer is not an HTTPS URL")?;
+            let found: Discovery = self.http.get(&url).await?;
+            if found.issuer.trim_end_matches('/') != issuer {
+                return Err(format!(
+                    "{url} names the issuer {:?}: correct oauth.issuer",
+                    found.issuer
+                ));
+            }
+            // A remote provider must not direct requests to this machine's plain HTTP ports.
+            let parse = |text: &str| parse_url(text).filter(|it| is_https(it) || !is_https(&url));
+            jwks_uri = jwks_uri.or_else(|| parse(&found.jwks_uri));
+            metadata.authorization_endpoint =
+                found.authorization_endpoint.as_deref().and_then(parse);
+            metadata.token_endpoint = found.token_endpoint.as_deref().and_then(parse);
+        }
+        let url = jwks_uri.ok_or("the provider's jwks_uri is not an HTTPS URL")?;
+        let KeySet { keys } = self.http.get(&url).await?;
+        metadata.keys = keys.iter().filter_map(SigningKey::from_jwk).collect();
+        Ok(metadata)
+    }
+}
+
+impl State {
+    fn on_fetched(&mut self, fetched: Result<Metadata, String>) {
+        let error = fetched.map_or_else(Some, |metadata| {
+            // An empty set replaces the cache too, because the provider has withdrawn those keys.
+            self.metadata = Arc::new(metadata);
+            let is_empty = self.metadata.keys.is_empty();
+            is_empty.then(|| "the provider publishes no public signing key".to_owned())
+        });
+        match error.as_deref() {
+            _ if error == self.error => {}
+            Some(error) => crate::log!(warn, error, "cannot fetch the signing keys for tokens"),
+            None => crate::log!(info, "fetched the signing keys for tokens"),
+        }
+        (self.error, self.is_idle) = (error, true);
+    }
+}

@@ -1,0 +1,57 @@
+"""Fixtures. Most tests share one broker, whose signing keys are in files."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from broker import AUTHENTICATION, Broker
+from checks import unique
+from signing import PUBLIC_KEYS
+
+LISTENERS = ["fila", "amqp", "firemq", "amaquet", "amaquet-native", "http"]
+
+
+class TokenBroker(Broker):
+    listeners = tuple(f"--{it}=127.0.0.1:0" for it in LISTENERS)
+
+
+@contextmanager
+def running(directory: Path, *flags: str) -> Iterator[Broker]:
+    # The encodings in which editors save a pasted key.
+    for (name, pem), encoding in zip(
+        PUBLIC_KEYS.items(), ["ascii", "utf-8-sig", "utf-16"], strict=True
+    ):
+        (directory / f"{name}.pem").write_text(pem.decode(), encoding, newline="\r\n")
+    keys = ",".join(f"{it}={it}.pem" for it in PUBLIC_KEYS)
+    common = ["--log-level=trace", "--oauth-resource-server-id=mq", f"--oauth-signing-keys={keys}"]
+    broker = TokenBroker(directory, *common, *flags)
+    try:
+        broker.wait_until_ready()
+        yield broker
+    finally:
+        broker.remove()
+    log = (directory / "log").read_text()
+    assert "audit:" in log and "eyJ" not in log, "the log must have refusals, but no token"
+
+
+@pytest.fixture(scope="session")
+def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
+    """With two shards, a token's grants pass between groups as in a cluster."""
+    with running(
+        tmp_path_factory.mktemp("broker"),
+        AUTHENTICATION,
+        "--shards=2",
+        "--oauth-additional-scopes-key=realm.roles,https://example.com/roles",
+        "--oauth-scope-aliases=ops=mq.tag:monitoring mq.read:*/*",
+        "--oauth-preferred-username-claims=email",
+    ) as started:
+        yield started
+
+
+@pytest.fixture
+def queue(broker: Broker) -> str:
+    name = unique()
+    broker.api("POST", f"queues/{name}/settings", {})
+    return name

@@ -1,0 +1,96 @@
+"""What a token's claims permit."""
+
+from typing import Any
+from urllib.parse import quote
+
+import pytest
+from tanda import ServerError, fila
+
+from broker import ADMIN_KEY, Broker
+from checks import ONE, fails, unique, until
+from connections import Amqp, Refused, http
+from signing import token
+
+
+@pytest.mark.parametrize(
+    ("scope", "allowed", "denied"),
+    [
+        ("read:%2F/orders", ["orders"], ["orders2", "my-orders"]),
+        ("read:*/a*b*a", ["aba", "a.b.b.a"], ["a", "aa", "abab"]),
+        ("read:*/a?.%2A%2F", ["a?.*/"], ["ab.*/", "a?x*/", "a?.x/"]),
+        ("read:*/{sub}-{vhost}-*", ["app-/-1"], ["other-/-1", "app-claimed-1"]),
+        ("read:*/{odd}", ["*/{vhost}%41"], ["x", "*//A"]),
+        ("read:*/{empty}* read:*/{missing}*", [], ["x"]),
+        ("read:*/q/key", ["q"], ["key"]),
+        ("read:other/* read:* read:*/*/*/* write:*/* READ:*/*", [], ["x"]),
+    ],
+)
+def test_patterns(broker: Broker, scope: str, allowed: list[str], denied: list[str]) -> None:
+    signed = token(f"tag:management {scope}", odd="*/{vhost}%41", empty="", vhost="claimed")
+    for name in allowed + denied:
+        access = http(broker, signed, f"tanda/vhosts/%2F/access/{quote(name, safe='')}")
+        assert access["read"] == (name in allowed), name
+
+
+@pytest.mark.parametrize(
+    ("claims", "can_monitor"),
+    [
+        ({"scope": ["mq.tag:monitoring"]}, True),
+        ({"realm": {"roles": ["ops"]}}, True),
+        ({"https://example.com/roles": "staff ops"}, True),
+        ({"authorization": {"permissions": [{"scopes": ["mq.tag:monitoring"]}]}}, True),
+        ({"scope": "tag:monitoring other.tag:monitoring"}, False),
+        ({"realm": {"roles": ["former ops"]}, "roles": ["ops"]}, False),
+    ],
+)
+def test_sources_of_scopes(broker: Broker, claims: dict[str, Any], can_monitor: bool) -> None:
+    account = http(broker, token("", email="a@example.com", **claims), "tanda/session")["account"]
+    assert (account["name"], account["can_monitor"]) == ("a@example.com", can_monitor)
+
+
+def test_routing_keys(broker: Broker, queue: str) -> None:
+    signed = token("read:*/* write:*/* write:*/amq.topic/{sub}.*")
+    amqp = Amqp(broker, signed)
+    amqp.channel.queue_bind(queue, "amq.topic", "#")
+    amqp.publish("amq.topic", "app.created")
+    amqp.publish("amq.direct", "other.created")
+    with pytest.raises(Refused, match="403.*access to topic"):
+        amqp.publish("amq.topic", "other.created")
+    with fails("FORBIDDEN"):
+        broker.connect(signed).set(unique(), ONE)
+
+
+def test_a_scan_shows_only_readable_keys(broker: Broker) -> None:
+    for name in ("app.1", "other.1"):
+        broker.connect().set(name, ONE)
+    client = broker.connect(token("read:*/{sub}.* read:*/other.?"))
+    assert client.scan() == ["app.1"]
+
+
+def test_fila_scripts_need_the_administrator_tag(broker: Broker) -> None:
+    address, script = f"127.0.0.1:{broker.ports['fila']}", "function on_enqueue(m) return {} end"
+    name = unique()
+    with fila.Client(address, api_key=token(f"configure:*/* write:*/{name}")) as client:
+        client.admin.create_queue(name)
+        client.producer.send(fila.Message(name, b"x"))
+        with pytest.raises(ServerError, match="(?i)forbidden"):
+            client.admin.create_queue(unique(), on_enqueue=script)
+    with fila.Client(address, api_key=token("tag:administrator")) as client:
+        client.admin.create_queue(unique(), on_enqueue=script)
+
+
+def test_a_token_shares_nothing_with_the_stored_user_of_its_name(broker: Broker) -> None:
+    name, password = unique(), "eyes.like.jwt"
+    http(broker, ADMIN_KEY, f"users/{name}", "PUT", {"password": password, "tags": "administrator"})
+    permissions = {"configure": ".*", "write": ".*", "read": ".*"}
+    http(broker, ADMIN_KEY, f"permissions/%2F/{name}", "PUT", permissions)
+    signed = token("read:*/* tag:management", sub=name)
+    stored, own = Amqp(broker, password, user=name), Amqp(broker, signed, user=name)
+    assert len(until(lambda: http(broker, signed, "connections"), "a connection is listed")) == 1
+    with pytest.raises(Refused, match="403"):
+        own.publish("", "q")
+    for connection, secret in ((own, password), (stored, signed)):
+        with pytest.raises(Refused, match="530"):
+            connection.renew(secret)
+    http(broker, token("tag:administrator", sub=name), f"vhosts/{name}", "PUT", {})
+    assert http(broker, ADMIN_KEY, f"vhosts/{name}/permissions") == []
