@@ -2,6 +2,7 @@
 
 use ahash::RandomState;
 
+use crate::settings::{Presets, QueueDefinition};
 use crate::{Backoff, RetryPolicy};
 
 /// Settings of one engine.
@@ -9,6 +10,12 @@ use crate::{Backoff, RetryPolicy};
 pub struct EngineConfig {
     /// Defaults of new queues.
     pub defaults: Defaults,
+    /// Further values of new queues, by type.
+    pub presets: Presets,
+    /// Whether a sample's sizes are those of the bodies, without properties and headers.
+    pub samples_body_bytes: bool,
+    /// Whether topic permissions have no effect on exchanges of other types.
+    pub restricts_only_topic_exchanges: bool,
     /// Limits on client requests.
     pub limits: Limits,
     /// Messages per weight unit that a fairness key may take in one turn.
@@ -69,6 +76,9 @@ impl Default for EngineConfig {
     fn default() -> Self {
         Self {
             defaults: Defaults::default(),
+            presets: Presets::default(),
+            samples_body_bytes: false,
+            restricts_only_topic_exchanges: false,
             limits: Limits::default(),
             quantum: 1,
             has_broker_wide_throttles: false,
@@ -100,6 +110,15 @@ impl EngineConfig {
     /// Whether every node can store any setting of a queue.
     pub const fn has_all_settings(&self) -> bool {
         self.cluster_version >= crate::settings::SETTINGS_VERSION
+    }
+
+    /// A new queue with the presets, once every node can store them.
+    #[must_use]
+    pub fn with_presets(&self, queue: QueueDefinition) -> QueueDefinition {
+        match self.has_all_settings() {
+            true => self.presets.apply(queue),
+            false => queue,
+        }
     }
 
     /// The hasher of all tables, seeded so that runs repeat and clients cannot predict it.

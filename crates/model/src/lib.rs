@@ -109,7 +109,8 @@ pub use limit::Limit;
 pub use memory::{MemoryUser, QueueMemory, Restriction, Size};
 pub use meter::{Meter, Reading};
 pub use output::{
-    DeliveryBatch, DeliveryItem, Event, Outcome, Output, QueueEvent, SubscriptionEnd, WatchEvent,
+    DeliveryBatch, DeliveryCount, DeliveryItem, Event, Outcome, Output, QueueEvent,
+    SubscriptionEnd, WatchEvent,
 };
 pub use parameter::policy::{AppliedPolicy, ApplyTo, Policy, PolicyKind};
 pub use parameter::{ParameterKey, VhostMetadata};

@@ -172,10 +172,22 @@ pub struct DeliveryBatch {
     pub keys: Vec<u8>,
     /// The batch is charged to throttles: call `Engine::released` when it is sent.
     pub throttled: bool,
-    /// Consumers receive a delivery count (`x-queue-type: quorum`).
-    pub counts_returns: bool,
+    /// What consumers receive as `x-delivery-count`.
+    pub delivery_count: DeliveryCount,
     /// Buffers holding the contents. The node adds those stored in the log.
     pub chunks: Vec<Bytes>,
+}
+
+/// What `x-delivery-count` counts. Release 0.1.1 reads the first two variants as a `bool`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DeliveryCount {
+    /// Consumers do not receive the header.
+    #[default]
+    Off,
+    /// All earlier deliveries.
+    Requeues,
+    /// The failed deliveries. Needs cluster version 2.
+    Failures,
 }
 
 impl DeliveryBatch {
@@ -233,14 +245,14 @@ impl DeliveryBatch {
         item.fairness_key.text(&self.keys)
     }
 
-    /// How often an item was requeued before this delivery; 0 unless `counts_returns`.
+    /// An item's `x-delivery-count`; 0 if it has none.
     #[inline]
     #[must_use]
     pub const fn returns(&self, item: &DeliveryItem) -> u32 {
-        if self.counts_returns {
-            item.deliveries.saturating_sub(1)
-        } else {
-            0
+        match self.delivery_count {
+            DeliveryCount::Off => 0,
+            DeliveryCount::Requeues => item.deliveries.saturating_sub(1),
+            DeliveryCount::Failures => item.attempts.saturating_sub(1),
         }
     }
 

@@ -147,7 +147,8 @@ pub enum Settlement {
         /// Overrides the retry delay; 0 = immediately.
         retry_after_ms: Option<u64>,
     },
-    /// Requeue at the original position. Only delayed retry treats this as a failure.
+    /// Requeue at the original position. This is a failure only for delayed retry and the
+    /// delivery limit.
     Requeue,
     /// Like `Requeue`, but the delivery does not count towards a declared queue's delivery limit.
     Release,

@@ -48,7 +48,7 @@ pub(crate) fn resolve(
         wall_offset: batch.wall_offset,
         lease_expires_at: batch.lease_expires_at,
         throttled: batch.throttled,
-        counts_returns: batch.counts_returns,
+        delivery_count: batch.delivery_count,
         items: lost,
         keys: batch.keys.clone(),
         chunks: Vec::new(),

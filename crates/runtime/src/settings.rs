@@ -40,8 +40,12 @@ const THROTTLED_BYTES: u64 = 512;
 /// The settings of the engine and its log.
 pub fn node(config: &Config, log_id: u128) -> NodeConfig {
     let mut node = NodeConfig::new(log_id);
+    let behaviour = config.compatibility.behaviour();
     node.engine = EngineConfig {
         defaults: defaults(config),
+        presets: behaviour.presets,
+        samples_body_bytes: behaviour.samples_body_bytes,
+        restricts_only_topic_exchanges: behaviour.restricts_only_topic_exchanges,
         limits: Limits {
             queues_max: config.limits_queues_max,
             vhosts_max: config.limits_vhosts_max,
@@ -138,6 +142,7 @@ pub fn amqp(config: &Config) -> AmqpConfig {
     let ack_timeout_ms = ms(config.limits_ack_timeout);
     let defaults = AmqpConfig::default();
     AmqpConfig {
+        version: config.compatibility.behaviour().rabbitmq_version.to_owned(),
         channel_max: u16::try_from(config.limits_channels_max).unwrap_or(u16::MAX),
         frame_max: u32_of(config.limits_amqp_max_frame),
         heartbeat_s: u16::try_from(heartbeat_s).unwrap_or(u16::MAX),

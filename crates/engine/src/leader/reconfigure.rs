@@ -120,7 +120,9 @@ impl Reconfigurer<'_> {
         }
         self.store.note_clients(index);
         let mut flow = FlowControl::new(self.store, self.consumers);
-        if before.consumer_timeout_ms != after.consumer_timeout_ms {
+        if before.consumer_timeout_ms != after.consumer_timeout_ms
+            || before.default_consumer_timeout != after.default_consumer_timeout
+        {
             flow.reset_ack_timeouts(now, index);
         }
         if before.single_active_consumer != after.single_active_consumer {

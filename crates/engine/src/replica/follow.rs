@@ -8,6 +8,7 @@ use super::dedup_windows::DedupWindows;
 use crate::record::catalog::CatalogRecord;
 use crate::record::page::PageWritten;
 use crate::state::snapshot::SnapshotProgress;
+use crate::state::users::published::PublishedUsers;
 use crate::storage::page::PageKind;
 use crate::{ApiKeyTable, Lsn, PageSlot, QuotaTable, SegmentUse, UserTable, VhostId};
 use tanda_model::ids::QueueIndex;
@@ -21,7 +22,7 @@ pub(super) struct Following {
     snapshot: Option<(SnapshotProgress, Vec<Vec<u8>>)>,
     /// The versions of the tables that were taken; `None` if they must be taken again.
     api_keys: Option<u64>,
-    users: Option<u64>,
+    users: PublishedUsers,
     has_quotas: bool,
     dedup_windows: DedupWindows,
     next_queue: QueueIndex,
@@ -114,9 +115,7 @@ impl Replica {
 
     /// The users, if they changed since the last call.
     pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
-        let users = &self.state.users;
-        let taken = self.following.users.replace(users.version());
-        (taken != Some(users.version())).then(|| Arc::new(users.table().clone()))
+        self.following.users.take(&self.state, &self.config)
     }
 
     /// The quotas, if they may have changed since the last call.

@@ -349,7 +349,7 @@ impl World {
         Got {
             queue: batch.queue.to_string(),
             name: String::from_utf8(payload.to_vec()).unwrap(),
-            counts_returns: batch.counts_returns,
+            counts_returns: batch.delivery_count == tanda_engine::DeliveryCount::Requeues,
             conn,
             deliveries: item.deliveries,
             queue_id: batch.queue_id,

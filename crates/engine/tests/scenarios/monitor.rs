@@ -121,3 +121,60 @@ fn the_oldest_message_may_wait_for_any_kind_of_throttle() {
         }
     }
 }
+
+fn counting_bodies(config: EngineConfig) -> Harness {
+    let mut h = Harness::with_config(EngineConfig {
+        samples_body_bytes: true,
+        ..config
+    });
+    h.create_plain("q");
+    h
+}
+
+#[test]
+fn the_body_bytes_of_a_short_queue_are_exact_whatever_its_headers() {
+    let mut h = counting_bodies(EngineConfig::default());
+    let ids = h.publish_ids(
+        &[700, 0, 5_000].map(|len| Msg::to("q").header("h", &"x".repeat(len)).payload("hello")),
+    );
+    assert_eq!(sample(&mut h, "q").depths.bytes, 15);
+    h.restart(0);
+    assert_eq!(sample(&mut h, "q").depths.bytes, 15);
+    h.subscribe(CONN, "q", Some(1));
+    h.run();
+    h.settle("q", &[(ids[0], Settlement::Reject)]);
+    assert_eq!(
+        ["q", "q.dlq"].map(|it| sample(&mut h, it).depths.bytes),
+        [10, 5]
+    );
+}
+
+#[test]
+fn persistent_and_transient_bytes_include_paged_messages() {
+    for (hot_bytes, in_memory, spilled) in [(usize::MAX, 100, 0), (0, 0, 100)] {
+        let mut h = counting_bodies(EngineConfig {
+            hot_bytes,
+            pageable_hot: 0,
+            ..crate::harness::build::paging_config(8, 2)
+        });
+        for _ in 0..50 {
+            h.publish(&[
+                Msg::to("q").payload("hello"),
+                Msg {
+                    transient: true,
+                    ..Msg::to("q").payload("hi")
+                },
+            ]);
+            h.run();
+        }
+        let parts =
+            |it: QueueSample| [it.persistent(), it.in_memory, it.spilled].map(|it| it.bytes);
+        assert_eq!(parts(sample(&mut h, "q")), [250, in_memory, spilled]);
+        h.take_snapshot();
+        h.restart_unchecked(0);
+        h.subscribe(CONN, "q", Some(3));
+        h.run();
+        assert_eq!(parts(sample(&mut h, "q")), [250, 0, 0]);
+        assert_eq!(sample(&mut h, "q").unacked_bytes, 15);
+    }
+}

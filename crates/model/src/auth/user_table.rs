@@ -2,7 +2,7 @@
 
 use core::fmt;
 use core::ops::Bound::{Excluded, Unbounded};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -103,6 +103,8 @@ impl User {
 #[derive(Clone, Debug, Default, Hash)]
 pub struct UserTable {
     by_name: BTreeMap<Arc<str>, Arc<User>>,
+    /// See [`Self::effective()`].
+    effective: BTreeMap<Arc<str>, Arc<User>>,
     /// See [`Self::is_seeded()`].
     pub is_seeded: bool,
 }
@@ -114,7 +116,7 @@ impl FromIterator<User> for UserTable {
             .map(|user| (Arc::clone(&user.name), Arc::new(user)));
         Self {
             by_name: users.collect(),
-            is_seeded: false,
+            ..Self::default()
         }
     }
 }
@@ -124,6 +126,33 @@ impl UserTable {
     #[must_use]
     pub fn find(&self, name: &str) -> Option<&Arc<User>> {
         self.by_name.get(name)
+    }
+
+    /// The user without the topic permissions that have no effect. A user from another version of
+    /// the table keeps them all.
+    #[must_use]
+    pub fn effective<'a>(&'a self, user: &'a Arc<User>) -> &'a Arc<User> {
+        let is_current = || {
+            self.find(&user.name)
+                .is_some_and(|it| Arc::ptr_eq(it, user))
+        };
+        self.effective
+            .get(&user.name)
+            .filter(|_| is_current())
+            .unwrap_or(user)
+    }
+
+    /// Makes the topic permissions for these virtual hosts and exchanges ineffective.
+    pub fn ignore_topics(&mut self, exchanges: &BTreeSet<(Arc<str>, Arc<str>)>) {
+        for (name, user) in &mut self.by_name {
+            if user.topics.keys().any(|it| exchanges.contains(it)) {
+                let mut effective = User::clone(user);
+                effective.topics.retain(|it, _| !exchanges.contains(it));
+                self.effective.insert(Arc::clone(name), Arc::new(effective));
+                // Connections notice a change by the user's address.
+                *user = Arc::new(User::clone(user));
+            }
+        }
     }
 
     /// All users, by name.

@@ -1,5 +1,7 @@
 //! The envelope of AMQP and FireMQ messages.
 
+use core::ops::Range;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Envelope<'a> {
     pub(super) exchange: &'a [u8],
@@ -34,14 +36,14 @@ pub(super) fn address(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((exchange, routing_key))
 }
 
-/// Offset of the attributes; may exceed `bytes.len()`.
-pub(super) fn attributes_at(bytes: &[u8]) -> Option<usize> {
+/// Where the payload is; its end may exceed `bytes.len()`.
+pub(super) fn payload_range(bytes: &[u8]) -> Option<Range<usize>> {
     let (_, rest) = take_short(bytes)?;
     let (_, rest) = take_short(rest)?;
     let (_, rest) = take_long(rest)?;
     let (len, rest) = rest.split_first_chunk::<4>()?;
     let payload_at = bytes.len() - rest.len();
-    payload_at.checked_add(u32::from_be_bytes(*len) as usize)
+    Some(payload_at..payload_at.checked_add(u32::from_be_bytes(*len) as usize)?)
 }
 
 #[inline]

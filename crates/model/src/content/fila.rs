@@ -1,5 +1,7 @@
 //! The Fila content layout: string header pairs, then the payload.
 
+use core::ops::Range;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fila<'a>(pub(super) &'a [u8]);
 
@@ -8,12 +10,12 @@ impl<'a> Fila<'a> {
         Pairs::new(self.0)
     }
 
-    /// Offset of the attributes; may exceed the length of the bytes.
-    pub(super) fn attributes_at(self) -> Option<usize> {
+    /// Where the payload is; its end may exceed the length of the bytes.
+    pub(super) fn payload_range(self) -> Option<Range<usize>> {
         let rest = self.after_headers()?;
         let (len, rest) = rest.split_first_chunk::<4>()?;
         let payload_at = self.0.len() - rest.len();
-        payload_at.checked_add(u32::from_be_bytes(*len) as usize)
+        Some(payload_at..payload_at.checked_add(u32::from_be_bytes(*len) as usize)?)
     }
 
     /// Returns the payload and the bytes after it.

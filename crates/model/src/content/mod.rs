@@ -17,6 +17,7 @@
 pub(crate) mod envelope;
 pub mod fila;
 
+use core::ops::Range;
 use std::borrow::Cow;
 
 use envelope::Envelope;
@@ -212,9 +213,14 @@ impl<'a> Content<'a> {
     /// Offset of the attributes, which may exceed the length of the bytes; `None` if truncated
     /// before the payload.
     pub fn attributes_at(self) -> Option<usize> {
+        self.payload_range().map(|it| it.end)
+    }
+
+    /// Where the payload is. The bytes before it are enough to tell.
+    pub fn payload_range(self) -> Option<Range<usize>> {
         match self.form {
-            Form::Fila => Fila(self.bytes).attributes_at(),
-            Form::Amqp | Form::Fire => envelope::attributes_at(self.bytes),
+            Form::Fila => Fila(self.bytes).payload_range(),
+            Form::Amqp | Form::Fire => envelope::payload_range(self.bytes),
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::browse::Load;
 use crate::{DeadLetterReason, Millis, QueueCounts, QueueId, QueueKind, Reading, VhostId};
 
 family! { Monitor:
@@ -224,7 +225,7 @@ pub struct Depths {
     pub behind: u64,
     /// Unclassified, or stopped behind an unclassified message.
     pub parked: u64,
-    /// Content bytes.
+    /// Content bytes, or body bytes with [`crate::EngineConfig::samples_body_bytes`].
     pub bytes: u64,
     /// The change per second of `messages`, `ready` and `unacked`.
     pub rates: [f64; 3],
@@ -295,8 +296,14 @@ pub struct QueueSample {
     pub policy: crate::AppliedPolicy,
     /// Its depths.
     pub depths: Depths,
-    /// Content bytes of the leased messages; extrapolated if there are many.
+    /// The leased messages' part of [`Depths::bytes`]; extrapolated if there are many.
     pub unacked_bytes: u64,
+    /// The transient messages that are only in memory. A cluster has none.
+    #[serde(skip)]
+    pub in_memory: Load,
+    /// The transient messages that were written to the log to save memory. A cluster has none.
+    #[serde(skip)]
+    pub spilled: Load,
     /// Estimated memory.
     pub memory_bytes: u64,
     /// When the oldest ready or throttled message was enqueued.
@@ -333,6 +340,8 @@ impl QueueSample {
                 ..Depths::default()
             },
             unacked_bytes: 0,
+            in_memory: Load::default(),
+            spilled: Load::default(),
             memory_bytes: 0,
             oldest_at: None,
             active_at: Millis(0),
@@ -340,6 +349,21 @@ impl QueueSample {
             utilisation: 0.0,
             has_served_keys: false,
             readings: None,
+        }
+    }
+
+    /// The messages that survive a restart.
+    #[must_use]
+    pub fn persistent(&self) -> Load {
+        if !self.durable {
+            return Load::default();
+        }
+        let (depths, in_memory, spilled) = (self.depths, self.in_memory, self.spilled);
+        Load {
+            messages: depths
+                .messages
+                .saturating_sub(in_memory.messages + spilled.messages),
+            bytes: depths.bytes.saturating_sub(in_memory.bytes + spilled.bytes),
         }
     }
 

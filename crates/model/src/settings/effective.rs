@@ -51,10 +51,12 @@ pub struct QueueSettings {
     pub always_checks_overflow: bool,
     /// `None` = the two levels of RabbitMQ's quorum queues.
     pub max_priority: Option<u8>,
+    pub default_priority: u8,
     pub priority_header: Option<Arc<str>>,
     pub single_active_consumer: bool,
     pub lease_ms: u64,
     pub consumer_timeout_ms: Option<u64>,
+    pub default_consumer_timeout: bool,
     pub delivery_count_header: bool,
     pub max_in_flight: Option<u32>,
     pub max_key_in_flight: Option<u32>,
@@ -69,6 +71,8 @@ pub struct QueueSettings {
     /// `None` = requeues by AMQP and FireMQ consumers are no failures.
     pub max_attempts: Option<u32>,
     pub delivery_limit: Option<u32>,
+    /// `delivery-limit-counts` is `failures`.
+    pub counts_only_failures: bool,
     /// The retry delays.
     pub retry: Option<RetryPolicy>,
     pub requeue_backoff: bool,
@@ -95,6 +99,7 @@ impl QueueSettings {
         use Setting as S;
         let number = |it| u64::try_from(from.get(it)?.as_integer()?).ok();
         let count = |it| number(it).map(|it| u32::try_from(it).unwrap_or(u32::MAX));
+        let priority = |it| u8::try_from(number(it)?).ok();
         let flag = |it| from.get(it) == Some(SettingValue::Flag(true));
         let text = |it| text(from, it);
         Self {
@@ -110,11 +115,13 @@ impl QueueSettings {
                 _ => AmqpOverflow::DropHead,
             },
             always_checks_overflow: from.is(S::OverflowCheck, "always"),
-            max_priority: number(S::MaxPriority).and_then(|it| it.try_into().ok()),
+            max_priority: priority(S::MaxPriority),
+            default_priority: priority(S::DefaultPriority).unwrap_or(0),
             priority_header: text(S::PriorityHeader),
             single_active_consumer: flag(S::SingleActiveConsumer),
             lease_ms: number(S::VisibilityTimeout).unwrap_or(0),
             consumer_timeout_ms: number(S::ConsumerTimeout),
+            default_consumer_timeout: flag(S::DefaultConsumerTimeout),
             delivery_count_header: flag(S::DeliveryCountHeader),
             max_in_flight: count(S::MaxInFlight),
             max_key_in_flight: count(S::MaxInFlightPerKey),
@@ -132,6 +139,7 @@ impl QueueSettings {
                 .get(S::MaxAttempts)
                 .map(|_| count(S::MaxAttempts).unwrap_or(u32::MAX)),
             delivery_limit: count(S::DeliveryLimit),
+            counts_only_failures: from.is(S::DeliveryLimitCounts, "failures"),
             retry: from.retry(),
             requeue_backoff: flag(S::RequeueBackoff),
             delayed_retry: DelayedRetry::new(

@@ -7,6 +7,7 @@ mod conflicts;
 mod definition;
 mod effective;
 mod legacy;
+mod presets;
 mod resolver;
 mod table;
 mod value;
@@ -14,6 +15,7 @@ mod values;
 
 pub use definition::{QueueDefinition, QueueType};
 pub use effective::{DeadLetterTarget, HistoryMode, QueueSettings};
+pub use presets::Presets;
 pub use resolver::{PolicyValues, Resolver, Source};
 pub use table::{DefaultValue, Precedence, Reach, Setting, Spec};
 pub use value::{SettingValue, ValueType};

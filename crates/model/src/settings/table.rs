@@ -233,6 +233,9 @@ settings! {
         /// The highest priority of a message; higher ones count as this.
         MaxPriority = "max-priority", integer(0, 255), PLAIN, is_legacy_argument: true,
             defaults: [Number(0), Derived("two levels, from 0 and from 5"), Number(255)];
+        /// The priority of a message that has none.
+        DefaultPriority = "default-priority", integer(0, 255), PLAIN,
+            defaults: [Number(0); 3], precedence: Precedence::Argument;
         /// The header with a message's priority, from 0 to 255.
         PriorityHeader = "priority-header", Text { bytes_min: 1 }, PLAIN;
         /// Only one consumer at a time receives messages.
@@ -243,6 +246,9 @@ settings! {
             defaults: [Broker("queue.visibility_timeout"); 3];
         /// How long an AMQP or FireMQ consumer may hold a message, instead of `limits.ack_timeout`.
         ConsumerTimeout = "consumer-timeout", duration(1), RABBITMQ, precedence: Precedence::Lower;
+        /// `limits.ack_timeout` applies if the queue has no `consumer-timeout`.
+        DefaultConsumerTimeout = "default-consumer-timeout", Flag, PLAIN,
+            defaults: [Is(true); 3], precedence: Precedence::Argument;
         /// AMQP and FireMQ consumers receive the header `x-delivery-count`.
         DeliveryCountHeader = "delivery-count-header", Flag, PLAIN,
             defaults: [Is(false), Is(true), Is(false)];
@@ -268,9 +274,13 @@ settings! {
         MaxAttempts = "max-attempts", ValueType::Limit { min: 1 }, PLAIN,
             defaults: [Unset, Unset, Broker("queue.max_attempts")],
             precedence: Precedence::Argument;
-        /// A message is dead-lettered instead of being requeued more often, for any cause.
+        /// A message is dead-lettered instead of being requeued more often.
         DeliveryLimit = "delivery-limit", ValueType::Limit { min: 0 }, LIMIT,
             defaults: [Unset, Number(20), Unset];
+        /// The delivery limit and `x-delivery-count` count all `requeues`, or only `failures`:
+        /// not a nack or a consumer timeout.
+        DeliveryLimitCounts = "delivery-limit-counts", Choice(&["requeues", "failures"]), PLAIN,
+            defaults: [Word("requeues"); 3], precedence: Precedence::Argument;
         /// How the delay before a retry grows.
         RetryBackoff = "retry-backoff", Choice(&["none", "fixed", "exponential"]), INHERITED,
             defaults: [Unset, Unset, Broker("queue.backoff")];

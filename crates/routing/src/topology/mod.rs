@@ -120,6 +120,11 @@ impl Topology {
         self.revision
     }
 
+    /// A value that changes whenever an exchange is created or deleted.
+    pub fn exchanges_revision(&self) -> (u64, usize) {
+        (self.next_exchange, self.ids.len())
+    }
+
     /// The names of all virtual hosts.
     pub const fn vhosts(&self) -> &BTreeMap<VhostId, Arc<str>> {
         &self.vhosts

@@ -6,6 +6,7 @@
 mod address;
 mod check;
 mod cluster;
+mod compatibility;
 #[doc(hidden)]
 pub mod default_listener;
 mod default_user;
@@ -21,6 +22,9 @@ mod users;
 pub use crate::users::normalize_tag;
 #[doc(hidden)]
 pub use cluster::PeerAddress;
+#[doc(hidden)]
+pub use compatibility::Behaviour;
+pub use compatibility::Compatibility;
 pub use default_user::DefaultUser;
 pub use document::markdown;
 pub use load::{ConfigError, ConfigErrors, Loaded, Source, Sources, load};

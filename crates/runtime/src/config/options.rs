@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{
-    ConfiguredUser, DefaultUser,
+    Compatibility, ConfiguredUser, DefaultUser,
     load::{ConfigError, Layers},
     setting::{
         Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
@@ -107,6 +107,9 @@ options! {
     data_dir: PathBuf = "data_dir", "tanda-data";
     /// Keep the data in a temporary directory that is removed at exit, instead of `data_dir`.
     ephemeral: bool = "ephemeral", "false";
+    /// Whose behaviour applies where Tanda's and RabbitMQ's conflict. Existing queues and policies
+    /// keep theirs. Give all nodes of a cluster the same value.
+    compatibility: Compatibility = "compatibility", "tanda";
     /// IP address of every listener whose own address is not set, such as 0.0.0.0. An address that
     /// other machines can reach turns authentication on. Empty: 127.0.0.1.
     bind: Option<IpAddr> = "bind", "";

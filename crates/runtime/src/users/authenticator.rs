@@ -275,6 +275,8 @@ impl Authenticator {
 
     /// A user's compiled permissions, shared by all of that user's connections.
     pub fn identity_of(&self, user: &Arc<User>) -> Arc<dyn Identity> {
+        let users = self.newest().users;
+        let user = users.effective(user);
         let mut identities = self.identities.lock();
         if let Some(known) = identities.get(&user.id)
             && Arc::ptr_eq(known.user(), user)

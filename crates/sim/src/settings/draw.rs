@@ -164,7 +164,7 @@ impl Family {
             | S::OrderingKey
             | S::DelayedRetryMin => return Vec::new(),
             S::MessageTtl => (random.length(8_000) as u64 - 1).into(),
-            S::MaxLength | S::MaxPriority => random.below(12).into(),
+            S::MaxLength | S::MaxPriority | S::DefaultPriority => random.below(12).into(),
             S::MaxLengthBytes => random.below(800).into(),
             S::MaxLengthPerKey | S::MaxAttempts | S::MaxInFlight | S::MaxInFlightPerKey => {
                 random.between(1, 4).into()
@@ -183,6 +183,8 @@ impl Family {
             S::OnEnqueue | S::OnFailure => format!("{SCRIPT} {}", random.below(3)).as_str().into(),
             S::SingleActiveConsumer
             | S::DeliveryCountHeader
+            | S::DeliveryLimitCounts
+            | S::DefaultConsumerTimeout
             | S::PersistAll
             | S::RequeueBackoff
             | S::Overflow

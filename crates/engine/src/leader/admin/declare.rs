@@ -209,7 +209,7 @@ impl Declarer<'_> {
         let vhost = self.store.lookup().vhost_text(declare.vhost);
         let text = queue_text(&name, &vhost);
         let config = &self.store.config;
-        let definition = declare.definition(&text, &config.defaults)?;
+        let definition = config.with_presets(declare.definition(&text, &config.defaults)?);
         let given = Setting::ALL
             .iter()
             .copied()

@@ -260,7 +260,7 @@ impl DeadLetterSender<'_> {
             reason,
             // A transient queue may hold persistent messages.
             transient: queue.is_transient_message(slot) && !queue.is_transient(),
-            priority: queue.keys.priority(entry.lane),
+            priority: queue.outgoing_priority(entry.lane),
             is_stored: true,
             at_least_once: queue.keeps_dead_letters(),
             stays_on_disk: queue.keeps_dead_letters() && !queue.is_transient_message(slot),

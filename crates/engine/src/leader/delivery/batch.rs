@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{DeliveryBatch, DeliveryItem, Millis, Span};
+use crate::{DeliveryBatch, DeliveryCount, DeliveryItem, Millis, Span};
 
 pub(crate) fn new_batch(
     queue: &Queue,
@@ -18,7 +18,11 @@ pub(crate) fn new_batch(
         queue: std::sync::Arc::clone(&queue.identity().name),
         leased_at,
         lease_expires_at,
-        counts_returns: queue.settings().delivery_count_header,
+        delivery_count: match queue.settings() {
+            it if !it.delivery_count_header => DeliveryCount::Off,
+            it if it.counts_only_failures => DeliveryCount::Failures,
+            _ => DeliveryCount::Requeues,
+        },
         ..DeliveryBatch::default()
     }
 }

@@ -129,6 +129,9 @@ impl Writer<'_> {
         }
         let queue = self.store.state.queues.at_mut(index);
         self.store.metrics.count(queue, Counter::Enqueue, 1);
+        if self.store.config.samples_body_bytes {
+            self.store.overheads.of(index, queue).on_stored(queue, new);
+        }
         match &new.parked {
             None => queue.admit(slot, due),
             Some(parked) => queue.park(slot, due, parked.next, &parked.error),

@@ -215,7 +215,7 @@ fn batch(
             source: queue.identity().id,
             form: entry.flags.form(),
             content: content.into(),
-            priority: queue.keys.priority(entry.lane),
+            priority: queue.outgoing_priority(entry.lane),
             ..Message::default()
         };
         taken.push(position);

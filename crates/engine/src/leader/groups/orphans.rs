@@ -196,7 +196,7 @@ fn read(cx: &mut Cx<'_>, queue: &Queue, position: u64) -> Option<Orphan> {
         vhost: identity.vhost,
         id: entry.id,
         form: entry.flags.form(),
-        priority: queue.keys.priority(entry.lane),
+        priority: queue.outgoing_priority(entry.lane),
         reason: waiter.reason.public(),
         queue_name: identity.name.to_string(),
         exchange: rules.exchange.to_string(),

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use crate::leader::cleanup::{DeletedQueues, Garbage};
 use crate::leader::script::Scripts;
 use crate::leader::store::QueueStore;
+use crate::state::users::published::PublishedUsers;
 use crate::{ApiKeyTable, DeadLetterReports, QuotaTable, ScriptJob, UserTable};
 
 /// The versions of the tables that the node took last; 0 before the first time.
 #[derive(Debug, Default)]
 pub(crate) struct TakenVersions {
     api_keys: u64,
-    users: u64,
+    users: PublishedUsers,
 }
 
 /// Hands over what the engine has produced for its node, rather than for a connection.
@@ -50,9 +51,7 @@ impl<'a> Pickup<'a> {
     /// durable up to its current end.
     #[must_use]
     pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
-        let users = &self.store.state.users;
-        let taken = core::mem::replace(&mut self.taken.users, users.version());
-        (taken != users.version()).then(|| Arc::new(users.table().clone()))
+        self.taken.users.take(&self.store.state, &self.store.config)
     }
 
     /// Returns the quotas if they changed since the last call. Use them only once the journal is

@@ -28,6 +28,7 @@ impl MetricQueries<'_> {
             queues: &self.store.state.queues,
             monitor: &self.store.metrics,
             group: self.store.config.group,
+            overheads: (self.store.config.samples_body_bytes).then_some(&mut self.store.overheads),
             storage: &mut self.store.storage,
             journal: cx.journal,
             spent: 0,

@@ -5,6 +5,8 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::activity::trend::Level;
 use crate::leader::queue::found::PageReader;
 use crate::leader::queue::oldest::Subset;
+use crate::leader::queue::overhead::{Overhead, Overheads};
+use crate::manage::browse::Load;
 use crate::manage::controls::ControlSummary;
 use crate::manage::monitor::{ControlSample, Depths, QueueSample, Slice};
 use crate::state::queues::Queues;
@@ -15,6 +17,7 @@ use crate::{Journal, Millis, VhostId};
 const SLICE_BUDGET: usize = 16 * 1024;
 const QUEUE_COST: usize = 16;
 const PAGE_COST: usize = 2048;
+const READ_COST: usize = 512;
 /// Lanes, and heads of wait lists, searched for a queue's oldest message; each costs 1.
 const LANES_MAX: u32 = 4096;
 /// Leases whose sizes are added up; each costs 1.
@@ -33,6 +36,8 @@ pub(crate) struct Sampler<'a> {
     pub(crate) queues: &'a Queues<Queue>,
     pub(crate) monitor: &'a Metrics,
     pub(crate) group: crate::GroupId,
+    /// `None` if sizes include properties and headers.
+    pub(crate) overheads: Option<&'a mut Overheads>,
     pub(crate) storage: &'a mut Storage,
     pub(crate) journal: &'a mut dyn Journal,
     /// Work done so far.
@@ -43,7 +48,7 @@ impl<'a> Sampler<'a> {
     pub(crate) fn sum(&mut self, from: u32) -> Slice<Depths> {
         let mut part = Depths::default();
         let next = self.walk(Scope::Held, from, |this, queue| {
-            part = part + Depths::of(&queue.counts(), this.trend(queue).0);
+            part = part + depths(queue, this.overhead(queue), this.trend(queue).0);
         });
         Slice { part, next }
     }
@@ -117,6 +122,8 @@ impl<'a> Sampler<'a> {
         let (identity, own) = (queue.identity(), queue.definition());
         let (now, activity) = (self.monitor.now, queue.activity.as_deref());
         let (rates, utilisation) = self.trend(queue);
+        let overhead = self.overhead(queue);
+        let depths = depths(queue, overhead, rates);
         QueueSample {
             group: queue.placement().group(self.group),
             id: identity.id,
@@ -128,8 +135,10 @@ impl<'a> Sampler<'a> {
             kind: own.queue_type.kind(),
             args: own.args.clone(),
             policy: queue.applied_policy(),
-            depths: Depths::of(&queue.counts(), rates),
-            unacked_bytes: self.unacked_bytes(queue),
+            depths,
+            unacked_bytes: overhead.deduct(self.unacked(queue)).bytes.min(depths.bytes),
+            in_memory: overhead.deduct(queue.transient.total()),
+            spilled: overhead.deduct(queue.spilled()),
             memory_bytes: queue.memory_counted.max(size_of::<Queue>()) as u64,
             oldest_at: self.oldest_at(queue),
             active_at: queue.active_at.max(self.monitor.started_at),
@@ -144,6 +153,22 @@ impl<'a> Sampler<'a> {
         }
     }
 
+    /// What to deduct from the queue's content bytes.
+    fn overhead(&mut self, queue: &Queue) -> Overhead {
+        let known = self
+            .overheads
+            .as_mut()
+            .and_then(|it| Some(it.of(self.queues.index_of(queue.identity().id)?, queue)));
+        let Some(known) = known else {
+            return Overhead::default();
+        };
+        if known.is_outdated(queue) {
+            let (storage, journal) = (&mut *self.storage, &mut *self.journal);
+            self.spent += READ_COST * known.measure(queue, PageReader { storage, journal }).max(1);
+        }
+        *known
+    }
+
     fn trend(&self, queue: &Queue) -> ([f64; 3], f64) {
         let activity = queue.activity.as_ref();
         activity.map_or(([0.0; 3], 1.0), |it| {
@@ -151,13 +176,16 @@ impl<'a> Sampler<'a> {
         })
     }
 
-    fn unacked_bytes(&mut self, queue: &Queue) -> u64 {
+    fn unacked(&mut self, queue: &Queue) -> Load {
         let count = queue.leases.len().min(LEASES_MAX);
         self.spent += count;
         let leases = queue.leases.iter().take(count);
         let sizes = leases.map(|(_, it)| u64::from(queue.entries.at(it.slot).len));
         let estimate = sizes.sum::<u64>().saturating_mul(queue.in_flight()) / count.max(1) as u64;
-        estimate.min(queue.bytes())
+        Load {
+            messages: queue.in_flight(),
+            bytes: estimate,
+        }
     }
 
     fn oldest_at(&mut self, queue: &Queue) -> Option<Millis> {
@@ -186,5 +214,13 @@ impl<'a> Sampler<'a> {
         let found = PageReader { storage, journal }.read(queue, lane, page)?;
         let of_lane = found.iter().filter(|it| it.lane == lane);
         of_lane.map(|it| it.message.id.enqueued_at()).min()
+    }
+}
+
+fn depths(queue: &Queue, overhead: Overhead, rates: [f64; 3]) -> Depths {
+    let (messages, bytes) = (queue.messages(), queue.bytes());
+    Depths {
+        bytes: overhead.deduct(Load { messages, bytes }).bytes,
+        ..Depths::of(&queue.counts(), rates)
     }
 }

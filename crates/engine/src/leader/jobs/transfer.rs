@@ -66,7 +66,7 @@ impl Transfer {
             content: Origins::of(content).restore(content, name),
             key,
             weight: found.message.weight,
-            priority: priority.unwrap_or(lane.priority),
+            priority: priority.unwrap_or_else(|| source.outgoing_priority(found.lane)),
             transient: found.is_transient && header("amqp.delivery_mode").as_deref() != Some("2"),
             delay_ms: due.map_or(0, |due| now.until(due)),
 

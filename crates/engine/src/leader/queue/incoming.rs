@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use tanda_model::key_hash::{Properties, WHOLE_QUEUE, key_hash};
+use tanda_wire::amqp;
 
 use super::Queue;
 use super::parking::NextTry;
@@ -82,6 +83,13 @@ impl<'a> Incoming<'a> {
         parsed
             .map(|it| it.ok_or(PublishError::InvalidHeader))
             .transpose()
+    }
+
+    /// Only AMQP tells the priority 0 from none.
+    fn has_priority_property(&self) -> bool {
+        let properties = Content::new(self.form, self.content).properties();
+        self.form == Form::Amqp
+            && amqp::Properties::decode(properties).is_ok_and(|it| it.priority().is_some())
     }
 
     fn properties(&self) -> Properties<'a> {
@@ -259,12 +267,25 @@ impl Queue {
     pub(crate) fn priority(&self, new: &Incoming<'_>) -> u8 {
         let settings = self.settings();
         let priority = match &settings.priority_header {
-            Some(name) if new.priority == 0 => new.number(name).ok().flatten().unwrap_or(0),
-            _ => new.priority,
+            Some(name) if new.priority == 0 => new.number(name).ok().flatten(),
+            _ => Some(new.priority).filter(|it| *it > 0),
         };
+        let priority = priority.unwrap_or_else(|| match settings.default_priority {
+            default @ 1.. if !new.has_priority_property() => default,
+            _ => 0,
+        });
         match settings.max_priority {
             Some(max) => priority.min(max),
             None => u8::from(priority >= QUORUM_HIGH_PRIORITY),
+        }
+    }
+
+    /// The priority that a message of this lane takes to another queue, unless its properties have
+    /// one. The default priority does not follow it.
+    pub(crate) fn outgoing_priority(&self, lane: u32) -> u8 {
+        match self.keys.priority(lane) {
+            it if it == self.settings().default_priority => 0,
+            it => it,
         }
     }
 

@@ -26,6 +26,7 @@ mod long_lane;
 pub(crate) mod memory;
 pub(crate) mod oldest;
 pub(crate) mod ordering;
+pub(crate) mod overhead;
 mod page_index;
 pub(crate) mod parking;
 pub(crate) mod peek;

@@ -144,7 +144,7 @@ impl Settlements<'_> {
         let queue = self.store.queue(index);
         let fails = matches!(item.settlement, Settlement::Fail { .. });
         let lease = (fails && queue.decides_failures()).then(|| queue.lease_for(item))?;
-        lease.filter(|it| !queue.is_over_delivery_limit(it.slot))
+        lease.filter(|it| !queue.is_over_delivery_limit(it.slot, RequeueCause::Failed))
     }
 
     fn defer_nack_to_script(
@@ -207,17 +207,15 @@ impl Settlements<'_> {
                 .history(index)
                 .record_by(slot, EventKind::LeaseExpired, consumer, &[]);
             let queue = self.store.state.queues.at_mut(index);
-            if lease.is_reclaim() && !queue.is_over_delivery_limit(slot) {
+            let is_spent = queue.is_over_delivery_limit(slot, RequeueCause::Failed);
+            if lease.is_reclaim() && !is_spent {
                 (scratch.requeues).requeue(self.store, cx.now, index, slot, RequeueCause::Failed);
                 any_requeued = true;
                 continue;
             }
             self.consumers.on_lease_ended(lease.consumer);
             self.consumers.holders.on_ended(queue, id, lease);
-            if queue.decides_failures()
-                && !lease.is_reclaim()
-                && !queue.is_over_delivery_limit(slot)
-            {
+            if queue.decides_failures() && !lease.is_reclaim() && !is_spent {
                 queue.defer_failure_to_script(Failing {
                     slot,
                     id,
@@ -228,7 +226,7 @@ impl Settlements<'_> {
                 });
                 continue;
             }
-            if queue.is_over_delivery_limit(slot) {
+            if is_spent {
                 queue.end_lease(id);
                 scratch.spent.push(slot);
                 continue;

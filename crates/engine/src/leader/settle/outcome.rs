@@ -103,7 +103,7 @@ impl LeaseOutcomes<'_> {
             | Settlement::RejectAndRequeue
             | Settlement::Nack { .. }
             | Settlement::Fail { .. }
-                if queue.is_over_delivery_limit(slot) =>
+                if queue.is_over_delivery_limit(slot, RequeueCause::of(item.settlement)) =>
             {
                 queue.end_lease(item.id);
                 scratch.push_spent(queue, slot, item.settlement, data);

@@ -38,7 +38,8 @@ impl Requeues {
         let delay_ms = retry.and_then(|it| it.delay_ms(cause, queue.entries.at(slot).failures));
         let due = delay_ms.map(|ms| now.after_ms(ms));
         // A failure lengthens the later delays, even if it has none itself.
-        let is_failure = retry.is_some() && cause == RequeueCause::Failed;
+        let counts_failures = retry.is_some() || queue.settings().counts_only_failures;
+        let is_failure = counts_failures && cause == RequeueCause::Failed;
         let change = match due {
             None if !is_failure => {
                 self.ready.extend(position);

@@ -203,7 +203,7 @@ impl Requeuer<'_> {
         let mut spent = Vec::new();
         for slot in slots {
             let queue = self.store.queue(index);
-            if queue.is_over_delivery_limit(*slot) {
+            if queue.is_over_delivery_limit(*slot, cause) {
                 spent.push(*slot);
                 continue;
             }

@@ -169,11 +169,9 @@ impl Lookup<'_> {
 
     /// The queue's `x-consumer-timeout` replaces the broker's timeout.
     pub(crate) fn ack_timeout_ms(&self, index: QueueIndex, default_ms: Option<u64>) -> Option<u64> {
-        self.store
-            .queue(index)
-            .settings()
-            .consumer_timeout_ms
-            .or(default_ms)
+        let settings = self.store.queue(index).settings();
+        let default_ms = default_ms.filter(|_| settings.default_consumer_timeout);
+        settings.consumer_timeout_ms.or(default_ms)
     }
 }
 

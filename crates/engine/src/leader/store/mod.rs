@@ -30,6 +30,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::incoming::Intake;
 use crate::leader::queue::oldest::Subset;
+use crate::leader::queue::overhead::Overheads;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::quota::Quotas;
 use crate::leader::store::recorder::Recorder;
@@ -60,6 +61,7 @@ pub(crate) struct QueueStore {
 
     // Accounting.
     pub(crate) metrics: Metrics,
+    pub(crate) overheads: Overheads,
     pub(crate) histories: Histories,
     pub(crate) quotas: Quotas,
     pub(crate) pressure: Pressure,
@@ -105,6 +107,7 @@ impl QueueStore {
             histories: Histories::new(limit_bytes(&config)),
             quotas: Quotas::new(state.quotas()),
             pressure: Pressure::new(config.memory_limit_bytes),
+            overheads: Overheads::default(),
             leases: LeaseBudget::new(limit_bytes(&config), config.unacked_message_bytes),
             space: Space {
                 is_full: false,

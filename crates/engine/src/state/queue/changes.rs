@@ -62,7 +62,7 @@ impl QueueState {
         self.expiries.set(slot, message.expires);
         self.body_lens.set(slot, message.body_len);
         if message.is_spilled {
-            self.spilled.set(slot, Some(()));
+            self.set_spilled(slot);
         }
         if let Some(fields) = message.unclassified {
             self.unclassified.insert(slot, Unclassified::of(fields));
@@ -208,6 +208,10 @@ impl QueueState {
         let old = *self.entries.at(slot);
         let len = u32::try_from(content.len()).unwrap_or(u32::MAX);
         self.bytes = self.bytes - u64::from(old.len) + u64::from(len);
+        if self.is_spilled(slot) {
+            self.spilled.subtract(old.len);
+            self.spilled.add(len);
+        }
         if old.flags.has(Flags::TRANSIENT) {
             self.drop_body(&old);
             self.entries.at_mut(slot).len = len;
@@ -237,6 +241,9 @@ impl QueueState {
     }
 
     pub(in crate::state) fn remove(&mut self, slot: Slot) -> Entry {
+        if self.spilled.is_allocated() && self.is_spilled(slot) {
+            self.spilled.subtract(self.entries.at(slot).len);
+        }
         let entry = self.evict(slot);
         if let Some(tracker) = self.copies.tracker_mut() {
             tracker.on_removed(slot, &entry);
@@ -278,6 +285,9 @@ impl QueueState {
         }
         for image in images {
             self.keys.hold(image.lane(), 0, 1);
+            if image.is_spilled {
+                self.spilled.add(image.content.len());
+            }
         }
         self.bytes += page.bytes;
         self.next_position = self.next_position.max(page.last.saturating_add(1));
@@ -314,6 +324,9 @@ impl QueueState {
                 ..*image
             });
             self.keys.release(lane);
+            if image.is_spilled {
+                self.spilled.subtract(image.content.len());
+            }
             if self.is_dead_letter() && image.unclassified.is_some() {
                 self.unclassified.remove(&slot);
             }
@@ -380,7 +393,7 @@ impl QueueState {
         self.expiries.remove(slot);
         self.body_lens.remove(slot);
         if let Some(spilled) = self.spilled.allocated_mut() {
-            spilled.remove(slot);
+            spilled.slots.remove(slot);
         }
         if entry.flags.has(Flags::UNCLASSIFIED) {
             self.unclassified.remove(&slot);

@@ -11,6 +11,7 @@ pub(crate) mod mixed;
 pub(super) mod moving;
 pub(crate) mod own_settings;
 pub(crate) mod snapshot;
+mod spilled;
 pub(crate) mod tracker;
 pub(crate) mod transient;
 pub(crate) mod unclassified;
@@ -29,11 +30,13 @@ use self::keys::FairnessKeys;
 use self::mixed::MixedPages;
 use self::own_settings::OwnSettings;
 use self::snapshot::{Generation, Images};
+use self::spilled::Spilled;
 use self::tracker::CopyTracker;
 use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
+use crate::manage::browse::Load;
 use crate::record::clients::QueueClients;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::{Identity, Role};
@@ -50,7 +53,7 @@ part!(IncrementalMap<Slot, Unclassified>, IncrementalMap::new);
 part!(TransientBodies);
 part!(Copies);
 part!(MixedPages);
-part!(Column<()>, (), |()| Column::new());
+part!(Spilled, (), |()| Spilled::new());
 part!(Column<Timing>, (), |()| Column::new());
 part!(Column<[u8; 16]>, (), |()| Column::new());
 part!(Column<Millis>, (), |()| Column::new());
@@ -80,8 +83,7 @@ pub(crate) struct QueueState {
     groups: Lazy<Column<[u8; 16]>>,
     expiries: Lazy<Column<Millis>>,
     body_lens: Lazy<Column<u32>>,
-    /// The transient messages that are in the log.
-    spilled: Lazy<Column<()>>,
+    spilled: Lazy<Spilled>,
     /// A dead letter has an entry only while it is being redriven.
     unclassified: Lazy<IncrementalMap<Slot, Unclassified>>,
     /// The content bytes of all messages.
@@ -289,7 +291,17 @@ impl QueueState {
     /// Whether a message is transient and in the log.
     #[inline]
     pub(crate) fn is_spilled(&self, slot: Slot) -> bool {
-        self.spilled.get(slot).is_some()
+        self.spilled.slots.get(slot).is_some()
+    }
+
+    /// The transient messages that are in the log, with their content bytes.
+    pub(crate) fn spilled(&self) -> Load {
+        self.spilled.total
+    }
+
+    fn set_spilled(&mut self, slot: Slot) {
+        self.spilled.slots.set(slot, Some(()));
+        self.spilled.add(self.entries.at(slot).len);
     }
 
     /// Whether a message is gone after a restart.
@@ -371,7 +383,7 @@ impl QueueState {
             + self.entries.bytes()
             + self.keys.bytes_with(FairnessKeys::memory_bytes)
             + self.mixed.bytes_with(MixedPages::memory_bytes)
-            + self.spilled.bytes_with(Column::memory_bytes)
+            + self.spilled.bytes_with(|it| it.slots.memory_bytes())
             + self.dedup.bytes_with(Dedup::memory_bytes)
             + self.transient.bytes_with(TransientBodies::memory_bytes)
             + self.timings.bytes_with(Column::memory_bytes)
@@ -388,7 +400,7 @@ impl QueueState {
         }
         self.keys.free_if(|it| it.len() == 0);
         self.mixed.free_if(|it| it.messages() == 0);
-        self.spilled.free_if(Column::is_empty);
+        self.spilled.free_if(|it| it.total.messages == 0);
         self.dedup.free_if(|it| it.len() == 0);
         self.transient.free_if(|it| it.len() == 0);
         self.timings.free_if(Column::is_empty);
@@ -430,6 +442,7 @@ impl QueueState {
         let name = &self.identity.name;
         self.dedup.assert_invariants();
         let (mut bytes, mut expiring, mut timed, mut grouped) = (0, 0, 0, 0);
+        let (mut in_memory, mut spilled) = (0, 0);
         let mut held = BTreeMap::<u32, u32>::new();
         for slot in self.entries.live_slots(0, self.entries.slots()) {
             let entry = self.entries.at(slot);
@@ -439,6 +452,8 @@ impl QueueState {
                 entry.id
             );
             bytes += u64::from(entry.len);
+            in_memory += u64::from(entry.len) * u64::from(entry.flags.has(Flags::TRANSIENT));
+            spilled += u64::from(entry.len) * u64::from(self.is_spilled(slot));
             expiring += usize::from(entry.flags.has(Flags::EXPIRES));
             timed += usize::from(self.timings.get(slot).is_some());
             grouped += usize::from(self.groups.get(slot).is_some());
@@ -448,8 +463,17 @@ impl QueueState {
             bytes += page.bytes;
             *held.entry(lane).or_default() += page.count;
         }
-        bytes += self.mixed.after(0).map(|page| page.bytes).sum::<u64>();
-        assert_eq!(bytes, self.bytes, "{name}: content bytes");
+        let mixed: u64 = self.mixed.after(0).map(|page| page.bytes).sum();
+        assert_eq!(
+            in_memory,
+            self.transient.total().bytes,
+            "{name}: transient bytes"
+        );
+        assert!(
+            (spilled..=spilled + mixed).contains(&self.spilled().bytes),
+            "{name}: spilled bytes"
+        );
+        assert_eq!(bytes + mixed, self.bytes, "{name}: content bytes");
         let columns = (
             self.expiries.count(),
             self.timings.count(),

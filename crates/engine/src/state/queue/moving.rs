@@ -89,7 +89,7 @@ impl Moving {
                 .insert(slot, self.unclassified.unwrap_or_default());
         }
         if self.is_spilled {
-            queue.spilled.set(slot, Some(()));
+            queue.set_spilled(slot);
         }
         if let Some(body) = self.body {
             queue.keep_body(slot, &body);

@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use super::entries::{Entries, Entry, Flags, Slot};
 use crate::Lsn;
+use crate::manage::browse::Load;
 
 /// Buffers up to this size are never copied.
 const SMALL_BYTES: usize = 1024;
@@ -29,6 +30,7 @@ pub(crate) struct TransientBodies {
     /// The lot of the most recently removed message.
     left: u32,
     len: usize,
+    content_bytes: u64,
     memory_bytes: usize,
 }
 
@@ -50,6 +52,7 @@ impl Default for TransientBodies {
             open: NO_LOT,
             left: NO_LOT,
             len: 0,
+            content_bytes: 0,
             memory_bytes: 0,
         }
     }
@@ -71,6 +74,13 @@ const fn at(lot: u32, start: u32) -> Lsn {
 impl TransientBodies {
     pub(crate) const fn len(&self) -> usize {
         self.len
+    }
+
+    pub(crate) const fn total(&self) -> Load {
+        Load {
+            messages: self.len as u64,
+            bytes: self.content_bytes,
+        }
     }
 
     /// Memory used, counting shared buffers in full.
@@ -108,6 +118,7 @@ impl TransientBodies {
             lot.live_bytes += len as usize;
         }
         self.len += 1;
+        self.content_bytes += u64::from(len);
         self.memory_bytes += size_of::<Slot>();
         at(self.open, start)
     }
@@ -143,6 +154,7 @@ impl TransientBodies {
         lot.live -= 1;
         lot.live_bytes -= len as usize;
         self.len -= 1;
+        self.content_bytes -= u64::from(len);
         if lot.live == 0 {
             self.end(number);
         }

@@ -3,6 +3,8 @@
 //! The server authorizes clients with an immutable copy of the [`UserTable`]. Password hashes and
 //! regular expressions are opaque strings here.
 
+pub(crate) mod published;
+
 use std::sync::Arc;
 
 use crate::record::users::UserRecord;

@@ -5,7 +5,7 @@ use tanda_engine::{ApplyTo, LeaseMode, PolicyKind, Settlement};
 
 use super::scripted;
 use crate::scenarios::broker::{Broker, CLIENT, NACK, job, transient};
-use crate::scenarios::declared::REQUEUE;
+use crate::scenarios::declared::{REQUEUE, consume};
 
 /// A setting, other settings, two values with what the probe then observes, and the probe.
 pub(super) type Case = (
@@ -56,6 +56,12 @@ pub(super) const CASES: &[Case] = &[
         later,
     ),
     (
+        S::DefaultPriority,
+        "max-priority=9 priority-header=n",
+        [("6", "c a b"), ("8", "a b c")],
+        later,
+    ),
+    (
         S::PriorityHeader,
         "max-priority=9",
         [("n", "c a b"), ("other", "a b c")],
@@ -78,6 +84,12 @@ pub(super) const CASES: &[Case] = &[
         "",
         [("100", "0"), ("5000", "1")],
         connection_lease,
+    ),
+    (
+        S::DefaultConsumerTimeout,
+        "",
+        [("true", "0"), ("false", "1")],
+        default_timeout,
     ),
     (
         S::DeliveryCountHeader,
@@ -122,6 +134,12 @@ pub(super) const CASES: &[Case] = &[
         "retry-backoff=none",
         [("0", "0"), ("1", "0 0")],
         failures,
+    ),
+    (
+        S::DeliveryLimitCounts,
+        "delivery-limit=1 retry-backoff=none",
+        [("requeues", "0"), ("failures", "1")],
+        timeouts,
     ),
     (
         S::RetryBackoff,
@@ -421,9 +439,28 @@ fn connection_lease(b: &mut Broker) -> String {
     in_flight_later(b, LeaseMode::Connection)
 }
 
+fn outlast_default_timeout(b: &mut Broker) {
+    let mut spec = consume("jobs", None);
+    spec.ack_timeout_ms = Some(100);
+    b.consumer(CLIENT, "w", spec);
+    b.advance(200);
+}
+
+fn default_timeout(b: &mut Broker) -> String {
+    b.offer(job("a"));
+    outlast_default_timeout(b);
+    b.counts("jobs").in_flight.to_string()
+}
+
+fn timeouts(b: &mut Broker) -> String {
+    default_timeout(b);
+    outlast_default_timeout(b);
+    b.counts("jobs").depth.to_string()
+}
+
 fn count_header(b: &mut Broker) -> String {
     timed_lease(b);
-    b.batches()[0].counts_returns.to_string()
+    (b.batches()[0].delivery_count == tanda_engine::DeliveryCount::Requeues).to_string()
 }
 
 fn crash(b: &mut Broker) -> String {

@@ -6,6 +6,7 @@ mod dead_letter_queues;
 mod each;
 mod history;
 mod messages;
+mod presets;
 mod random;
 
 use bytes::Bytes;

@@ -367,7 +367,7 @@ fn headers_added_on_delivery_count_against_frame_max() {
     let mut peer = with_small_frames();
     let token = peer.consume_q();
     let mut batch = deliveries_of(1, Form::Amqp, &[of_properties(4076)]);
-    batch.counts_returns = true;
+    batch.delivery_count = tanda_model::DeliveryCount::Requeues;
     batch.items[0].deliveries = 2;
     peer.queue_event(token, QueueEvent::Delivery(batch));
     assert_eq!(peer.lines(), [""; 0]);
@@ -459,7 +459,9 @@ fn a_requeued_message_carries_x_delivery_count() {
     let contents = [properties, told, vec![0, 0]].map(|it| envelope("", "q", &it, b""));
     for counts_returns in [true, false] {
         let mut batch = deliveries_of(1, Form::Amqp, &contents);
-        batch.counts_returns = counts_returns;
+        if counts_returns {
+            batch.delivery_count = tanda_model::DeliveryCount::Requeues;
+        }
         for (item, deliveries) in batch.items.iter_mut().zip([1, 3, 2]) {
             item.deliveries = deliveries;
         }

@@ -5,6 +5,8 @@ pub(crate) mod outgoing;
 pub(crate) mod rules;
 pub(crate) mod waiting;
 
+use tanda_model::policy::delayed_retry::RequeueCause;
+
 use self::waiting::Waiter;
 use super::Queue;
 use crate::Millis;
@@ -13,9 +15,14 @@ use crate::state::queue::entries::{Location, NIL, Slot};
 
 impl Queue {
     /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.
-    pub(crate) fn is_over_delivery_limit(&self, slot: Slot) -> bool {
-        let limit = self.settings().delivery_limit;
-        limit.is_some_and(|limit| self.entries.at(slot).deliveries > limit)
+    pub(crate) fn is_over_delivery_limit(&self, slot: Slot, cause: RequeueCause) -> bool {
+        let (settings, entry) = (self.settings(), self.entries.at(slot));
+        settings
+            .delivery_limit
+            .is_some_and(|limit| match settings.counts_only_failures {
+                true => cause == RequeueCause::Failed && entry.failures >= limit,
+                false => entry.deliveries > limit,
+            })
     }
 
     /// Starts dead-lettering a message that is leased, or already out of its lane or wait list.

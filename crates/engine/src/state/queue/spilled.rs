@@ -1,0 +1,34 @@
+//! The transient messages that were written to the log to save memory.
+
+use super::column::Column;
+use crate::manage::browse::Load;
+
+#[derive(Debug)]
+pub(super) struct Spilled {
+    /// Those that have a slot.
+    pub(super) slots: Column<()>,
+    /// All of them, also in mixed pages, with their content bytes.
+    pub(super) total: Load,
+}
+
+impl Spilled {
+    pub(super) const fn new() -> Self {
+        Self {
+            slots: Column::new(),
+            total: Load {
+                messages: 0,
+                bytes: 0,
+            },
+        }
+    }
+
+    pub(super) fn add(&mut self, len: u32) {
+        self.total.messages += 1;
+        self.total.bytes += u64::from(len);
+    }
+
+    pub(super) fn subtract(&mut self, len: u32) {
+        self.total.messages -= 1;
+        self.total.bytes -= u64::from(len);
+    }
+}
