@@ -74,6 +74,9 @@ pub mod upgrade;
 pub mod user;
 pub mod vhost;
 
+/// A request with this header gets Tanda's responses, whatever the broker's `compatibility`.
+pub const NATIVE_HEADER: &str = "x-tanda-native";
+
 /// The body of a failed request.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

@@ -113,6 +113,15 @@ pub struct Queue {
     pub message_bytes: u64,
     pub message_bytes_ready: u64,
     pub message_bytes_unacknowledged: u64,
+    /// The messages that survive a restart.
+    pub messages_persistent: u64,
+    pub message_bytes_persistent: u64,
+    /// The transient messages that are only in memory.
+    pub messages_ram: u64,
+    pub message_bytes_ram: u64,
+    /// The transient messages that were written to disk to save memory.
+    pub messages_paged_out: u64,
+    pub message_bytes_paged_out: u64,
     /// When the oldest ready message was enqueued, in Unix seconds.
     pub head_message_timestamp: Option<u64>,
     /// How long ago the oldest ready message was enqueued.

@@ -5659,6 +5659,7 @@ export interface components {
         Overview: {
             churn_rates?: components["schemas"]["ChurnRates"] | null;
             cluster_name: string;
+            compatibility: string;
             contexts?: components["schemas"]["Context"][] | null;
             erlang_full_version: string;
             erlang_version: string;
@@ -5851,6 +5852,9 @@ export interface components {
             members?: string[] | null;
             memory: number;
             message_bytes: number;
+            message_bytes_paged_out: number;
+            message_bytes_persistent: number;
+            message_bytes_ram: number;
             message_bytes_ready: number;
             message_bytes_unacknowledged: number;
             message_stats: components["schemas"]["MessageStats"];
@@ -5859,7 +5863,10 @@ export interface components {
             messages_delayed: number;
             messages_details: components["schemas"]["Rate"];
             messages_held: number;
+            messages_paged_out: number;
             messages_parked: number;
+            messages_persistent: number;
+            messages_ram: number;
             messages_ready: number;
             messages_ready_details: components["schemas"]["Rate"];
             messages_throttled: number;

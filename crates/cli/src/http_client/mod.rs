@@ -308,6 +308,7 @@ impl HttpClient {
         let body = request_body.map_or_else(Bytes::new, |request_body| {
             Bytes::from(request_body.to_string())
         });
+        request = request.header(tanda_api::NATIVE_HEADER, "1");
         if request_body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }

@@ -13,10 +13,11 @@ use tanda_engine::{
 };
 use tanda_runtime::{
     client::{ClientError, LocalClient},
+    config::Config,
     users::{Principals, password},
 };
 
-use super::{RABBITMQ_VERSION, global, limits, metadata, policy, queue::export::QueueExport};
+use super::{global, limits, metadata, policy, queue::export::QueueExport};
 use crate::{listing, settings};
 
 /// Exports the whole broker, with password hashes, in the format that [`super::read()`] reads.
@@ -26,9 +27,10 @@ use crate::{listing, settings};
 pub(crate) async fn export(
     client: &LocalClient,
     newest: &Principals,
-    defaults: &Defaults,
+    config: &Config,
 ) -> Result<Export, ClientError> {
-    let mut document = empty();
+    let defaults = &tanda_runtime::settings::defaults(config);
+    let mut document = empty(config);
     let mut vhosts = Vec::new();
     for (vhost, metadata) in client.ask(ListVhostMetadata {}).await? {
         add_vhost(client, &vhost, &metadata, defaults, &mut document).await?;
@@ -61,24 +63,26 @@ pub(crate) async fn export(
 pub(crate) async fn export_vhost(
     client: &LocalClient,
     vhost: &VhostInfo,
-    defaults: &Defaults,
+    config: &Config,
 ) -> Result<Export, ClientError> {
+    let defaults = &tanda_runtime::settings::defaults(config);
     let mut all = client.ask(ListVhostMetadata {}).await?.into_iter();
     let metadata = all.find(|(it, _)| it.id == vhost.id);
     let metadata = metadata.map(|(_, it)| it).unwrap_or_default();
     let mut document = Export {
         metadata: Some(metadata::to_json(&metadata)),
         original_vhost_name: Some(vhost.name.clone()),
-        ..empty()
+        ..empty(config)
     };
     add_vhost(client, vhost, &metadata, defaults, &mut document).await?;
     Ok(document)
 }
 
-fn empty() -> Export {
+fn empty(config: &Config) -> Export {
+    let version = config.compatibility.behaviour().rabbitmq_version;
     Export {
-        rabbitmq_version: RABBITMQ_VERSION.to_owned(),
-        rabbit_version: RABBITMQ_VERSION.to_owned(),
+        rabbitmq_version: version.to_owned(),
+        rabbit_version: version.to_owned(),
         product_name: "Tanda".to_owned(),
         product_version: env!("CARGO_PKG_VERSION").to_owned(),
         ..Export::default()

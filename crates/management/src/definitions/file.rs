@@ -40,7 +40,9 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
             dry_run.add_vhost(&permissions.vhost);
         }
     }
-    let report = dry_run.load(definitions).map_err(unanswered)?;
+    let report = dry_run
+        .load(definitions.for_broker(config))
+        .map_err(unanswered)?;
     Ok(DefinitionsCheck {
         refused: report.refused.lines(),
         skipped: report.skipped.lines(),
@@ -52,9 +54,9 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
 /// # Errors
 /// When the file is not a definitions document, a failed entry leaves access in force that the
 /// file meant to replace, or the broker does not answer.
-pub async fn load_file(path: &Path, broker: Broker<'_>) -> Result<(), String> {
+pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Result<(), String> {
     // No client is served yet, so blocking on the disk delays no client.
-    let definitions = read_file(path)?;
+    let definitions = read_file(path)?.for_broker(config);
     let report = load(definitions, broker).await.map_err(unanswered)?;
     for skipped in report.skipped.lines() {
         tanda_runtime::log!(warn, "load_definitions: skipped: {skipped}");

@@ -51,13 +51,11 @@ use tanda_engine::{
         quotas::ChangeQuota,
     },
 };
+use tanda_runtime::config::Config;
 
 use metadata::MetadataChange;
-use policy::{import::Origin, scope::Scope};
+use policy::{import::Origin, reach::RabbitVersion, scope::Scope};
 use queue::Queue;
-
-/// The version of RabbitMQ whose formats Tanda follows.
-pub(crate) const RABBITMQ_VERSION: &str = "4.1.0";
 
 /// The valid entries of a document, and what is known about the others.
 #[derive(Debug, Default)]
@@ -76,6 +74,16 @@ pub(crate) struct Definitions {
     origin: Origin,
     failed: FailedEntries,
     report: Report,
+}
+
+impl Definitions {
+    /// Gives a document that names no product the policy matching of this broker.
+    pub(crate) fn for_broker(mut self, config: &Config) -> Self {
+        if self.origin.is_unnamed && config.compatibility.behaviour().matches_policies_by_keys {
+            self.origin.rabbit = Some(RabbitVersion::V4);
+        }
+        self
+    }
 }
 
 /// A valid entry and its label in the report.

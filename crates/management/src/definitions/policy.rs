@@ -3,7 +3,7 @@
 pub(super) mod import;
 mod loss;
 pub(crate) mod preview;
-pub(super) mod reach;
+pub(crate) mod reach;
 pub(crate) mod scope;
 pub(crate) mod store;
 

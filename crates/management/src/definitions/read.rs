@@ -63,6 +63,11 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
         ..Definitions::default()
     };
     definitions.origin.rabbit = RabbitVersion::of(&reader.document);
+    definitions.origin.is_unnamed = definitions.origin.rabbit.is_none()
+        && reader
+            .document
+            .get("product_name")
+            .is_none_or(Value::is_null);
     definitions
         .policies
         .extend(reader.list("parameters", objects::parameter));

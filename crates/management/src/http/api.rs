@@ -18,9 +18,10 @@ use super::{
     backup::backup,
     body::{Json, fields},
     broker, cluster, connections, definitions,
+    dialect::{self, DialectRules},
     guard::guard,
     health_checks, keys, limits, login, overview, parameters, permissions, policies, probe,
-    problem::{Problem, format_error},
+    problem::Problem,
     queues, quotas,
     routes::Routes,
     routing, store, throttles, ui, users, vhosts,
@@ -69,7 +70,11 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
     for add in MODULES {
         add(&mut routes);
     }
-    let formats = Arc::new(routes.error_formats());
+    let rules = Arc::new(DialectRules {
+        has_rabbitmq_responses: state.behaviour.has_rabbitmq_responses,
+        text_errors: routes.select(|it| it.has_rabbitmq_errors),
+        native: routes.select(|it| it.is_native),
+    });
     routes
         .into_router()
         .fallback(not_found)
@@ -83,7 +88,7 @@ pub(super) fn router(state: Arc<ApiState>) -> Router {
             cluster::availability::require,
         ))
         .layer(middleware::from_fn_with_state(Arc::clone(&state), guard))
-        .layer(middleware::from_fn_with_state(formats, format_error))
+        .layer(middleware::from_fn_with_state(rules, dialect::adapt))
         // Added after the layers, so that they do not apply to these.
         .route(probe::PATH, get(probe::probe))
         .route("/readyz", get(probe::readiness))

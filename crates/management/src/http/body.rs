@@ -78,8 +78,12 @@ pub(super) fn refused(error: TopologyError, not_found: impl FnOnce() -> Problem)
     match error.code {
         TopologyCode::Storage => Problem::insufficient_storage(error.text),
         TopologyCode::NotFound => not_found(),
-        TopologyCode::AccessRefused
-        | TopologyCode::ResourceLocked
+        TopologyCode::AccessRefused => {
+            let mut problem = bad(error.text);
+            problem.is_access_refused = true;
+            problem
+        }
+        TopologyCode::ResourceLocked
         | TopologyCode::PreconditionFailed
         | TopologyCode::WrongType
         | TopologyCode::NotAllowed

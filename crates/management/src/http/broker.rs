@@ -12,7 +12,6 @@ use super::{
     problem::Problem,
     routes::Routes,
 };
-use crate::definitions::RABBITMQ_VERSION;
 
 /// RabbitMQ's feature flags whose behaviour Tanda has. None of them can be disabled.
 const FEATURE_FLAGS: [(&str, &str); 3] = [
@@ -42,9 +41,9 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 /// The version of RabbitMQ whose behaviour Tanda follows.
-async fn version(auth: AuthContext) -> Answer<&'static str> {
+async fn version(state: Api, auth: AuthContext) -> Answer<&'static str> {
     auth.require_management("GetVersion")?;
-    Ok(Json(RABBITMQ_VERSION))
+    Ok(Json(state.behaviour.rabbitmq_version))
 }
 
 /// Tanda has no plugins and has deprecated nothing.

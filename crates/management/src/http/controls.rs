@@ -36,9 +36,11 @@ pub(super) fn routes(routes: &mut Routes) {
     let path = |verb| format!("/api/queues/{{vhost}}/{{name}}/{verb}");
     routes
         .put(&path("pause"), "Pause a queue or a fairness key", pause)
+        .native()
         .body::<PauseRequest>();
     routes
         .put(&path("resume"), "Resume a queue or a fairness key", resume)
+        .native()
         .body::<ResumeRequest>();
     routes
         .put(
@@ -46,6 +48,7 @@ pub(super) fn routes(routes: &mut Routes) {
             "Set a fairness key's limit and weight",
             limit,
         )
+        .native()
         .body::<LimitRequest>();
     for path in [
         "/api/tanda/queues/{name}/controls",

@@ -2,7 +2,7 @@
 
 use axum::{
     body::Bytes,
-    extract::{FromRequest, Path, Request},
+    extract::{Extension, FromRequest, Path, Request},
     http::StatusCode,
     response::{IntoResponse, Response},
 };
@@ -17,6 +17,7 @@ use super::{
     Answer, Api, ApiState,
     auth::AuthContext,
     body::{Json, bad},
+    dialect::Dialect,
     problem::Problem,
     routes::Routes,
     vhosts,
@@ -60,11 +61,10 @@ pub(super) fn routes(routes: &mut Routes) {
 async fn export(state: Api, auth: AuthContext, vhost: Option<Path<String>>) -> Answer<Export> {
     auth.require_superadmin("ExportDefinitions")?;
     let vhost = find_vhost(&state, vhost).await?;
-    let defaults = state.queue_defaults();
     let document = match &vhost {
-        Some(vhost) => definitions::export_vhost(&state.client, vhost, &defaults).await?,
+        Some(vhost) => definitions::export_vhost(&state.client, vhost, &state.config).await?,
         None => {
-            definitions::export(&state.client, &state.authenticator.newest(), &defaults).await?
+            definitions::export(&state.client, &state.authenticator.newest(), &state.config).await?
         }
     };
     auth.audit_success(
@@ -77,6 +77,7 @@ async fn export(state: Api, auth: AuthContext, vhost: Option<Path<String>>) -> A
 async fn import(
     state: Api,
     auth: AuthContext,
+    Extension(dialect): Extension<Dialect>,
     vhost: Option<Path<String>>,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -87,15 +88,24 @@ async fn import(
         client: &state.client,
         authenticator: &state.authenticator,
     };
-    let report = definitions::load(read(request, vhost.clone()).await?, broker).await?;
+    let document = read(request, vhost.clone())
+        .await?
+        .for_broker(&state.config);
+    let report = definitions::load(document, broker).await?.json();
     // The route of one virtual host has RabbitMQ's error format.
-    let error = match vhost {
-        Some(_) => |it: Error| ImportError::Code(it.code),
-        None => ImportError::Object,
+    let error = match vhost.is_some() || dialect == Dialect::RabbitMq {
+        true => |it: Error| ImportError::Code(it.code),
+        false => ImportError::Object,
     };
     auth.audit_success("ImportDefinitions", &vhost.unwrap_or_default());
+    if dialect == Dialect::RabbitMq && report.rejected.is_empty() {
+        for skipped in &report.skipped {
+            tanda_runtime::log!(warn, "an import of definitions skipped: {skipped}");
+        }
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    }
     Ok(respond(
-        report.json(),
+        report,
         "some entries were refused; the others were imported",
         error,
     ))
@@ -111,14 +121,10 @@ async fn dry_run(
     static RUNNING: Mutex<()> = Mutex::const_new(());
     auth.require_superadmin("CheckDefinitions")?;
     let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
-    let document = read(request, vhost).await?;
+    let document = read(request, vhost).await?.for_broker(&state.config);
     let running = RUNNING.lock().await;
-    let current = definitions::export(
-        &state.client,
-        &state.authenticator.newest(),
-        &state.queue_defaults(),
-    )
-    .await?;
+    let current =
+        definitions::export(&state.client, &state.authenticator.newest(), &state.config).await?;
     let client = state.client.clone();
     let report = spawn_blocking(move || {
         let _running = running;

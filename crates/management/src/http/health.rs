@@ -89,6 +89,7 @@ fn describe(
                     .and_then(|it| it.warning()),
             )
             .chain(state.clock_watcher.warnings(view))
+            .chain(state.compatibility_check.warning())
             .collect(),
         ready: snapshot.failed.is_none() && outage.is_none(),
         alerts,

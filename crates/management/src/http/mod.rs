@@ -16,6 +16,7 @@ mod controls;
 mod cookie;
 mod credential;
 mod definitions;
+mod dialect;
 mod explain;
 mod fairness;
 mod guard;

@@ -23,7 +23,6 @@ use super::{
     problem::Problem,
     routes::Routes,
 };
-use crate::definitions::RABBITMQ_VERSION;
 
 /// Parts of an Erlang node's memory that Tanda does not have. Clients require them.
 const ERLANG_PARTS: &str = "allocated_unused atom code connection_channels connection_other \
@@ -150,17 +149,17 @@ fn peers(state: &ApiState) -> Vec<Node> {
         being_drained: it.is_draining,
         mem_alarm: it.is_reachable && it.is_memory_short,
         disk_free_alarm: it.is_reachable && it.is_disk_short,
-        ..unmeasured(cluster::name(Some(it.id)))
+        ..unmeasured(state, cluster::name(Some(it.id)))
     };
     others.map(peer).collect()
 }
 
-fn unmeasured(name: String) -> Node {
+fn unmeasured(state: &ApiState, name: String) -> Node {
     Node {
         name,
         kind: "disc".to_owned(),
         os_pid: "0".to_owned(),
-        rabbitmq_version: RABBITMQ_VERSION.to_owned(),
+        rabbitmq_version: state.behaviour.rabbitmq_version.to_owned(),
         rates_mode: "basic".to_owned(),
         enabled_plugins: PLUGINS.map(str::to_owned).to_vec(),
         ..Node::default()
@@ -205,7 +204,7 @@ pub(super) async fn describe(state: &ApiState, status: &ShardStatus) -> Node {
             .metrics()
             .global_queue_depth(),
         processors,
-        ..unmeasured(cluster::name(view.own_id))
+        ..unmeasured(state, cluster::name(view.own_id))
     }
 }
 

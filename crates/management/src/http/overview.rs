@@ -14,7 +14,7 @@ use super::{
     parameters, peers::Missing, principal::Principal, problem::Problem, queue_list::message_stats,
     routes::Routes, scan,
 };
-use crate::{definitions::RABBITMQ_VERSION, listing};
+use crate::listing;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
@@ -44,8 +44,9 @@ async fn show(state: Api, auth: AuthContext) -> Result<(Missing, Json<Overview>)
     let mut overview = Overview {
         product_name: "Tanda".to_owned(),
         product_version: env!("CARGO_PKG_VERSION").to_owned(),
-        rabbitmq_version: RABBITMQ_VERSION.to_owned(),
-        management_version: RABBITMQ_VERSION.to_owned(),
+        rabbitmq_version: state.behaviour.rabbitmq_version.to_owned(),
+        management_version: state.behaviour.rabbitmq_version.to_owned(),
+        compatibility: state.config.compatibility.name().to_owned(),
         erlang_version: String::new(),
         erlang_full_version: String::new(),
         cluster_name: parameters::cluster_name(&state).await?,

@@ -3,13 +3,17 @@
 
 use std::sync::Arc;
 
-use axum::{body::Bytes, extract::Path, http::StatusCode};
+use axum::{
+    body::Bytes,
+    extract::{Extension, Path},
+    http::StatusCode,
+};
 use tanda_api::{
     Field,
     user::{Permission, PutPermission, PutTopicPermission, TopicPermission},
 };
 use tanda_engine::{
-    AdminCall, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions,
+    AdminCall, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions, User,
     VhostPermissions, admin_call,
 };
 use tanda_runtime::users::{Pattern, PatternOf};
@@ -18,6 +22,7 @@ use super::{
     Answer, Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, text},
+    dialect::Dialect,
     problem::Problem,
     routes::{Route, Routes},
     users::{find, no_user, no_vhost, put_status, users},
@@ -77,9 +82,13 @@ async fn permissions_of_user(
 async fn permissions_of_vhost(
     state: Api,
     auth: AuthContext,
+    Extension(dialect): Extension<Dialect>,
     Path(vhost): Path<String>,
 ) -> Answer<Vec<Permission>> {
     let users = users(&state, &auth)?;
+    if dialect == Dialect::RabbitMq {
+        vhosts::find(&state, &vhost).await?;
+    }
     let all = users.iter().flat_map(|user| permissions_json(user));
     let here = all.filter(|it| it.vhost == vhost);
     Ok(Json(here.collect()))
@@ -92,15 +101,16 @@ async fn permission(
 ) -> Answer<Permission> {
     let user = find(&state, &auth, &name)?;
     let found = permissions_json(&user).find(|it| it.vhost == vhost);
-    let none = || {
-        Problem::new(
-            StatusCode::NOT_FOUND,
-            "permission_not_found",
-            format!("user {name:?} has no permissions in virtual host {vhost:?}"),
-            "GET /api/permissions lists the permissions",
-        )
-    };
-    found.map(Json).ok_or_else(none)
+    found.map(Json).ok_or_else(|| no_permissions(&name, &vhost))
+}
+
+fn no_permissions(name: &str, vhost: &str) -> Problem {
+    Problem::new(
+        StatusCode::NOT_FOUND,
+        "permission_not_found",
+        format!("user {name:?} has no permissions in virtual host {vhost:?}"),
+        "GET /api/permissions lists the permissions",
+    )
 }
 
 async fn set_permission(
@@ -158,9 +168,17 @@ fn pattern(field: &Field<String>, key: &str, of: PatternOf) -> Result<Arc<str>, 
 async fn clear_permission(
     state: Api,
     auth: AuthContext,
+    Extension(dialect): Extension<Dialect>,
     Path((vhost, user)): Path<(String, String)>,
 ) -> EmptyAnswer {
     auth.require_superadmin("ClearPermissions")?;
+    if dialect == Dialect::RabbitMq
+        && !find(&state, &auth, &user)?
+            .permissions
+            .contains_key(&*vhost)
+    {
+        return Err(no_permissions(&user, &vhost));
+    }
     let request = admin_call::ClearPermissions {
         user: user.clone(),
         vhost: vhost.clone(),
@@ -203,14 +221,28 @@ async fn topics_of_both(
     Path((vhost, name)): Path<(String, String)>,
 ) -> Answer<Vec<TopicPermission>> {
     let user = find(&state, &auth, &name)?;
-    Ok(Json(
-        topics_json(&user).filter(|it| it.vhost == vhost).collect(),
+    topics_in(&user, &vhost).map(Json)
+}
+
+/// Fails if there are none: Terraform's provider reads the first entry of any list.
+fn topics_in(user: &User, vhost: &str) -> Result<Vec<TopicPermission>, Problem> {
+    let found: Vec<_> = topics_json(user).filter(|it| it.vhost == vhost).collect();
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    let name = &user.name;
+    Err(Problem::new(
+        StatusCode::NOT_FOUND,
+        "permission_not_found",
+        format!("user {name:?} has no topic permissions in virtual host {vhost:?}"),
+        "GET /api/topic-permissions lists the topic permissions",
     ))
 }
 
 async fn set_topic(
     state: Api,
     auth: AuthContext,
+    Extension(dialect): Extension<Dialect>,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
 ) -> EmptyAnswer {
@@ -226,7 +258,11 @@ async fn set_topic(
         vhost: vhost.clone(),
     };
     let scope = (vhost.as_str().into(), new.exchange.as_str().into());
-    let is_new = !find(&state, &auth, &user)?.topics.contains_key(&scope);
+    let before = find(&state, &auth, &user)?;
+    let is_new = match dialect {
+        Dialect::Tanda => !before.topics.contains_key(&scope),
+        Dialect::RabbitMq => topics_in(&before, &vhost).is_err(),
+    };
     let request = admin_call::SetTopicPermissions { new };
     change(&state, request, &user, &vhost).await?;
     auth.audit_success("SetTopicPermissions", &format!("{user} in {vhost}"));
@@ -236,8 +272,12 @@ async fn set_topic(
 async fn clear_topics(
     state: Api,
     auth: AuthContext,
+    Extension(dialect): Extension<Dialect>,
     Path((vhost, user)): Path<(String, String)>,
 ) -> EmptyAnswer {
+    if dialect == Dialect::RabbitMq {
+        topics_in(&*find(&state, &auth, &user)?, &vhost)?;
+    }
     clear(&state, &auth, user, vhost, None).await
 }
 

@@ -1,30 +1,25 @@
 //! Error responses.
 
-use std::sync::Arc;
-
 use axum::{
-    extract::{MatchedPath, Request, State},
     http::{Method, StatusCode, header},
-    middleware::Next,
     response::{IntoResponse, Response},
 };
 use tanda_api::{Error, ErrorResponse, RabbitError};
 use tanda_engine::Outcome;
 use tanda_runtime::client::ClientError;
 
-use super::{
-    body::{Json, bad},
-    routes::ErrorFormats,
-};
+use super::body::{Json, bad};
 
-/// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless `format_error`
+/// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless `dialect::adapt`
 /// converts it.
 #[derive(Clone, Debug)]
 pub struct Problem {
-    status: StatusCode,
+    pub(super) status: StatusCode,
     pub(super) code: &'static str,
     message: String,
     hint: String,
+    /// AMQP reports this error as `ACCESS_REFUSED`.
+    pub(super) is_access_refused: bool,
 }
 
 impl Problem {
@@ -40,6 +35,7 @@ impl Problem {
             code,
             message: message.into(),
             hint: hint.into(),
+            is_access_refused: code == "forbidden",
         }
     }
 
@@ -49,18 +45,21 @@ impl Problem {
         Self::new(StatusCode::NOT_FOUND, "not_found", message, hint)
     }
 
-    fn into_rabbitmq(self, method: &Method) -> RabbitError {
+    pub(super) fn into_rabbitmq(self, method: &Method) -> RabbitError {
         let Self {
             status,
             code,
             message,
             hint,
+            is_access_refused,
         } = self;
         let is_write = method == Method::PUT || method == Method::POST;
         let (error, reason) = match status {
             // RabbitMQ's tools recognize a missing object only by these exact texts.
             StatusCode::NOT_FOUND if !is_write => ("Object Not Found", "Not Found".to_owned()),
             StatusCode::NOT_FOUND => ("not_found", message),
+            // RabbitMQ spells a denial and a failed login differently.
+            StatusCode::UNAUTHORIZED if is_access_refused => ("not_authorised", message),
             StatusCode::UNAUTHORIZED => ("not_authorized", format!("{message}; {hint}")),
             StatusCode::BAD_REQUEST => ("bad_request", message),
             _ => (code, format!("{message}; {hint}")),
@@ -196,7 +195,7 @@ impl IntoResponse for Problem {
 }
 
 /// Converts the plain text with which `axum` rejects a path or a body to a [`Problem`].
-async fn convert_rejection(response: Response) -> Response {
+pub(super) async fn convert_rejection(response: Response) -> Response {
     const TEXT_BYTES_MAX: usize = 4096;
     let (status, kind) = (
         response.status(),
@@ -214,23 +213,4 @@ async fn convert_rejection(response: Response) -> Response {
     let text = axum::body::to_bytes(response.into_body(), TEXT_BYTES_MAX).await;
     let problem = bad(String::from_utf8_lossy(&text.unwrap_or_default()));
     Problem { status, ..problem }.into_response()
-}
-
-/// Converts the errors of the routes that use RabbitMQ's format.
-pub(super) async fn format_error(
-    State(formats): State<Arc<ErrorFormats>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let method = request.method().clone();
-    let path = request.extensions().get::<MatchedPath>().cloned();
-    let mut response = convert_rejection(next.run(request).await).await;
-    if let Some(problem) = response.extensions_mut().remove::<Problem>()
-        && path.is_some_and(|path| formats.is_rabbitmq(&method, path.as_str()))
-    {
-        let body = Json(problem.into_rabbitmq(&method)).into_response();
-        response.headers_mut().remove(header::CONTENT_LENGTH);
-        *response.body_mut() = body.into_body();
-    }
-    response
 }

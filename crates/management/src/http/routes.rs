@@ -39,6 +39,8 @@ pub(super) struct Route {
     pub(super) may_be_partial: bool,
     /// Whether errors have RabbitMQ's format, in which `error` is a string.
     pub(super) has_rabbitmq_errors: bool,
+    /// Whether RabbitMQ lacks the route, although the path is among its own.
+    pub(super) is_native: bool,
     handler: MethodRouter<Arc<ApiState>>,
 }
 
@@ -83,7 +85,8 @@ impl Routes {
             request: None,
             response: None,
             may_be_partial: false,
-            has_rabbitmq_errors: path.starts_with("/api/") && !path.starts_with("/api/tanda/"),
+            has_rabbitmq_errors: is_rabbitmq_path(path),
+            is_native: false,
             handler: routing::on(filter, move |state: Api, request| handler(request, state.0)),
         })
     }
@@ -97,10 +100,10 @@ impl Routes {
         }
     }
 
-    pub(super) fn error_formats(&self) -> ErrorFormats {
-        let routes = self.0.iter().filter(|it| it.has_rabbitmq_errors);
+    pub(super) fn select(&self, is_wanted: fn(&Route) -> bool) -> RouteSet {
+        let routes = self.0.iter().filter(|it| is_wanted(it));
         let keys = routes.map(|it| (it.method.clone(), it.path.clone()));
-        ErrorFormats(keys.collect())
+        RouteSet(keys.collect())
     }
 
     /// The router, which also serves the OpenAPI document.
@@ -138,6 +141,12 @@ impl Route {
         self
     }
 
+    /// Keeps the responses that the SDKs expect, whatever the option `compatibility`.
+    pub(super) const fn native(&mut self) -> &mut Self {
+        self.is_native = true;
+        self
+    }
+
     /// Replaces the default limit of 2 MiB on the request body.
     pub(super) fn body_limit(&mut self, bytes_max: usize) -> &mut Self {
         let handler = std::mem::take(&mut self.handler);
@@ -146,11 +155,15 @@ impl Route {
     }
 }
 
-/// The routes whose errors have RabbitMQ's format.
-pub(super) struct ErrorFormats(HashSet<(Method, String)>);
+pub(super) fn is_rabbitmq_path(path: &str) -> bool {
+    path.starts_with("/api/") && !path.starts_with("/api/tanda/")
+}
 
-impl ErrorFormats {
-    pub(super) fn is_rabbitmq(&self, method: &Method, path: &str) -> bool {
+/// Some of the routes.
+pub(super) struct RouteSet(HashSet<(Method, String)>);
+
+impl RouteSet {
+    pub(super) fn contains(&self, method: &Method, path: &str) -> bool {
         self.0.contains(&(method.clone(), path.to_owned()))
     }
 }

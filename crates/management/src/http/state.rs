@@ -7,7 +7,7 @@ use tanda_runtime::{
     client::LocalClient,
     clock::{Clock, ClockWatcher},
     cluster::rpc::Rpc,
-    config::Config,
+    config::{Behaviour, Config},
     connection_limit::ConnectionLimit,
     listen::TlsConfig,
     registry::Registry,
@@ -18,8 +18,9 @@ use tanda_runtime::{
 use tokio::sync::{Mutex, watch};
 
 use super::{
-    Problem, connections::ListLimit, history::History, messages::Browsing, metrics::CounterHistory,
-    scan::ScanLimiter, sessions::Sessions, tenant_requests::TenantRequests,
+    Problem, cluster::compatibility::CompatibilityCheck, connections::ListLimit, history::History,
+    messages::Browsing, metrics::CounterHistory, scan::ScanLimiter, sessions::Sessions,
+    tenant_requests::TenantRequests,
 };
 
 /// What the API needs from the rest of the broker.
@@ -61,6 +62,8 @@ pub struct ApiDeps {
 #[derive(Debug)]
 pub(super) struct ApiState {
     deps: ApiDeps,
+    pub(super) behaviour: Behaviour,
+    pub(super) compatibility_check: CompatibilityCheck,
     pub(super) browsing: Browsing,
     pub(super) tenant_requests: TenantRequests,
     pub(super) sessions: Sessions,
@@ -76,6 +79,8 @@ pub(super) struct ApiState {
 impl ApiState {
     pub(super) fn new(deps: ApiDeps) -> Self {
         Self {
+            behaviour: deps.config.compatibility.behaviour(),
+            compatibility_check: CompatibilityCheck::default(),
             deps,
             browsing: Browsing::default(),
             tenant_requests: TenantRequests::default(),

@@ -3,6 +3,7 @@
 mod access;
 mod bad_requests;
 mod bound_keys;
+mod compatibility;
 mod definitions;
 mod monitors;
 mod policies;

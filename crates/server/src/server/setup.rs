@@ -62,7 +62,7 @@ impl Setup {
         let created = definitions::ensure_users(&config.users, broker).await;
         created.map_err(StartError::Users)?;
         if let Some(path) = &config.load_definitions {
-            let loaded = definitions::load_file(path, broker).await;
+            let loaded = definitions::load_file(path, config, broker).await;
             loaded.map_err(|problem| StartError::Definitions {
                 path: path.clone(),
                 problem,

@@ -127,11 +127,8 @@ impl Writer<'_> {
                 .history(index)
                 .record(&[slot], EventKind::Published);
         }
+        self.count(index, new);
         let queue = self.store.state.queues.at_mut(index);
-        self.store.metrics.count(queue, Counter::Enqueue, 1);
-        if self.store.config.samples_body_bytes {
-            self.store.overheads.of(index, queue).on_stored(queue, new);
-        }
         match &new.parked {
             None => queue.admit(slot, due),
             Some(parked) => queue.park(slot, due, parked.next, &parked.error),
@@ -151,6 +148,15 @@ impl Writer<'_> {
         let at = open.encode(message, new, shared);
         open.contents.push((slot, at));
         id
+    }
+
+    #[inline]
+    fn count(&mut self, index: QueueIndex, new: &Incoming<'_>) {
+        let queue = self.store.state.queues.at_mut(index);
+        self.store.metrics.count(queue, Counter::Enqueue, 1);
+        if self.store.config.samples_body_bytes {
+            self.store.overheads.of(index, queue).on_stored(queue, new);
+        }
     }
 
     /// Whether a new message stays in memory only, and whether it is transient but goes to the log

@@ -27,8 +27,20 @@ use crate::definitions::{
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::definitions) struct Origin {
     pub(in crate::definitions) rabbit: Option<RabbitVersion>,
+    /// The document names neither a product nor a version.
+    pub(in crate::definitions) is_unnamed: bool,
     /// The document is `load_definitions`, which every start imports again.
     pub(in crate::definitions) is_startup: bool,
+}
+
+impl Origin {
+    /// Whether an earlier start may have stored `entry` as `old`, also with another value of the
+    /// option `compatibility`.
+    fn may_have_stored(self, entry: &PolicyEntry, old: &PolicyEntry) -> bool {
+        let mut as_in_rabbitmq = entry.clone();
+        RabbitVersion::V4.keep_reach(&mut as_in_rabbitmq);
+        self.is_startup && (old == entry || self.is_unnamed && *old == as_in_rabbitmq)
+    }
 }
 
 /// The changes to the policies of one virtual host.
@@ -73,9 +85,9 @@ impl<'a> PolicyImport<'a> {
         {
             let old = stored.iter().find(|it| it.id() == entry.id());
             // With another reach, a restart could put stored messages under another policy.
-            let keeps_stored = origin.is_startup && old == Some(&entry);
+            let keeps_stored = old.is_some_and(|it| origin.may_have_stored(&entry, it));
             let mut note = origin.rabbit.and_then(|it| it.keep_reach(&mut entry));
-            if keeps_stored && note.is_some() {
+            if keeps_stored && note.is_some() && old != Some(&entry) {
                 note = Some(STORED_REACH.to_owned());
             }
             let scope = Scope::of(&entry);

@@ -95,7 +95,16 @@ impl QueueChange<'_> {
     }
 
     fn deliveries(&self) -> Option<Cause> {
-        let max = self.lowered(|it| it.delivery_limit.map(u64::from))?;
+        let max = self
+            .lowered(|it| it.delivery_limit.map(u64::from))
+            .or_else(|| {
+                // The limit begins to count nacks, including earlier ones.
+                self.lowered(|it| {
+                    it.delivery_limit
+                        .filter(|_| !it.counts_only_failures)
+                        .map(u64::from)
+                })
+            })?;
         Some(Cause {
             key: "delivery-limit",
             messages: self.held(),

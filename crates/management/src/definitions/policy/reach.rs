@@ -36,9 +36,9 @@ const NEITHER: [&str; 3] = [
     "stream-max-segment-size-bytes",
 ];
 
-/// The RabbitMQ that exported a document.
+/// The RabbitMQ for which a policy was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::definitions) enum RabbitVersion {
+pub(crate) enum RabbitVersion {
     V3,
     V4,
 }
@@ -61,7 +61,7 @@ impl RabbitVersion {
     }
 
     /// Gives a policy the reach that it has in RabbitMQ. If that is a change, returns a note.
-    pub(super) fn keep_reach(self, entry: &mut PolicyEntry) -> Option<String> {
+    pub(crate) fn keep_reach(self, entry: &mut PolicyEntry) -> Option<String> {
         let [classic, quorum] = [QueueKind::Classic, QueueKind::Quorum].map(|kind| {
             self.unsupported_keys(kind)
                 .find(|key| entry.policy.has_any(&[key]))

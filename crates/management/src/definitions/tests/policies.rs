@@ -166,3 +166,23 @@ fn a_cluster_of_version_1_imports_only_what_is_safe_one_by_one() {
         &["tanda cluster finalize", "take the place"],
     );
 }
+
+#[test]
+fn a_restart_with_another_compatibility_keeps_the_reach_of_loaded_policies() {
+    let rabbitmq = Some(crate::definitions::RabbitVersion::V4);
+    let entry = with(
+        policy("p", "", 0),
+        "definition",
+        json!({"delivery-limit": 1}),
+    );
+    let document = json!({"policies": [entry]}).to_string();
+    for starts in [[None, rabbitmq], [rabbitmq, None]] {
+        let mut broker = broker();
+        let changes = starts.map(|rabbit| {
+            let mut it = read(document.as_bytes(), None).unwrap();
+            (it.origin.is_startup, it.origin.rabbit) = (true, rabbit);
+            changed(&broker.load(it).unwrap()).len()
+        });
+        assert_eq!(changes, [1, 0]);
+    }
+}

@@ -2,6 +2,7 @@
 
 pub(super) mod availability;
 mod changes;
+pub(super) mod compatibility;
 mod placement;
 pub(super) mod quorum;
 mod rebalancing;

@@ -5,10 +5,7 @@ use tanda_engine::manage::monitor::{BrokerReadings, Counter};
 use tanda_runtime::{registry::Totals, shard::ShardStatus};
 
 use super::families::Families;
-use crate::{
-    definitions::RABBITMQ_VERSION,
-    http::{alerts, principal::Principal},
-};
+use crate::http::{alerts, principal::Principal};
 
 pub(super) fn identity(out: &mut Families, node: String, cluster: String) {
     let labels = vec![("rabbitmq_node", node), ("rabbitmq_cluster", cluster)];
@@ -19,8 +16,8 @@ pub(super) fn identity(out: &mut Families, node: String, cluster: String) {
     .add(labels, 1.0);
 }
 
-pub(super) fn build(out: &mut Families) {
-    let labels = vec![("rabbitmq_version", RABBITMQ_VERSION.to_owned())];
+pub(super) fn build(out: &mut Families, rabbitmq_version: &str) {
+    let labels = vec![("rabbitmq_version", rabbitmq_version.to_owned())];
     out.family(
         "rabbitmq_build_info",
         "The RabbitMQ version that Tanda reports",

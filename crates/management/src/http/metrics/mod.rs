@@ -48,7 +48,7 @@ async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
         broker::restrictions(&mut families, &status, &auth.principal);
         broker::connections(&mut families, &state.registry.totals());
     }
-    broker::build(&mut families);
+    broker::build(&mut families, state.behaviour.rabbitmq_version);
     let view = super::cluster::view(&state);
     // A single node has one engine, whose counters need no history.
     let history = view.as_ref().map(|_| match sees_broker {

@@ -8,7 +8,9 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use super::Call;
 use crate::http::{
-    ApiState, connections, history, messages, node_metrics, node_totals, nodes, sessions,
+    ApiState,
+    cluster::compatibility::{CompatibilityCheck, ReadCompatibility},
+    connections, history, messages, node_metrics, node_totals, nodes, sessions,
 };
 
 /// Runs until it is dropped. Returns at once on a single node.
@@ -18,6 +20,7 @@ pub(in crate::http) async fn serve_peers(state: Arc<ApiState>) {
     };
     let mut tasks = JoinSet::new();
     tasks.spawn(sessions::copy_from_peers(Arc::clone(&state)));
+    tasks.spawn(CompatibilityCheck::run(Arc::clone(&state)));
     while let Some(call) = calls.recv().await {
         while tasks.try_join_next().is_some() {}
         let work = Box::pin(dispatch(Arc::clone(&state), call.request.clone()));
@@ -35,6 +38,7 @@ async fn dispatch(state: Arc<ApiState>, request: Request) -> Result<Bytes, Strin
         };
     }
     calls! {
+        ReadCompatibility,
         connections::CloseConnections,
         connections::DescribeClients,
         connections::FindConnection,

@@ -56,7 +56,10 @@ pub(super) fn routes(routes: &mut Routes) {
 
 async fn table(state: Api, auth: AuthContext) -> Answer<SettingTable> {
     auth.require_management("ListQueueSettings")?;
-    Ok(Json(view::table(&state.queue_defaults())))
+    Ok(Json(view::table(
+        &state.queue_defaults(),
+        &state.behaviour.presets,
+    )))
 }
 
 async fn show(state: Api, auth: AuthContext, Path(path): Path<QueuePath>) -> Answer<Settings> {

@@ -7,7 +7,8 @@ use tanda_engine::{
     Defaults, MissingOrderingKey, Ordering, admin_call,
     manage::settings::SettingsReport,
     settings::{
-        QueueDefinition, QueueType, Resolver, Setting, SettingValue, Source, ValueType, Values,
+        Presets, QueueDefinition, QueueType, Resolver, Setting, SettingValue, Source, ValueType,
+        Values,
     },
 };
 
@@ -16,11 +17,11 @@ use crate::{
     settings::{self, json},
 };
 
-pub(super) fn table(defaults: &Defaults) -> SettingTable {
+pub(super) fn table(defaults: &Defaults, presets: &Presets) -> SettingTable {
     let queues = QueueType::ALL.map(|it| {
         let mut values = Values::default();
         values.set(Setting::QueueType, Some(it.name().into()));
-        QueueDefinition::new(&values, defaults).unwrap_or_default()
+        presets.apply(QueueDefinition::new(&values, defaults).unwrap_or_default())
     });
     let describe = |&setting: &Setting| {
         let spec = setting.spec();

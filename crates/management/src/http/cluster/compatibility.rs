@@ -1,0 +1,79 @@
+//! Reports nodes whose option `compatibility` differs. They keep working, so that a rolling restart
+//! can change the option (ADR 24).
+
+use std::{sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use tanda_engine::settings::SETTINGS_VERSION;
+use tanda_runtime::config::Compatibility;
+use tokio::{sync::watch, time::sleep};
+
+use crate::http::{
+    ApiState,
+    peers::{Call, Nodes},
+    problem::Problem,
+};
+
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// The result of the last comparison, so that a health check waits for no other node.
+#[derive(Debug, Default)]
+pub(in crate::http) struct CompatibilityCheck(watch::Sender<Option<String>>);
+
+impl CompatibilityCheck {
+    pub(in crate::http) fn warning(&self) -> Option<String> {
+        self.0.borrow().clone()
+    }
+
+    /// Runs until it is dropped.
+    pub(in crate::http) async fn run(state: Arc<ApiState>) {
+        loop {
+            sleep(INTERVAL).await;
+            let warning = compare(&state).await;
+            let before = state.compatibility_check.0.send_replace(warning.clone());
+            if let Some(warning) = warning.filter(|it| Some(it) != before.as_ref()) {
+                tanda_runtime::log!(warn, "{warning}");
+            }
+        }
+    }
+}
+
+async fn compare(state: &ApiState) -> Option<String> {
+    let view = super::view(state).filter(|it| !it.nodes.is_empty())?;
+    let own = state.config.compatibility.name();
+    if view.version < SETTINGS_VERSION {
+        return (state.config.compatibility != Compatibility::Tanda).then(|| {
+            format!(
+                "compatibility = {own} applies to no new queue yet, and not to nodes of release \
+                 0.1.1; upgrade every node and run `tanda cluster finalize`"
+            )
+        });
+    }
+    let replies = Nodes::All
+        .ask(state, ReadCompatibility {})
+        .await
+        .ok()?
+        .by_node;
+    replies.iter().any(|it| it.1 != own).then(|| {
+        let nodes = replies
+            .iter()
+            .map(|(id, value)| format!("node {id} has {value}"));
+        format!(
+            "the nodes differ in the option compatibility ({}), so responses and new queues and \
+             policies depend on the node; restart them with the same value",
+            nodes.collect::<Vec<_>>().join(", ")
+        )
+    })
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::http) struct ReadCompatibility {}
+
+impl Call for ReadCompatibility {
+    const METHOD: &str = "node.compatibility";
+    type Reply = String;
+
+    async fn answer(self, state: &ApiState) -> Result<String, Problem> {
+        Ok(state.config.compatibility.name().to_owned())
+    }
+}
