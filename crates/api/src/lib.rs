@@ -50,6 +50,7 @@ pub mod definitions;
 pub mod explain;
 pub mod health;
 pub mod identity;
+pub mod import;
 pub mod key;
 pub mod message;
 pub mod node;

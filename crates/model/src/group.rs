@@ -334,7 +334,7 @@ impl AdminRequest {
     )]
     fn queue(&self) -> Option<QueueKey> {
         use manage::Request::{
-            Browse, ChangeSettings, Consumers, Controls, Messages, Monitor, Settings,
+            Browse, ChangeSettings, Consumers, Controls, Import, Messages, Monitor, Settings,
         };
         let (vhost, name) = match self {
             Self::UpdateQueue { vhost, name, .. }
@@ -359,6 +359,8 @@ impl AdminRequest {
                 Messages(manage::messages::Request::RemovalStep(it)) => {
                     return Some(QueueKey::Id(it.queue));
                 }
+                Import(manage::import::Request::ImportMessages(it)) => (it.batch.vhost, &it.name),
+                Import(manage::import::Request::CheckImport(it)) => (it.vhost, &it.name),
                 ChangeSettings(it) => (it.vhost, &it.name),
                 Monitor(monitor::Request::SampleQueue(it)) => (it.vhost, &it.name),
                 _ => return None,

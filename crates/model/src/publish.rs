@@ -130,7 +130,7 @@ pub enum PublishResult {
 }
 
 /// The texts for the rejected messages of a batch, where a [`PublishError`] does not say enough.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reasons {
     /// The errors of `on_enqueue`, by item.
     scripts: Vec<(u32, String)>,

@@ -200,6 +200,7 @@ const fn is_read(request: &manage::Request) -> bool {
             matches!(it.action, messages::Action::Show { .. })
         }
         manage::Request::Messages(messages::Request::RemovalStep(it)) => it.dry_run,
+        manage::Request::Import(it) => matches!(it, manage::import::Request::CheckImport(_)),
         manage::Request::DefineQueue(_) | manage::Request::ChangeSettings(_) => false,
         manage::Request::Consumers(_)
         | manage::Request::Settings(_)

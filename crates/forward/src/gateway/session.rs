@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::{
-    ConnId, ConnRequest, DeliveryBatch, Event, Millis, NodeId, Origin, PublishBatch, QueueEvent,
-    QueueRequest, Request,
+    AdminRequest, ConnId, ConnRequest, DeliveryBatch, Event, Millis, NodeId, Origin, PublishBatch,
+    QueueEvent, QueueRequest, Request, manage,
 };
 
 use crate::packet::{ForwarderMessage, GatewayMessage, SessionId};
@@ -112,6 +112,12 @@ impl GatewaySession {
             if !self.stream.is_local() && !has_valid_spans(batch) {
                 return Err(Broken);
             }
+        } else if let Request::Admin { request, .. } = &request
+            && let AdminRequest::Manage(request) = request
+            && let manage::Request::Import(manage::import::Request::ImportMessages(it)) = &**request
+            && !has_valid_spans(&it.batch)
+        {
+            return Err(Broken);
         }
         Ok(request)
     }

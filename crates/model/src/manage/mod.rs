@@ -56,6 +56,7 @@ macro_rules! family {
 pub mod browse;
 pub mod consumers;
 pub mod controls;
+pub mod import;
 pub mod messages;
 pub mod monitor;
 pub mod policy;
@@ -91,6 +92,8 @@ pub enum Request {
     Controls(controls::Request),
     /// Acts on single messages, and removes some.
     Messages(messages::Request),
+    /// Stores another broker's messages.
+    Import(import::Request),
 }
 
 /// The reply to a [`Request`] of the same family.
@@ -116,6 +119,8 @@ pub enum Reply {
     Controls(controls::Reply),
     /// See [`Request::Messages`].
     Messages(messages::Reply),
+    /// See [`Request::Import`].
+    Import(import::Reply),
 }
 
 impl Reply {
@@ -133,6 +138,7 @@ impl Reply {
             Self::Messages(reply) => reply.weight_bytes(),
             Self::Controls(reply) => reply.weight_bytes(),
             Self::Settings(reply) => reply.weight_bytes(),
+            Self::Import(_) => 0,
         }
     }
 }

@@ -54,6 +54,22 @@ pub(super) fn check(
     raw: Properties<'_>,
     publisher: &Publisher<'_>,
 ) -> Result<MessageMetadata, Fault> {
+    let mut found = inspect(raw)?;
+    if let Some(user) = raw.user_id() {
+        check_user(user, publisher.identity)?;
+    }
+    let reply_to = raw
+        .reply_to()
+        .filter(|to| to.as_bytes() == REPLY_TO.as_bytes());
+    if reply_to.is_some() || found.has_bcc {
+        rewrite(raw, reply_to.is_some(), publisher, &mut found)?;
+    }
+    Ok(found)
+}
+
+/// The part of [`check`] that does not depend on the publisher, and changes nothing.
+#[inline(always)]
+pub(super) fn inspect(raw: Properties<'_>) -> Result<MessageMetadata, Fault> {
     let mut found = MessageMetadata {
         item: PublishItem {
             target: PublishTarget::Route,
@@ -68,12 +84,6 @@ pub(super) fn check(
     if let Some(expiration) = raw.expiration() {
         found.item.ttl_ms = Some(check_expiration(expiration)?);
     }
-    if let Some(user) = raw.user_id() {
-        check_user(user, publisher.identity)?;
-    }
-    let reply_to = raw
-        .reply_to()
-        .filter(|to| to.as_bytes() == REPLY_TO.as_bytes());
     if let Some(headers) = raw.headers() {
         read_headers(headers, raw, &mut found)?;
     }
@@ -81,9 +91,6 @@ pub(super) fn check(
     if keys > EXTRA_KEYS_MAX {
         let text = format!("CC and BCC have {keys} keys: {EXTRA_KEYS_MAX} are allowed");
         return Err(Fault::precondition(text));
-    }
-    if reply_to.is_some() || found.has_bcc {
-        rewrite(raw, reply_to.is_some(), publisher, &mut found)?;
     }
     Ok(found)
 }

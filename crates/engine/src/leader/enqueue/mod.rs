@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 mod blocked;
+pub(crate) mod import;
 pub(crate) mod key_limits;
 pub(crate) mod message_ids;
 pub(crate) mod open_record;

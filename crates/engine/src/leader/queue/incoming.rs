@@ -143,6 +143,12 @@ impl Intake<'_> {
     /// Computes the message's keys; fails if it is too large or lacks a required ordering key.
     pub(crate) fn message_keys(&self, new: &Incoming<'_>) -> Result<MessageKeys, PublishError> {
         self.check_message(new)?;
+        self.keys_of(new)
+    }
+
+    /// Like [`Self::message_keys`], without [`Self::check_message`].
+    #[inline(always)]
+    pub(crate) fn keys_of(&self, new: &Incoming<'_>) -> Result<MessageKeys, PublishError> {
         let queue = self.queue;
         let group = match &queue.settings().ordering {
             Ordering::None => None,

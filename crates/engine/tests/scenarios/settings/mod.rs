@@ -5,6 +5,7 @@ mod controls;
 mod dead_letter_queues;
 mod each;
 mod history;
+mod import;
 mod messages;
 mod presets;
 mod random;

@@ -2,6 +2,7 @@
 
 mod filter;
 mod get;
+mod import;
 mod jobs;
 mod peek;
 mod redrive;
@@ -39,6 +40,7 @@ pub(super) fn routes(routes: &mut Routes) {
         routes
             .get(&format!("{queue}/messages"), "Peek at messages", peek::peek)
             .query(peek::PARAMETERS);
+        import::routes(routes, queue);
         redrive::routes(routes, queue);
         removal::routes(routes, queue);
         single::routes(routes, queue);
@@ -48,10 +50,11 @@ pub(super) fn routes(routes: &mut Routes) {
 /// Peeks that run at once. Others wait, so that peeks do not crowd out other admin requests.
 const PEEKS_MAX: usize = 8;
 
-/// The peeks and jobs in progress.
+/// The peeks, imports and jobs in progress.
 #[derive(Debug)]
 pub(super) struct Browsing {
     peeks: Arc<Semaphore>,
+    imports: Semaphore,
     redrives: jobs::Jobs,
     removals: jobs::Jobs,
 }
@@ -60,6 +63,7 @@ impl Default for Browsing {
     fn default() -> Self {
         Self {
             peeks: Arc::new(Semaphore::new(PEEKS_MAX)),
+            imports: Semaphore::new(import::IMPORTS_MAX),
             redrives: jobs::Jobs::new(JobKind::Redrive),
             removals: jobs::Jobs::new(JobKind::Removal),
         }

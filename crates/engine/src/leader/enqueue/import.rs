@@ -1,0 +1,156 @@
+//! Appends the messages of another broker's queue to a queue (ADR 23).
+
+use tanda_model::ids::QueueIndex;
+
+use super::Inbound;
+use super::admission::Admitter;
+use super::writer::Writer;
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::store::QueueStore;
+use crate::manage::browse::Load;
+use crate::manage::import::{CheckImport, ImportOutcome, Reply, Request};
+use crate::throttle::registry::Throttles;
+use crate::{PublishBatch, PublishError, PublishResult, VhostId};
+
+/// Answers the requests of an import.
+#[derive(derive_more::Constructor)]
+pub(crate) struct MessageImporter<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+    inbound: &'a mut Inbound,
+}
+
+impl MessageImporter<'_> {
+    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
+        match request {
+            Request::CheckImport(it) => {
+                let checked = self.check(cx, &it);
+                Reply::CheckImport(self.outcome(it.vhost, &it.name, 0, checked))
+            }
+            Request::ImportMessages(it) => {
+                let (batch, mut stored) = (&it.batch, 0);
+                let opened = self.open(cx, batch.vhost, &it.name, batch.weight_bytes());
+                let result = opened.and_then(|index| {
+                    batch.items.iter().try_for_each(|item| {
+                        let new = Incoming::new(item, &batch.data);
+                        self.append(cx, index, new).map(|()| stored += 1)
+                    })
+                });
+                self.writer().finish_store(cx);
+                Reply::ImportMessages(self.outcome(batch.vhost, &it.name, stored, result))
+            }
+        }
+    }
+
+    /// Finds the queue, and checks that the broker has space for `bytes` in it.
+    fn open(
+        &mut self,
+        cx: &mut Cx<'_>,
+        vhost: VhostId,
+        name: &str,
+        bytes: usize,
+    ) -> Result<QueueIndex, PublishError> {
+        let index = self.store.find_in(vhost, name);
+        let index = index.ok_or(PublishError::QueueNotFound)?;
+        let queue = self.store.queue(index);
+        if queue.owner().is_some() {
+            return Err(PublishError::Forbidden);
+        }
+        // The script's result could make a message a duplicate after it has been confirmed.
+        if queue.holds_publishes() && queue.settings().dedup_needs_script() {
+            return Err(PublishError::ScriptFailed);
+        }
+        if self.store.space.is_full || !cx.journal.has_room_for(bytes) {
+            return Err(PublishError::Storage);
+        }
+        let unblockable = PublishBatch::default();
+        self.admitter().check_pressure(cx, &unblockable, &[index])?;
+        Ok(index)
+    }
+
+    fn check(&mut self, cx: &mut Cx<'_>, it: &CheckImport) -> Result<(), PublishError> {
+        let bounded = |bytes| u32::try_from(bytes).unwrap_or(u32::MAX);
+        let content_bytes = bounded(it.content_bytes);
+        let index = self.open(cx, it.vhost, &it.name, content_bytes as usize)?;
+        let queue = self.store.state.queues.at_mut(index);
+        let (messages, bytes) = (1, bounded(it.body_bytes).into());
+        if !queue.has_room_for(Load { messages, bytes }) {
+            return Err(PublishError::QueueFull);
+        }
+        (self.store.quotas).check_bytes(queue, content_bytes.into(), None)
+    }
+
+    fn append(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        mut new: Incoming<'_>,
+    ) -> Result<(), PublishError> {
+        self.writer().store_into(cx, index);
+        let mut keys = self.keys(index, &mut new)?;
+        if self
+            .store
+            .queue(index)
+            .is_full_for(new.form, new.content, 0)
+        {
+            return Err(PublishError::QueueFull);
+        }
+        self.admitter().check_room(index, &new)?;
+        // The other broker has confirmed both messages that have this key.
+        if self.store.remembered(cx, index, keys.dedup).is_some() {
+            keys.dedup = None;
+        }
+        self.writer().store_message(cx, index, &new, &keys, None);
+        Ok(())
+    }
+
+    /// A queue with `on_enqueue` stores the message unclassified, as it does in a transaction.
+    fn keys(&self, index: QueueIndex, new: &mut Incoming<'_>) -> Result<MessageKeys, PublishError> {
+        let intake = self.store.intake(index);
+        if intake.queue.holds_publishes() {
+            let (keys, parked) = intake.keys_before_script(new)?;
+            new.parked = Some(parked);
+            return Ok(keys);
+        }
+        match intake.check_message(new) {
+            // Automatic dead-letter queues move too.
+            Ok(()) | Err(PublishError::ReservedQueueName) => intake.keys_of(new),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn outcome(
+        &mut self,
+        vhost: VhostId,
+        name: &str,
+        stored: u64,
+        result: Result<(), PublishError>,
+    ) -> ImportOutcome {
+        let queue = self
+            .store
+            .find_in(vhost, name)
+            .map(|it| self.store.queue(it));
+        let mut outcome = ImportOutcome {
+            stored,
+            refusal: result.err(),
+            room: queue.and_then(|it| Some(it.settings().max_messages?.saturating_sub(it.depth()))),
+            ..ImportOutcome::default()
+        };
+        if let Err(error) = result {
+            let refused = PublishResult::Refused(error);
+            self.admitter().add_reason(&mut outcome.reasons, refused);
+        }
+        outcome
+    }
+
+    fn admitter(&mut self) -> Admitter<'_> {
+        Admitter::new(self.store, self.inbound)
+    }
+
+    fn writer(&mut self) -> Writer<'_> {
+        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
+    }
+}
