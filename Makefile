@@ -9,6 +9,7 @@ WORKSPACE := --workspace --all-features
 export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks bench-workers fuzz soak test-upgrade
+.PHONY: test-rabbitmq bench-migrate
 .PHONY: test-build test-crates test-processes test-clients lint lint-broker lint-sdks lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
@@ -53,6 +54,7 @@ test-clients:
 	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/amaquet
 	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/queues
 	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/tokens
+	PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest tests/migration
 	$(call in_each,$(SDKS) conformance,test)
 
 conformance: test-build clients sdks ## every scenario of the SDKs on every transport, then their examples and packages
@@ -150,6 +152,26 @@ $(PEERS)/installed: crates/bench/peers/install.sh crates/bench/peers/pom.xml
 	crates/bench/peers/install.sh $(PEERS)
 	touch $@
 
+MESSAGES ?= 1000000
+# The directory of rabbitmq-server.
+RABBITMQ ?= $(PEERS)/conda/bin
+
+$(PEERS)/conda/bin:
+	$(MAKE) --no-print-directory $(PEERS)/installed
+
+# Runs Python with RabbitMQ, and with an optimized build or the binary that BROKER names.
+define with_rabbitmq
+$(if $(BROKER),,$(CARGO) build --profile $(PROFILE))
+TANDA="$(abspath $(or $(BROKER),$(BUILT)/tanda))" RABBITMQ="$(abspath $(RABBITMQ))" MESSAGES=$(MESSAGES) \
+	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=tests/amaquet $(CLIENTS)/bin/python $(1)
+endef
+
+test-rabbitmq: $(CLIENTS)/installed | $(RABBITMQ) ## migrate from a real RabbitMQ, with Celery, kills and its shovel
+	$(call with_rabbitmq,-m pytest tests/migration $(OPTIONS))
+
+bench-migrate: $(CLIENTS)/installed | $(RABBITMQ) ## a migration's rate beside RabbitMQ's deliveries, and its memory; needs Linux
+	$(call with_rabbitmq,tests/migration/benchmark.py)
+
 bench-sdks: ## each SDK beside its language's usual AMQP client
 	$(CARGO) build --release
 	TANDA=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/tanda $(MAKE) -C sdk/conformance bench
@@ -174,8 +196,8 @@ lint-sdks:
 lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
-	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues tests/tokens $(WORKERS)
-	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues tests/tokens $(WORKERS)
+	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS)
+	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS)
 	npm run --silent --prefix ui check
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
@@ -190,7 +212,7 @@ lint-containers: ## the Helm chart and the Compose files; needs helm and Docker 
 verify: lint test ## what CI runs
 
 fix: clients ## format, and apply the fixes that the linters are sure of
-	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues tests/tokens $(WORKERS)
+	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS)
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(CARGO) fmt --all

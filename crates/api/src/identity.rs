@@ -18,6 +18,16 @@ pub struct Identity {
     pub cluster: Option<ClusterIdentity>,
 }
 
+impl Identity {
+    /// Whether both belong to one broker or cluster.
+    #[must_use]
+    pub fn is_same_broker(&self, other: &Self) -> bool {
+        let clusters = self.cluster.as_ref().zip(other.cluster.as_ref());
+        self.instance_id == other.instance_id
+            || clusters.is_some_and(|(a, b)| a.peers.contains(&b.node) && b.peers.contains(&a.node))
+    }
+}
+
 /// Two nodes belong to one cluster if each has the other among its peers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterIdentity {

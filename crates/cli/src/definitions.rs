@@ -21,10 +21,10 @@ use crate::{
     target::{Target, TargetArgs},
 };
 
-const PATH: &str = "/api/definitions";
-const DRY_RUN_PATH: &str = "/api/tanda/definitions/dry-run";
+pub(crate) const PATH: &str = "/api/definitions";
+pub(crate) const DRY_RUN_PATH: &str = "/api/tanda/definitions/dry-run";
 /// The broker syncs its log for each entry, and stops the import when the client disconnects.
-const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+pub(crate) const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DefinitionsCommand {
@@ -83,11 +83,7 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
             out.line("nothing was imported")?;
         }
         for (list, count) in report.imported {
-            let mut name = list.replace('_', " ");
-            if count == 1 {
-                name = name.trim_end_matches('s').replace("policie", "policy");
-            }
-            out.line(format_args!("{} {name}", grouped(count)))?;
+            out.line(counted_entries(&list, count))?;
         }
         if let Some(losses) = report.losses {
             policy::losses::print(
@@ -114,6 +110,15 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
         "some entries were refused; correct them and import the document again"
     };
     Err(Failure::Refused(text.to_owned()))
+}
+
+/// Such as "1 policy", for the list `policies`.
+pub(crate) fn counted_entries(list: &str, count: u64) -> String {
+    let mut name = list.replace('_', " ");
+    if count == 1 {
+        name = name.trim_end_matches('s').replace("policie", "policy");
+    }
+    format!("{} {name}", grouped(count))
 }
 
 fn read(path: &Path) -> Result<Value, Failure> {

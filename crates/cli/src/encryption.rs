@@ -141,7 +141,7 @@ impl Encryption {
     }
 }
 
-fn read(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
+pub(crate) fn read(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
     fs::read(path)
         .and_then(|bytes| tanda_text::normalize_pem(&bytes))
         .map_err(|error| Failure::io(format!("read the {what} in {}", path.display()), error))

@@ -172,7 +172,7 @@ fn ask() -> Result<String, Failure> {
     )))
 }
 
-fn decode(text: &str) -> Result<String, Failure> {
+pub(crate) fn decode(text: &str) -> Result<String, Failure> {
     let decoded = percent_decode_str(text).decode_utf8().map_err(|_error| {
         Failure::Usage("the user or password in the URL is not percent-encoded UTF-8".to_owned())
     })?;

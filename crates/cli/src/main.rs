@@ -30,6 +30,7 @@ mod listing;
 mod login;
 mod man_pages;
 mod message;
+mod migrate;
 mod note;
 mod output;
 mod password;
@@ -159,6 +160,8 @@ enum Command {
     /// Import and export virtual hosts, users, policies, exchanges, queues and bindings.
     #[command(subcommand)]
     Definitions(definitions::DefinitionsCommand),
+    /// Move the definitions and messages of RabbitMQ, or of another Tanda, to this broker.
+    Migrate(Box<migrate::MigrateArgs>),
     /// Watch queues live: backlog, why messages wait, and the trend.
     Top(top::TopArgs),
     /// Run a quick load test against a running broker.
@@ -230,6 +233,7 @@ fn main() -> ExitCode {
         Command::Cluster(command) => block_on(cluster::run(command, cli.target)),
         Command::Vhost(command) => block_on(vhost::run(command, cli.target)),
         Command::Definitions(command) => block_on(definitions::run(command, cli.target)),
+        Command::Migrate(args) => block_on(migrate::run(*args, cli.target)),
         Command::Top(args) => block_on(top::run(args, cli.target)),
         Command::Bench(args) => block_on(bench::run(args, cli.target)),
         Command::Demo(args) => block_on(demo::run(args, cli.target)),

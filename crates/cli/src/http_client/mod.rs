@@ -4,6 +4,7 @@
 //! already links.
 
 mod address;
+mod keep_alive;
 mod upgrade;
 
 use std::{fmt, io, sync::Arc, time::Duration};
@@ -40,6 +41,7 @@ use crate::{
     target::Guard,
 };
 pub(crate) use address::HttpAddress;
+pub(crate) use keep_alive::KeepAlive;
 pub(crate) use upgrade::UpgradeDial;
 
 /// Covers connecting and the response. The server's own timeout is 10 s.
@@ -287,24 +289,8 @@ impl HttpClient {
         request: request::Builder,
         request_body: Option<&Value>,
     ) -> Result<(Response<Incoming>, JoinHandle<hyper::Result<()>>), TransportError> {
-        let stream = TcpStream::connect(&self.address.authority)
-            .await
-            .map_err(TransportError::Connect)?;
-        stream.set_nodelay(true).map_err(TransportError::Connect)?;
-        let (mut sender, connection) = match &self.tls {
-            None => start_http(stream).await?,
-            Some(tls) => {
-                let stream = tls.encrypt(self.address.host(), stream).await;
-                start_http(stream.map_err(TransportError::Connect)?).await?
-            }
-        };
-        let mut request = request.header(header::HOST, &self.address.authority);
-        if let Some(credentials) = &self.credentials {
-            let value = HeaderValue::from_bytes(&authorization(credentials));
-            let mut value = value.map_err(TransportError::http)?;
-            value.set_sensitive(true);
-            request = request.header(header::AUTHORIZATION, value);
-        }
+        let (mut sender, connection) = self.connect().await?;
+        let mut request = self.with_headers(request)?;
         let body = request_body.map_or_else(Bytes::new, |request_body| {
             Bytes::from(request_body.to_string())
         });
@@ -320,6 +306,31 @@ impl HttpClient {
             .await
             .map_err(TransportError::http)?;
         Ok((response, connection))
+    }
+
+    async fn connect(&self) -> Result<(Sender, JoinHandle<hyper::Result<()>>), TransportError> {
+        let stream = TcpStream::connect(&self.address.authority)
+            .await
+            .map_err(TransportError::Connect)?;
+        stream.set_nodelay(true).map_err(TransportError::Connect)?;
+        match &self.tls {
+            None => start_http(stream).await,
+            Some(tls) => {
+                let stream = tls.encrypt(self.address.host(), stream).await;
+                start_http(stream.map_err(TransportError::Connect)?).await
+            }
+        }
+    }
+
+    fn with_headers(&self, request: request::Builder) -> Result<request::Builder, TransportError> {
+        let mut request = request.header(header::HOST, &self.address.authority);
+        if let Some(credentials) = &self.credentials {
+            let value = HeaderValue::from_bytes(&authorization(credentials));
+            let mut value = value.map_err(TransportError::http)?;
+            value.set_sensitive(true);
+            request = request.header(header::AUTHORIZATION, value);
+        }
+        Ok(request)
     }
 
     fn unreachable(&self, cause: &TransportError) -> Failure {

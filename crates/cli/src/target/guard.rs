@@ -112,14 +112,8 @@ impl Guard {
 
 /// Whether two listeners belong to one broker or cluster; `None` if the identities do not tell.
 fn compare(one: Option<&Identity>, other: Option<&Identity>) -> Option<bool> {
-    let knows = |one: &Identity, other: &Identity| {
-        let clusters = one.cluster.as_ref().zip(other.cluster.as_ref());
-        clusters.is_some_and(|(one, other)| one.peers.contains(&other.node))
-    };
     match (one, other) {
-        (Some(one), Some(other)) => {
-            Some(one.instance_id == other.instance_id || knows(one, other) && knows(other, one))
-        }
+        (Some(one), Some(other)) => Some(one.is_same_broker(other)),
         (Some(known), None) | (None, Some(known)) => {
             let all_report = known.cluster.as_ref().is_none_or(|it| it.version >= 2);
             all_report.then_some(false)

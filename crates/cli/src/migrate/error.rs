@@ -1,0 +1,26 @@
+//! Why a step of a migration failed.
+
+use tanda_api::import::MessageSize;
+
+use crate::failure::Failure;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    /// A broker is unreachable or restarts, so a retry may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    NotFound(String),
+    /// Tanda refuses a message of this size, which returns to the source.
+    #[error("{0}")]
+    Refused(String, MessageSize),
+    /// The operator has to act.
+    #[error("{0}")]
+    Permanent(String),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Refused(error.to_string())
+    }
+}

@@ -1,0 +1,184 @@
+"""What arrives on Tanda, from another Tanda or from RabbitMQ."""
+
+import json
+import os
+import signal
+import subprocess
+from dataclasses import replace
+from datetime import UTC, datetime
+from decimal import Decimal
+from pathlib import Path
+
+import pika
+import pytest
+
+from bulk import BulkClient
+from migration import QUORUM, Migration, numbered
+from servers import TIMEOUT_S, Tanda, until
+
+HEADERS = {"z": [1, {"a": None}], "bytes": b"\xff", "price": Decimal("1.5"), "x-fairness-key": 7}
+PROPERTIES = pika.BasicProperties(
+    content_type="text/plain",
+    headers=HEADERS | {"at": datetime(2020, 1, 1, tzinfo=UTC), "CC": ["cc"], "BCC": ["bcc"]},
+    delivery_mode=1,
+    priority=3,
+    reply_to="replies",
+    expiration="3600000",
+    timestamp=1,
+    user_id="guest",
+)
+
+
+def test_a_message_reaches_only_its_queue_unchanged(migration: Migration) -> None:
+    source, target, vhost = migration.source, migration.target, migration.vhost
+    odd = "a/b ü?#%"
+    with source.channel(vhost) as channel:
+        channel.confirm_delivery()
+        channel.exchange_declare("events", durable=True)
+        for queue, key in [("reference", "key"), (odd, "key"), ("cc", "cc"), ("bcc", "bcc")]:
+            channel.queue_declare(queue, durable=True, arguments={"x-max-priority": 5})
+            channel.queue_bind(queue, "events", key)
+        channel.basic_publish("events", "key", b"low priority")
+        for body in (b"", os.urandom(700_000), b"last"):
+            channel.basic_publish("events", "key", body, PROPERTIES)
+    expected = migration.take(source, "reference")
+    # The command's own user differs from `user_id`, and has no permission in the virtual host.
+    target.api("PUT", "users/mover", {"password": "pw", "tags": "administrator"})
+    output = migration.finish("--json", "--url", target.url.replace("guest:guest", "mover:pw"))
+    rows = json.loads(output)["queues"]
+    counts = {it["name"]: (it["moved"], it["at_source"], it["on_tanda"]) for it in rows}
+    assert counts == {"reference": (0, 0, 0), odd: (4, 0, 4), "cc": (3, 0, 3), "bcc": (3, 0, 3)}
+    assert migration.take(target, odd) == expected
+
+
+def test_dead_letters_keep_their_history(migration: Migration) -> None:
+    migration.fill("dead", [])
+    route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
+    migration.fill("jobs", [b"x"], arguments=route)
+    with migration.source.channel(migration.vhost) as channel:
+        channel.basic_reject(channel.basic_get("jobs")[0].delivery_tag, requeue=False)
+        until(lambda: channel.queue_declare("dead", passive=True).method.message_count, "it died")
+    migration.finish()
+    [(_, _, properties, _)] = migration.take(migration.target, "dead")
+    [death] = properties["headers"]["x-death"]
+    assert (death["queue"], death["reason"], death["count"]) == ("jobs", "rejected", 1)
+
+
+def test_every_kind_of_queue_moves_and_remains_at_the_source(migration: Migration) -> None:
+    kinds = {
+        "auto-delete": {"auto_delete": True},
+        "transient": {"durable": False},
+        "single": {"arguments": QUORUM | {"x-single-active-consumer": True}},
+        "expiring": {"arguments": {"x-expires": 3_600_000, "x-message-ttl": 3_600_000}},
+        "ordered": {"arguments": {"x-ordering": "queue"}},
+    }
+    for queue, declaration in kinds.items():
+        migration.fill(queue, numbered(12), **declaration)
+    assert "moved 60 messages; the source has 0 left" in migration.finish("--window=5")
+    for queue in kinds:
+        assert migration.bodies(migration.target, queue) == numbered(12)
+        with migration.source.channel(migration.vhost) as channel:
+            assert channel.queue_declare(queue, passive=True).method.message_count == 0
+
+
+def test_a_queue_moves_once_all_its_consumers_have_moved(migration: Migration) -> None:
+    source, target, vhost = migration.source, migration.target, migration.vhost
+    for queue in ("both", "moved", "unused"):
+        migration.fill(queue, numbered(3))
+    with migration.running(stderr=subprocess.PIPE) as command:
+        assert any("imported the definitions" in line for line in command.stderr)
+        with target.channel(vhost) as new:
+            with source.channel(vhost) as old:
+                old.basic_qos(prefetch_count=1)
+                for channel, queue in [(old, "both"), (new, "both"), (new, "moved")]:
+                    channel.basic_consume(queue, print)
+                until(lambda: target.depth(vhost, "moved") == 3, "the backlog has moved")
+                migration.fill("moved", [b"late"])
+                until(lambda: target.depth(vhost, "moved") == 4, "a later message has moved")
+                assert target.depth(vhost, "both") == 0
+            until(lambda: target.depth(vhost, "both") == 3, "the shared queue has moved")
+        command.send_signal(signal.SIGINT)
+        assert command.wait(TIMEOUT_S) == 0
+    assert migration.bodies(source, "unused") == numbered(3)
+
+
+@pytest.mark.parametrize("limit", ["max-length", "max-length-bytes"])
+def test_a_full_queue_stops_and_loses_nothing(migration: Migration, limit: str) -> None:
+    source, target, vhost = migration.source, migration.target, migration.vhost
+    migration.fill("jobs", numbered(9), arguments=QUORUM | {"x-delivery-limit": 1})
+    migration.fill("other", numbered(2))
+    target.add_vhost(vhost)
+    for server, value in [(source, 100), (target, 4)]:
+        server.api("PUT", f"policies/{vhost}/p", {"pattern": "jobs", "definition": {limit: value}})
+    for _ in range(3):
+        assert "the queue is full" in migration.finish(code=1)
+    assert (target.depth(vhost, "jobs"), target.depth(vhost, "other")) == (4, 2)
+    target.api("DELETE", f"policies/{vhost}/p")
+    migration.finish()
+    assert migration.bodies(target, "jobs") == numbered(9)
+    assert vhost not in str(target.api("GET", "global-parameters"))
+
+
+def test_an_oversized_message_stops_its_queue(migration: Migration, tmp_path: Path) -> None:
+    rest = [bytes(1_100_000), *numbered(20)]
+    migration.fill("jobs", [b"a", *rest], arguments=QUORUM | {"x-delivery-limit": 1})
+    for _ in range(3):
+        output = migration.finish("--window=8", code=1)
+        assert "1100000 bytes, and Tanda's limits.max_message" in output
+    assert migration.bodies(migration.target, "jobs") == [b"a"]
+    with Tanda(tmp_path) as larger:
+        replace(migration, target=larger).finish()
+        assert migration.bodies(larger, "jobs") == rest
+
+
+def test_finish_fails_while_the_source_has_messages(migration: Migration) -> None:
+    migration.fill("held", numbered(2))
+    with migration.source.channel(migration.vhost) as channel:
+        channel.confirm_delivery()
+        channel.basic_get("held")
+        # An import skips generated names.
+        for exclusive in (False, True):
+            queue = channel.queue_declare("", durable=True, exclusive=exclusive).method.queue
+            channel.basic_publish("", queue, b"x")
+        output = migration.finish(code=1)
+    for text in ("unacknowledged", "does not exist on Tanda", "exclusive queue", "has 3 left"):
+        assert text in output
+
+
+@pytest.mark.parametrize("kind", ["quorum", "classic"][: 2 if "MESSAGES" in os.environ else 1])
+def test_killing_the_command_and_each_broker_loses_nothing(migration: Migration, kind: str) -> None:
+    source, target, vhost = migration.source, migration.target, migration.vhost
+    count = int(os.environ.get("MESSAGES", "1000"))
+    window = min(2000, count // 50)
+    migration.fill("numbers", [], arguments={"x-queue-type": kind})
+    with BulkClient(source, vhost, "numbers") as client:
+        client.send(count)
+
+    def advance(command: subprocess.Popen[str]) -> None:
+        goal = target.depth(vhost, "numbers") + count // 10
+        until(
+            lambda: target.depth(vhost, "numbers") >= goal or command.poll() is not None,
+            "more has moved",
+        )
+
+    with migration.running("--finish", f"--window={window}") as command:
+        advance(command)
+    with source.channel(vhost) as channel:
+        declare = channel.queue_declare
+        until(lambda: not declare("numbers", passive=True).method.consumer_count, "it is gone")
+    with migration.running("--finish", f"--window={window}") as command:
+        for server in (target, source):
+            advance(command)
+            depth_before_kill = target.depth(vhost, "numbers")
+            server.kill()
+            server.start()
+        assert command.wait(TIMEOUT_S) == 0
+    with BulkClient(target, vhost, "numbers") as client:
+        numbers = [
+            int(it) for read in client.receive(target.depth(vhost, "numbers")) for it in read
+        ]
+    print(f"{kind}: {len(numbers) - count} duplicates; the last kill was at {depth_before_kill}")
+    is_complete_and_ordered = list(dict.fromkeys(numbers)) == list(range(count))
+    assert is_complete_and_ordered
+    # A killed source also repeats the messages whose acknowledgements it had not synced.
+    assert depth_before_kill - len(set(numbers[:depth_before_kill])) <= 2 * window
