@@ -3,8 +3,6 @@
 use core::fmt;
 use std::sync::Arc;
 
-use crate::audit::{AuditEvent, AuditOutcome};
-use crate::lifecycle::{Link, Protocol};
 use crate::login::{Identity, Login, LoginError, LoginResult, Password, Proof, Role};
 
 /// The longest token. It fits the 16 KiB of an AMQP handshake frame and of an HTTP head.
@@ -96,11 +94,4 @@ pub(crate) fn check(
     };
     let may_open = is_exempt || new.may_open(vhost);
     may_open.then_some(new).ok_or(TokenError::NoAccess)
-}
-
-impl<P: Protocol> Link<P> {
-    pub(crate) fn audit_token(&mut self, action: &str, error: TokenError) {
-        let outcome = AuditOutcome::TokenDenied(error.reason());
-        self.audit(AuditEvent::new(None, action, "", outcome));
-    }
 }

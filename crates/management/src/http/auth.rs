@@ -6,6 +6,8 @@
 //! unless it would have full access without them: authentication is off and the `Host` is known.
 //! A bound key is confined even then.
 
+mod presented;
+
 use std::{net::SocketAddr, sync::Arc};
 
 use axum::{
@@ -15,15 +17,15 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_engine::{Caller, CredentialError, Permission, Subject};
-use tanda_runtime::{audit::Attempt, config::Config, users::GUEST};
+use tanda_runtime::{audit::Attempt, config::Config};
 use tanda_session::{
     access_token::{TokenError, is_jwt},
     audit::{AuditEvent, AuditOutcome},
     fila::Authentication,
     login::{Login, LoginError, Password, Proof},
 };
-use tanda_wire::base64;
 
+pub(super) use self::presented::{Presented, presented};
 use super::{
     Api, ApiState, activity::Activity, cookie, guard::UnknownHost, login, principal::Principal,
     problem::Problem, tenant_requests,
@@ -440,68 +442,9 @@ fn forbidden(action: &str) -> Problem {
     )
 }
 
-/// The credentials of a request. Both are `None` when the header is malformed.
-#[derive(Default)]
-pub(super) struct Presented {
-    /// The user name of `Basic`, if any.
-    user: Option<String>,
-    secret: Option<String>,
-}
-
-impl Presented {
-    /// Whether this is guest's default login, which any web page can know.
-    pub(super) fn is_default_login(&self) -> bool {
-        self.user.as_deref() == Some(GUEST) && self.secret.as_deref() == Some(GUEST)
-    }
-}
-
-/// `None` when the request has no credentials.
-pub(super) fn presented(headers: &HeaderMap) -> Option<Presented> {
-    let value = headers.get(header::AUTHORIZATION);
-    let value = value.filter(|value| !value.is_empty())?;
-    Some(read(value).unwrap_or_default())
-}
-
-fn read(value: &HeaderValue) -> Option<Presented> {
-    let value = value.to_str().ok()?;
-    let (scheme, rest) = value.split_once(' ')?;
-    let rest = rest.trim();
-    if scheme.eq_ignore_ascii_case("bearer") {
-        let secret = Some(rest.to_owned());
-        return Some(Presented { user: None, secret });
-    }
-    if scheme.eq_ignore_ascii_case("basic") {
-        let pair = String::from_utf8(base64::decode_leniently(rest)?).ok()?;
-        let (user, secret) = pair.split_once(':')?;
-        return Some(Presented {
-            user: Some(user.to_owned()).filter(|user| !user.is_empty()),
-            secret: Some(secret.to_owned()),
-        });
-    }
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn keys_come_as_bearer_or_as_a_password() {
-        let secret = |value: &'static str| {
-            let mut headers = HeaderMap::new();
-            headers.insert(header::AUTHORIZATION, HeaderValue::from_static(value));
-            presented(&headers)?.secret
-        };
-        assert_eq!(secret("Bearer key").as_deref(), Some("key"));
-        assert_eq!(secret("bearer  key ").as_deref(), Some("key"));
-        // anybody:key, and :key
-        assert_eq!(secret("Basic YW55Ym9keTprZXk=").as_deref(), Some("key"));
-        assert_eq!(secret("basic OmtleQ==").as_deref(), Some("key"));
-        for none in ["", "key", "Bearer", "Digest key", "Basic !", "Basic a2V5"] {
-            assert_eq!(secret(none), None, "{none}");
-        }
-        assert!(presented(&HeaderMap::new()).is_none());
-    }
 
     #[test]
     fn a_correct_password_from_another_machine_is_not_a_wrong_one() {

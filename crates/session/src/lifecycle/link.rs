@@ -8,6 +8,7 @@ use tanda_model::{
 };
 
 use super::{Access, KeyAccess, Protocol};
+use crate::access_token::TokenError;
 use crate::audit::{AuditEvent, AuditOutcome};
 use crate::outflow::Outflow;
 use crate::quota::Admission;
@@ -139,6 +140,26 @@ impl<P: Protocol> Link<P> {
 
     pub(super) fn token_deadline(&self) -> Option<Millis> {
         Some(self.wall_offset.to_own(self.token_expiry?))
+    }
+
+    #[inline]
+    pub(super) fn is_token_expired(&self) -> bool {
+        self.token_deadline().is_some_and(|at| at <= self.now)
+    }
+
+    /// Ends the access of an expired token. Returns whether the connection must close now.
+    #[cold]
+    pub(super) fn end_token(&mut self) -> bool {
+        let outcome = AuditOutcome::TokenDenied(TokenError::Expired.reason());
+        let user = P::status(self, None).user;
+        self.audit(AuditEvent::new(None, "connection", "", outcome).by_user(Some(&user)));
+        self.token_expiry = None;
+        P::on_token_expired(self)
+    }
+
+    pub(crate) fn audit_token(&mut self, action: &str, error: TokenError) {
+        let outcome = AuditOutcome::TokenDenied(error.reason());
+        self.audit(AuditEvent::new(None, action, "", outcome));
     }
 
     pub(crate) fn audit(&mut self, event: AuditEvent) {

@@ -23,8 +23,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use tanda_model::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId, WallOffset};
 
-use crate::access_token::TokenError;
-use crate::audit::{AuditEvent, AuditOutcome};
+use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginResult};
 use crate::quota::Ledger;
 use crate::status::{Status, Summary};
@@ -167,11 +166,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     #[inline]
     fn is_closing(&self) -> bool {
-        match &self.state {
-            State::Handshake(_) | State::Open(_) => false,
-            State::Closing(it) => self.link.close_by <= self.link.now || it.is_done(&self.link),
-            State::Gone => true,
-        }
+        self.state.is_done(&self.link)
     }
 
     fn held_bytes(&self) -> usize {
@@ -283,14 +278,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn on_login(&mut self, now: Millis, answer: LoginResult) {
         self.link.set_now(now);
-        let transition = match &mut self.state {
-            State::Handshake(handshake) => handshake.on_login(&mut self.link, answer),
-            State::Open(open) => match open.on_new_secret(&mut self.link, answer) {
-                Ok(()) => Transition::Stay,
-                Err(fault) => Transition::fail(fault),
-            },
-            State::Closing(_) | State::Gone => Transition::Stay,
-        };
+        let transition = self.state.on_login(&mut self.link, answer);
         self.apply(transition);
         self.after_output();
     }
@@ -364,24 +352,7 @@ impl<P: Protocol> Lifecycle<P> {
 
     #[inline]
     fn check_token(&mut self) {
-        if self
-            .link
-            .token_deadline()
-            .is_some_and(|at| at <= self.link.now)
-            && self.state.is_open()
-        {
-            self.on_token_expired();
-        }
-    }
-
-    #[cold]
-    fn on_token_expired(&mut self) {
-        let outcome = AuditOutcome::TokenDenied(TokenError::Expired.reason());
-        let event = AuditEvent::new(None, "connection", "", outcome);
-        let user = self.status().user;
-        self.link.audit(event.by_user(Some(&user)));
-        self.link.token_expiry = None;
-        if P::on_token_expired(&mut self.link) {
+        if self.link.is_token_expired() && self.state.is_open() && self.link.end_token() {
             self.on_dismissed(self.link.now, "credential expired");
         }
     }

@@ -30,6 +30,27 @@ impl<P: Protocol> State<P> {
     pub(super) const fn is_open(&self) -> bool {
         self.open().is_some()
     }
+
+    /// Whether only the output remains to be written.
+    #[inline]
+    pub(super) fn is_done(&self, link: &Link<P>) -> bool {
+        match self {
+            Self::Handshake(_) | Self::Open(_) => false,
+            Self::Closing(it) => link.close_by <= link.now || it.is_done(link),
+            Self::Gone => true,
+        }
+    }
+
+    pub(super) fn on_login(&mut self, link: &mut Link<P>, answer: LoginResult) -> Transition<P> {
+        match self {
+            Self::Handshake(handshake) => handshake.on_login(link, answer),
+            Self::Open(open) => match open.on_new_secret(link, answer) {
+                Ok(()) => Transition::Stay,
+                Err(fault) => Transition::fail(fault),
+            },
+            Self::Closing(_) | Self::Gone => Transition::Stay,
+        }
+    }
 }
 
 /// The effect of an input on the connection.
