@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Provides what the tests drive: promtool, rabbitmqadmin and libfaketime in the given directory,
+# Provides what the tests drive: promtool, rabbitmqadmin, HAProxy and libfaketime in a directory,
 # and Chromium on the PATH. A program that is already installed is used. The others come from
 # Debian's packages; those that contain a server are unpacked, not installed, so no service starts.
 set -euo pipefail
@@ -12,6 +12,10 @@ as_root() {
 # Runs apt-get, and once more with fresh package lists if that fails.
 retry() {
     command -v apt-get >/dev/null && { "$@" 2>/dev/null || { as_root apt-get update -q && "$@"; }; }
+}
+
+install_packages() {
+    retry as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"
 }
 
 missing() {
@@ -35,10 +39,13 @@ unpack() {
 
 unpack promtool prometheus
 unpack rabbitmqadmin rabbitmq-server
+unpack haproxy haproxy usr/sbin
+if ! "$bin/haproxy" -v >/dev/null 2>&1; then
+    mapfile -t libraries < <(LC_ALL=C apt-cache depends haproxy | awk '/ Depends: lib/ { print $2 }')
+    install_packages "${libraries[@]}" || missing haproxy
+fi
 unpack libfaketimeMT.so.1 libfaketime "usr/lib/$(gcc -print-multiarch)/faketime"
 
 if [ -z "${CHROMIUM:-}" ] && ! command -v chromium >/dev/null; then
-    retry as_root env DEBIAN_FRONTEND=noninteractive \
-        apt-get install -y -q --no-install-recommends chromium fonts-liberation ||
-        missing "chromium (or its path in CHROMIUM)"
+    install_packages chromium fonts-liberation || missing "chromium (or its path in CHROMIUM)"
 fi

@@ -42,6 +42,9 @@ pub struct Connection {
     pub port: u16,
     pub peer_host: String,
     pub peer_port: u16,
+    /// The proxy that reported the client's address with the PROXY protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy_address: Option<String>,
     pub ssl: bool,
     pub ssl_protocol: Option<String>,
     pub ssl_cipher: Option<String>,

@@ -147,6 +147,7 @@ fn details(it: &Connection) -> Vec<(&'static str, String)> {
         ("received", bytes(it.recv_oct, it.recv_oct_details.rate)),
         ("sent", bytes(it.send_oct, it.send_oct_details.rate)),
     ];
+    lines.extend(it.proxy_address.clone().map(|proxy| ("proxy", proxy)));
     if it.timeout > 0 {
         lines.push(("heartbeat", format!("{} s", it.timeout)));
     }

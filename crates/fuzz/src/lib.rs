@@ -29,6 +29,7 @@ pub mod link_input;
 pub mod log_recovery;
 pub mod member_packets;
 pub mod mutate;
+pub mod proxy_header;
 mod random;
 pub mod script;
 pub mod script_run;
@@ -106,6 +107,10 @@ pub const TARGETS: &[Target] = &[
     Target {
         name: "link_input",
         run: link_input::run,
+    },
+    Target {
+        name: "proxy_header",
+        run: proxy_header::run,
     },
     Target {
         name: "member_packets",

@@ -11,6 +11,7 @@ mod amqp_session;
 mod firemq;
 mod firemq_session;
 mod links;
+mod proxy;
 mod scripts;
 mod settings;
 
@@ -51,6 +52,7 @@ pub fn all() -> Vec<Seed> {
     seeds.extend(firemq::all());
     seeds.extend(firemq_session::all());
     seeds.extend(links::all());
+    seeds.extend(proxy::all());
     seeds
 }
 

@@ -163,6 +163,11 @@ fn link_input() {
 }
 
 #[test]
+fn proxy_header() {
+    replay("proxy_header");
+}
+
+#[test]
 fn member_packets() {
     replay_with("member_packets", CHANGED_SLOW);
 }

@@ -1,11 +1,13 @@
 //! The audit log: changes to credentials and denied requests. Its lines start with `audit:`, have
 //! the target `audit`, ignore `log.level` and never contain secrets.
 
-use std::{net::SocketAddr, time::Duration};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tanda_session::audit::{AuditEvent, AuditOutcome};
 use tokio::time::Instant;
+
+use crate::listen::ClientAddr;
 
 /// The tracing target of audit lines.
 pub(crate) const TARGET: &str = "audit";
@@ -29,7 +31,7 @@ struct Denials {
 
 impl Audit {
     /// Logs an event, unless it is a denial over the rate limit.
-    pub fn note(&self, peer: Option<SocketAddr>, event: &AuditEvent) {
+    pub fn note(&self, peer: Option<ClientAddr>, event: &AuditEvent) {
         let untold = if event.is_denial() {
             let mut denials = self.denials.lock();
             let Some(untold) = denials.note(Instant::now()) else {
@@ -51,7 +53,7 @@ pub struct Attempt<'a> {
     /// The log that receives the event.
     pub audit: &'a Audit,
     /// The client's address.
-    pub peer: Option<SocketAddr>,
+    pub peer: Option<ClientAddr>,
     /// The event, with the outcome that applies unless the attempt succeeds.
     pub event: AuditEvent,
 }
@@ -69,7 +71,7 @@ impl Drop for Attempt<'_> {
     }
 }
 
-fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
+fn write(peer: Option<ClientAddr>, event: &AuditEvent) {
     let AuditEvent {
         by,
         user,
@@ -77,7 +79,8 @@ fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
         object,
         outcome,
     } = event;
-    let peer = peer.map_or_else(|| "-".to_owned(), |peer| peer.to_string());
+    let proxy_address = peer.and_then(|it| it.proxy).map(|it| it.to_string());
+    let peer = peer.map_or_else(|| "-".to_owned(), |peer| peer.addr.to_string());
     let key = by
         .as_ref()
         .map_or_else(|| "-".to_owned(), |key| key.id.to_string());
@@ -94,6 +97,7 @@ fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
     tracing::info!(
         target: TARGET,
         peer,
+        proxy_address,
         key,
         name,
         user,

@@ -30,6 +30,8 @@ pub use tanda_management::definitions::{DefinitionsCheck, check_definitions, par
 #[doc(hidden)]
 pub use tanda_runtime::cluster::link::codec as link_codec;
 #[doc(hidden)]
+pub use tanda_runtime::listen::proxy_header;
+#[doc(hidden)]
 pub use tanda_runtime::oauth::TokenVerifier;
 pub use tanda_runtime::{
     config,

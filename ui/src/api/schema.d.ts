@@ -5062,6 +5062,7 @@ export interface components {
             peer_port: number;
             port: number;
             protocol: string;
+            proxy_address?: string | null;
             recv_oct: number;
             recv_oct_details: components["schemas"]["Rate"];
             send_oct: number;

@@ -51,6 +51,7 @@ function Details({ connection: it }: { connection: Schemas["Connection"] }) {
             ["Protocol", it.protocol],
             ["User", it.user],
             ["Virtual host", it.vhost],
+            ["Proxy", it.proxy_address ?? "none"],
             ["TLS", it.ssl ? "yes" : "no"],
             ["Connected", format.time(it.connected_at)],
             ["Heartbeat", it.timeout ? format.duration(it.timeout * 1000) : "none"],

@@ -8,7 +8,7 @@
 
 mod presented;
 
-use std::{net::SocketAddr, sync::Arc};
+use std::sync::Arc;
 
 use axum::{
     extract::{Extension, FromRequestParts, Request, State},
@@ -17,7 +17,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_engine::{Caller, CredentialError, Permission, Subject};
-use tanda_runtime::{audit::Attempt, config::Config};
+use tanda_runtime::{audit::Attempt, config::Config, listen::ClientAddr};
 use tanda_session::{
     access_token::{TokenError, is_jwt},
     audit::{AuditEvent, AuditOutcome},
@@ -36,7 +36,7 @@ pub(super) const OPEN_PATH: &str = "/api/tanda/health";
 
 /// The client's address.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Peer(pub(super) Option<SocketAddr>);
+pub(super) struct Peer(pub(super) Option<ClientAddr>);
 
 /// Adds an [`AuthContext`] to the request, or rejects it.
 pub(super) async fn authenticate(
@@ -154,7 +154,7 @@ impl AuthError {
 /// The principal of the request's session.
 async fn resume(
     state: &ApiState,
-    peer: Option<SocketAddr>,
+    peer: Option<ClientAddr>,
     headers: &HeaderMap,
 ) -> Result<Principal, AuthError> {
     match login::resume(state, peer, headers).await {
@@ -166,7 +166,7 @@ async fn resume(
 /// The principal that the credentials belong to.
 async fn find(
     state: &ApiState,
-    peer: Option<SocketAddr>,
+    peer: Option<ClientAddr>,
     presented: &Presented,
     activity: &Activity,
 ) -> Result<Principal, AuthError> {
@@ -190,7 +190,7 @@ async fn find(
 
 async fn verify(
     state: &ApiState,
-    peer: Option<SocketAddr>,
+    peer: Option<ClientAddr>,
     presented: &Presented,
 ) -> Result<Principal, AuthError> {
     let Some(secret) = presented.secret.as_deref().filter(|it| !it.is_empty()) else {
@@ -234,7 +234,7 @@ async fn verify(
 
 fn refuse_token(
     state: &ApiState,
-    peer: Option<SocketAddr>,
+    peer: Option<ClientAddr>,
     request: &Request,
     error: TokenError,
 ) -> Response {
@@ -268,7 +268,7 @@ fn refuse_token(
 
 fn audit_denial(
     state: &ApiState,
-    peer: Option<SocketAddr>,
+    peer: Option<ClientAddr>,
     request: &Request,
     error: CredentialError,
 ) {
@@ -307,7 +307,7 @@ fn unauthorized(error: CredentialError, presented: Option<&Presented>) -> Respon
 #[derive(Clone, Debug)]
 pub(super) struct AuthContext {
     state: Arc<ApiState>,
-    peer: Option<SocketAddr>,
+    peer: Option<ClientAddr>,
     pub(super) principal: Principal,
     /// The user whose password was verified, even if the request has full access without it.
     pub(super) login: Option<String>,

@@ -1,7 +1,5 @@
 //! Login and logout for the web UI, and what the caller may do. Documented in `docs/web-ui.md`.
 
-use std::net::SocketAddr;
-
 use axum::{
     Extension,
     extract::{Path, Request},
@@ -11,7 +9,7 @@ use axum::{
 use data_encoding::BASE64URL_NOPAD;
 use tanda_api::session::{Access, Account, AccountKind, Session};
 use tanda_engine::{Caller, Permission};
-use tanda_runtime::random;
+use tanda_runtime::{listen::ClientAddr, random};
 
 use super::{
     Api, ApiState,
@@ -50,7 +48,7 @@ pub(super) fn is_optional(request: &Request) -> bool {
 /// The principal of the request's session, if its credentials are still valid.
 pub(super) async fn resume(
     state: &ApiState,
-    peer: Option<SocketAddr>,
+    peer: Option<ClientAddr>,
     headers: &HeaderMap,
 ) -> Result<Option<Principal>, Problem> {
     let Some(token) = cookie::token(headers) else {
@@ -65,8 +63,8 @@ pub(super) async fn resume(
     }))
 }
 
-fn is_loopback(peer: Option<SocketAddr>) -> bool {
-    peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback())
+fn is_loopback(peer: Option<ClientAddr>) -> bool {
+    peer.is_some_and(ClientAddr::is_loopback)
 }
 
 async fn show(state: Api, auth: Option<Extension<AuthContext>>) -> (Missing, Json<Session>) {
@@ -119,7 +117,7 @@ async fn log_in(
 pub(super) async fn begin(
     state: &ApiState,
     credential: SessionCredential,
-    peer: Option<SocketAddr>,
+    peer: Option<ClientAddr>,
     tls: OverTls,
     headers: &HeaderMap,
 ) -> Result<(Missing, String), Problem> {

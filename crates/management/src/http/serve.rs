@@ -191,7 +191,7 @@ impl Service for HttpService {
         mut stop: watch::Receiver<bool>,
     ) {
         let conn = HttpConnection {
-            peer: Peer(socket.peer_addr()),
+            peer: Peer(Some(socket.client_addr())),
             tls: OverTls(socket.is_tls()),
             activity: Activity::new(Arc::clone(&slot)),
             slot,

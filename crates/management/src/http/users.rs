@@ -263,7 +263,7 @@ async fn check(
         },
     };
     // Use a loopback address, since only the password is being checked.
-    let here = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+    let here = tanda_runtime::listen::ClientAddr::direct(([127, 0, 0, 1], 0).into());
     let ok = match state.authenticator.admit(&login, Some(here)).await {
         Ok(admitted) => admitted.user().is_some_and(|user| *user.name == *name),
         Err(LoginError::Overloaded | LoginError::Stale) => return Err(Problem::busy()),

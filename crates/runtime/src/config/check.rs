@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use super::{Authenticate, ClientAuth, Config, cluster};
+use super::{Authenticate, ClientAuth, Config, cluster, setting::word};
 
 /// Default TLS listener addresses, used when a certificate is set without an address.
 const FILA_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5556);
@@ -52,6 +52,7 @@ impl Config {
             ));
         }
         problems.extend(self.incomplete_tls());
+        problems.extend(self.incomplete_proxy_protocol(&listeners));
         problems.extend(self.contradicting_keys());
         problems.extend(super::oauth::contradictions(self));
         problems.extend(
@@ -171,14 +172,49 @@ impl Config {
         let has_logins = name.starts_with("amqp") || name.starts_with("firemq");
         let logs_in = has_logins && self.is_guest_local_only();
         let is_authenticated = certified || logs_in || self.requires_api_keys();
-        if addr.ip().is_loopback() || self.allow_unauthenticated || is_authenticated {
+        let is_proxied = self.is_proxied(name);
+        let is_local = addr.ip().is_loopback() && !is_proxied;
+        if is_local || self.allow_unauthenticated || is_authenticated {
             return None;
+        }
+        if is_proxied {
+            return Some(format!(
+                "{name} is in proxy_protocol.listeners, so other machines can reach it without \
+                 authentication: set auth.enabled or auth.bootstrap_apikey, or pass \
+                 --allow-unauthenticated"
+            ));
         }
         Some(format!(
             "{name} = \"{addr}\" can be reached from other machines without authentication: \
              set auth.enabled or auth.bootstrap_apikey, use a loopback address, or pass \
              --allow-unauthenticated"
         ))
+    }
+
+    /// Whether the listener with this key accepts the PROXY protocol.
+    pub(crate) fn is_proxied(&self, key: &str) -> bool {
+        self.proxy_protocol_listeners
+            .iter()
+            .any(|it| word(it) == key)
+    }
+
+    fn incomplete_proxy_protocol(&self, listeners: &[ListenerAddress]) -> Vec<String> {
+        let (named, trusted) = (&self.proxy_protocol_listeners, &self.proxy_protocol_trusted);
+        let keys: Vec<_> = listeners.iter().map(|it| it.name).collect();
+        let unknown = named.iter().filter(|it| !keys.contains(&&*word(it)));
+        let unknown = unknown.map(|name| {
+            format!(
+                "proxy_protocol.listeners names {name:?}, which is not an enabled listener for \
+                 clients: choose from {}",
+                keys.join(", ")
+            )
+        });
+        let unpaired = (named.is_empty() != trusted.is_empty()).then(|| {
+            "only one of proxy_protocol.listeners and proxy_protocol.trusted is set: name both the \
+             listeners and the networks of their proxies"
+                .to_owned()
+        });
+        unknown.chain(unpaired).collect()
     }
 
     /// Whether the default guest login is unusable from other machines.

@@ -14,6 +14,7 @@ mod document;
 mod foreign;
 mod load;
 mod nearest;
+mod networks;
 mod oauth;
 mod options;
 mod setting;
@@ -28,6 +29,7 @@ pub use compatibility::Compatibility;
 pub use default_user::DefaultUser;
 pub use document::markdown;
 pub use load::{ConfigError, ConfigErrors, Loaded, Source, Sources, load};
+pub use networks::Networks;
 pub use options::{Config, OPTIONS, OptionSpec};
 pub use setting::{
     Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,

@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{
-    Compatibility, ConfiguredUser, DefaultUser,
+    Compatibility, ConfiguredUser, DefaultUser, Networks,
     load::{ConfigError, Layers},
     setting::{
         Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
@@ -244,6 +244,11 @@ options! {
     /// How often the TLS files are checked for changes. Changed files are reloaded, as on SIGHUP,
     /// and apply to new connections.
     tls_reload_interval: Duration = "tls.reload_interval", "5s", "10ms" ..= "1d";
+    /// Listeners that accept the PROXY protocol, by the keys of their addresses, such as `amqp` and
+    /// `http_tls`.
+    proxy_protocol_listeners: Vec<String> = "proxy_protocol.listeners", "";
+    /// Addresses or networks of the proxies, which must send a header. Others connect directly.
+    proxy_protocol_trusted: Networks = "proxy_protocol.trusted", "";
     /// Verbosity of the log on standard error.
     log_level: LogLevel = "log.level", "info";
     /// Format of the log on standard error. `json` writes one object per line.

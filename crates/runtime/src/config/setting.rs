@@ -396,7 +396,7 @@ impl Setting for Vec<String> {
 }
 
 /// Normalizes a choice: lower case, with `-` replaced by `_`.
-fn word(text: &str) -> String {
+pub(super) fn word(text: &str) -> String {
     text.to_ascii_lowercase().replace('-', "_")
 }
 

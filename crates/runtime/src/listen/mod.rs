@@ -4,17 +4,23 @@
 //! It owns each socket until a [`Service`] takes it, and knows no protocol.
 //!
 //! ```text
-//!  TcpListener ─► permit ─► task: TLS handshake (with a timeout) ─► Service::serve
+//!  TcpListener ─► permit ─► task: PROXY header, TLS handshake (with a timeout) ─► Service::serve
 //! ```
 
+mod client_addr;
 mod eviction;
+mod handshake;
+mod proxies;
+pub mod proxy_header;
 mod socket;
 
+pub use client_addr::ClientAddr;
 pub use eviction::{Busy, ConnectionSlot};
+pub use proxies::Proxies;
 pub use socket::Socket;
 pub use socket::TlsDetails;
 
-use std::{collections::HashMap, fmt, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::HashMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
 
 use rustls::ServerConfig;
 use tanda_engine::Millis;
@@ -22,9 +28,8 @@ use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
     task::{AbortHandle, Id, JoinError, JoinSet},
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, timeout_at},
 };
-use tokio_rustls::TlsAcceptor;
 
 use crate::{
     connection_limit::{ConnectionLimit, Permit, RejectionCounter},
@@ -32,6 +37,7 @@ use crate::{
 };
 
 use eviction::IdleClock;
+use handshake::Handshake;
 
 /// Pause after a failed accept, which usually means too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -74,7 +80,9 @@ pub struct ListenerConfig {
     pub limit_option: &'static str,
     /// The certificates, if this is a TLS listener.
     pub tls: Option<watch::Receiver<TlsConfig>>,
-    /// Timeout for the TLS handshake.
+    /// Set if the listener accepts PROXY headers.
+    pub proxies: Option<Arc<Proxies>>,
+    /// Timeout for the PROXY header and the TLS handshake together.
     pub handshake_timeout: Duration,
 }
 
@@ -164,7 +172,7 @@ impl<S: Service> AcceptLoop<S> {
         let service = Arc::clone(&self.service);
         let stop = stop.clone();
         let tracked = Arc::clone(&slot);
-        let handshake = self.config.handshake(peer);
+        let handshake = Handshake::new(&self.config, peer);
         let task = self.tasks.spawn(async move {
             if let Some(socket) = handshake.receive(stream).await {
                 service.serve(socket, slot, stop).await;
@@ -232,46 +240,5 @@ pub async fn stop_requested(stop: &mut watch::Receiver<bool>) {
 fn log_panic(error: Option<JoinError>) {
     if let Some(error) = error.filter(JoinError::is_panic) {
         crate::log!(error, %error, "bug: a connection task panicked; other connections continue");
-    }
-}
-
-impl ListenerConfig {
-    fn handshake(&self, peer: SocketAddr) -> TlsHandshake {
-        TlsHandshake {
-            listener: self.name,
-            peer,
-            tls: self
-                .tls
-                .as_ref()
-                .map(|tls| TlsAcceptor::from(Arc::clone(&tls.borrow().server))),
-            timeout: self.handshake_timeout,
-        }
-    }
-}
-
-/// The TLS handshake, if any, that precedes the protocol.
-struct TlsHandshake {
-    listener: &'static str,
-    peer: SocketAddr,
-    tls: Option<TlsAcceptor>,
-    timeout: Duration,
-}
-
-impl TlsHandshake {
-    /// Returns the socket, ready for the protocol, or `None` if the handshake failed.
-    async fn receive(self, stream: TcpStream) -> Option<Socket> {
-        let Some(acceptor) = self.tls else {
-            return Some(Socket::plain(stream));
-        };
-        let shaken = timeout(self.timeout, acceptor.accept(stream)).await;
-        let late = |_elapsed| Err(io::ErrorKind::TimedOut.into());
-        match shaken.unwrap_or_else(late) {
-            Ok(stream) => Some(Socket::tls(stream)),
-            Err(error) => {
-                let Self { listener, peer, .. } = self;
-                crate::log!(debug, %peer, %error, listener, "a TLS handshake failed");
-                None
-            }
-        }
     }
 }

@@ -16,10 +16,13 @@ use tokio_rustls::{
     server::TlsStream,
 };
 
+use super::ClientAddr;
+
 /// An accepted connection, after its TLS handshake if it has one.
 #[derive(Debug)]
 pub struct Socket {
     kind: Kind,
+    client: ClientAddr,
     /// TLS may have buffered input, for which the TCP socket does not signal readiness.
     unread: bool,
 }
@@ -40,15 +43,17 @@ pub struct TlsDetails {
 }
 
 impl Socket {
-    pub(super) const fn plain(stream: TcpStream) -> Self {
+    pub(super) const fn plain(stream: TcpStream, client: ClientAddr) -> Self {
         Self {
+            client,
             kind: Kind::Plain(stream),
             unread: false,
         }
     }
 
-    pub(super) fn tls(stream: TlsStream<TcpStream>) -> Self {
+    pub(super) fn tls(stream: TlsStream<TcpStream>, client: ClientAddr) -> Self {
         Self {
+            client,
             kind: Kind::Tls(Box::new(stream)),
             // Data may have arrived with the end of the handshake.
             unread: true,
@@ -68,9 +73,9 @@ impl Socket {
         matches!(self.kind, Kind::Tls(_))
     }
 
-    /// `None` once the socket is disconnected.
-    pub fn peer_addr(&self) -> Option<SocketAddr> {
-        self.socket().peer_addr().ok()
+    /// Where the client connects from.
+    pub const fn client_addr(&self) -> ClientAddr {
+        self.client
     }
 
     /// The broker's address.

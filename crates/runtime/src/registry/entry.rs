@@ -35,6 +35,8 @@ pub struct Transport {
     pub protocol: &'static str,
     /// The client's address.
     pub peer: SocketAddr,
+    /// The proxy that reported `peer`.
+    pub proxy: Option<SocketAddr>,
     /// The broker's address.
     pub local: SocketAddr,
     /// `None` without TLS.

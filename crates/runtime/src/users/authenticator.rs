@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    net::SocketAddr,
     sync::{Arc, OnceLock},
 };
 
@@ -24,6 +23,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
+    listen::ClientAddr,
     oauth::{Token, TokenVerifier},
 };
 
@@ -107,7 +107,7 @@ impl Authenticator {
     pub async fn admit(
         &self,
         login: &Login,
-        peer: Option<SocketAddr>,
+        peer: Option<ClientAddr>,
     ) -> Result<Authenticated, LoginError> {
         let admitted = match &login.proof {
             Proof::Password { user, password } => {
@@ -151,8 +151,8 @@ impl Authenticator {
     ///
     /// # Errors
     /// If the user is restricted to loopback and the peer is remote.
-    pub fn check_loopback(&self, user: &User, peer: Option<SocketAddr>) -> Result<(), LoginError> {
-        let is_loopback = peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
+    pub fn check_loopback(&self, user: &User, peer: Option<ClientAddr>) -> Result<(), LoginError> {
+        let is_loopback = peer.is_some_and(ClientAddr::is_loopback);
         let rules = self.guest_rules.get().ok_or(LoginError::Overloaded)?;
         let mut bound = rules.loopback_users.iter();
         if !is_loopback && bound.any(|name| **name == *user.name) {
@@ -184,7 +184,7 @@ impl Authenticator {
         &self,
         name: &str,
         secret: &[u8],
-        peer: Option<SocketAddr>,
+        peer: Option<ClientAddr>,
     ) -> Result<Authenticated, LoginError> {
         // Keys are random and cannot be guessed, so they need no slow hash.
         if let Some(admitted) = self.by_key(secret) {
@@ -208,7 +208,7 @@ impl Authenticator {
         &self,
         name: &str,
         secret: &[u8],
-        peer: Option<SocketAddr>,
+        peer: Option<ClientAddr>,
     ) -> Result<Arc<User>, LoginError> {
         let find = || self.newest().users.find(name).cloned();
         // The password may be changed, or its hash upgraded, while the login waits.
@@ -219,7 +219,7 @@ impl Authenticator {
                 name: name.to_owned(),
                 user,
                 password: secret.to_vec(),
-                address: peer.map(|it| it.ip()),
+                address: peer.map(|it| it.addr.ip()),
             };
             let outcome = self.checks.check(attempt).await;
             let (outcome, user) = (outcome.ok_or(LoginError::Overloaded)?, find());

@@ -353,7 +353,9 @@ impl<P: Protocol> Connection<P> {
         loop {
             self.check_output()?;
             for event in self.session.take_audit() {
-                self.service.audit.note(self.stream.peer_addr(), &event);
+                self.service
+                    .audit
+                    .note(Some(self.stream.client_addr()), &event);
             }
             if let Some(login) = self.session.take_login() {
                 self.check_login(login);

@@ -1,7 +1,6 @@
 //! Checks a login outside the connection's task, because password hashing is deliberately slow.
 
 use std::{
-    net::SocketAddr,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
@@ -9,7 +8,10 @@ use std::{
 };
 
 use tanda_engine::{ClusterView, OwnState};
-use tanda_runtime::users::{Authenticated, Authenticator};
+use tanda_runtime::{
+    listen::ClientAddr,
+    users::{Authenticated, Authenticator},
+};
 use tanda_session::login::{Login, LoginError, Proof};
 use tokio::{
     sync::{oneshot, watch},
@@ -33,7 +35,7 @@ impl LoginCheck {
         authenticator: Arc<Authenticator>,
         cluster: Option<watch::Receiver<Arc<ClusterView>>>,
         login: Login,
-        peer: Option<SocketAddr>,
+        peer: Option<ClientAddr>,
     ) {
         let (mut sender, answer) = oneshot::channel();
         tokio::spawn(async move {

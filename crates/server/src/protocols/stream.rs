@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use tanda_runtime::{listen::Socket, registry::Transport};
+use tanda_runtime::{
+    listen::{ClientAddr, Socket},
+    registry::Transport,
+};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf},
     time::timeout,
@@ -38,9 +41,8 @@ impl Stream {
         }
     }
 
-    /// `None` once the socket is disconnected.
-    pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
-        self.socket().peer_addr()
+    pub(crate) const fn client_addr(&self) -> ClientAddr {
+        self.socket().client_addr()
     }
 
     /// Describes the stream for operators. `None` once the socket is disconnected.
@@ -50,7 +52,8 @@ impl Stream {
         let socket = self.socket();
         Some(Transport {
             protocol,
-            peer: canonical(socket.peer_addr()?),
+            peer: canonical(socket.client_addr().addr),
+            proxy: socket.client_addr().proxy.map(canonical),
             local: canonical(socket.local_addr()?),
             tls: socket.tls_details(),
         })
@@ -61,9 +64,9 @@ impl Stream {
     }
 
     /// The peer's address, if it can be used for access control. `None` for an untrusted web page.
-    pub(crate) fn trusted_addr(&self) -> Option<SocketAddr> {
+    pub(crate) fn trusted_addr(&self) -> Option<ClientAddr> {
         match self {
-            Self::Socket(socket) => socket.peer_addr(),
+            Self::Socket(socket) => Some(socket.client_addr()),
             Self::Web(web) => web.trusted_addr(),
         }
     }

@@ -13,13 +13,12 @@
 use std::{
     future::poll_fn,
     io::{self, Cursor, Read, Write},
-    net::SocketAddr,
     pin::Pin,
     task::{Context, Poll},
 };
 
 use bytes::{Buf, Bytes, BytesMut, buf::Chain};
-use tanda_runtime::listen::Socket;
+use tanda_runtime::listen::{ClientAddr, Socket};
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tungstenite::{
     Error, Message,
@@ -113,8 +112,8 @@ impl WebSocket {
         &self.socket
     }
 
-    pub(super) fn trusted_addr(&self) -> Option<SocketAddr> {
-        self.is_trusted.then(|| self.socket.peer_addr())?
+    pub(super) fn trusted_addr(&self) -> Option<ClientAddr> {
+        self.is_trusted.then(|| self.socket.client_addr())
     }
 
     pub(super) fn on_handshake_done(&mut self) {

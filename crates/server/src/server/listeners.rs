@@ -10,7 +10,7 @@ use tanda_runtime::{
     config::Config,
     connection_limit::ConnectionLimit,
     disk::RealDisk,
-    listen::{AcceptLoop, ListenerConfig, TlsConfig, stop_requested},
+    listen::{AcceptLoop, ListenerConfig, Proxies, TlsConfig, stop_requested},
     node_key::NodeKey,
     settings,
     shard::{NodeMonitor, Shard},
@@ -281,6 +281,7 @@ impl ListenerDeps {
             connection_limit,
             limit_option,
             tls: self.tls.clone().filter(|_| socket.tls),
+            proxies: Proxies::of(&self.config, socket.name),
             handshake_timeout: self.config.limits_handshake_timeout,
         }
     }

@@ -83,6 +83,7 @@ impl Row for ConnectionRow<'_> {
             port: transport.local.port(),
             peer_host: transport.peer.ip().to_string(),
             peer_port: transport.peer.port(),
+            proxy_address: transport.proxy.map(|it| it.to_string()),
             ssl: transport.tls.is_some(),
             ssl_protocol: transport.tls.map(|it| tls_version(it.version).to_owned()),
             ssl_cipher: transport.tls.map(|it| format!("{:?}", it.cipher)),

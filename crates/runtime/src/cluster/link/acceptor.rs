@@ -148,9 +148,7 @@ impl<R: Receiver> Service for Acceptor<R> {
         slot: Arc<ConnectionSlot>,
         mut stop: watch::Receiver<bool>,
     ) {
-        let Some(peer) = socket.peer_addr() else {
-            return;
-        };
+        let peer = socket.client_addr().addr;
         tokio::select! {
             outcome = self.run(socket, &slot) => {
                 if let Err(failure) = outcome {

@@ -109,6 +109,7 @@ impl Links {
             connection_limit: ConnectionLimit::new(HANDSHAKES_MAX),
             limit_option: "the limit of unauthenticated connections",
             tls: None,
+            proxies: None,
             handshake_timeout: self.settings.handshake_timeout,
         };
         let _context = self.handle.enter();

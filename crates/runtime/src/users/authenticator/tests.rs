@@ -16,12 +16,12 @@ struct Fixture {
     users: Vec<User>,
 }
 
-fn local() -> Option<SocketAddr> {
-    "[::ffff:127.0.0.1]:9".parse().ok()
+fn local() -> Option<ClientAddr> {
+    "[::ffff:127.0.0.1]:9".parse().ok().map(ClientAddr::direct)
 }
 
-fn remote() -> Option<SocketAddr> {
-    "10.0.0.1:9".parse().ok()
+fn remote() -> Option<ClientAddr> {
+    "10.0.0.1:9".parse().ok().map(ClientAddr::direct)
 }
 
 fn user(id: u64, name: &str, hash: &str) -> User {
@@ -79,7 +79,7 @@ impl Fixture {
         &self,
         name: &str,
         password: &str,
-        peer: Option<SocketAddr>,
+        peer: Option<ClientAddr>,
     ) -> Result<Authenticated, LoginError> {
         let login = Login {
             mechanism: "PLAIN",
