@@ -5,7 +5,6 @@ use tanda_model::ids::{ExchangeId, QueueIndex};
 use crate::leader::admin::controls::ControlAdmin;
 use crate::leader::admin::remove::OnlyIf;
 use crate::leader::context::{Cx, reply_after};
-use crate::leader::enqueue::import::MessageImporter;
 use crate::leader::groups::balance::Balancer;
 use crate::leader::groups::orphans::OrphanKeeper;
 use crate::leader::groups::sharing;
@@ -286,13 +285,7 @@ impl Engine {
                 let reply = ControlAdmin(&mut self.store).on_request(cx, it);
                 cx.answer(to, reply.into());
             }
-            Request::Import(it) => {
-                let (store, consumers) = (&mut self.store, &mut self.consumers);
-                let reply =
-                    MessageImporter::new(store, consumers, &mut self.throttles, &mut self.inbound)
-                        .on_request(cx, it);
-                cx.answer(to, reply.into());
-            }
+            Request::Import(it) => self.publisher().importer().on_request(cx, to, it),
             Request::DefineQueue(it) => self.creator().on_define_queue(cx, to, it),
             Request::ChangeSettings(it) => self.updater().on_change_settings(cx, to, it),
             Request::Settings(settings::Request::ShowSettings(it)) => {

@@ -12,7 +12,7 @@ use crate::leader::store::QueueStore;
 use crate::manage::browse::Load;
 use crate::manage::import::{CheckImport, ImportOutcome, Reply, Request};
 use crate::throttle::registry::Throttles;
-use crate::{PublishBatch, PublishError, PublishResult, VhostId};
+use crate::{PublishBatch, PublishError, PublishResult, ReplyTo, VhostId};
 
 /// Answers the requests of an import.
 #[derive(derive_more::Constructor)]
@@ -24,8 +24,8 @@ pub(crate) struct MessageImporter<'a> {
 }
 
 impl MessageImporter<'_> {
-    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
-        match request {
+    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
+        let reply = match request {
             Request::CheckImport(it) => {
                 let checked = self.check(cx, &it);
                 Reply::CheckImport(self.outcome(it.vhost, &it.name, 0, checked))
@@ -42,7 +42,8 @@ impl MessageImporter<'_> {
                 self.writer().finish_store(cx);
                 Reply::ImportMessages(self.outcome(batch.vhost, &it.name, stored, result))
             }
-        }
+        };
+        cx.answer(to, reply.into());
     }
 
     /// Finds the queue, and checks that the broker has space for `bytes` in it.

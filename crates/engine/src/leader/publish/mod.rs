@@ -18,6 +18,7 @@ use crate::leader::context::Cx;
 use crate::leader::deferred::{DIVERTED, DeferredReplies, ReplyBuilder, UNDECIDED};
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::Admitter;
+use crate::leader::enqueue::import::MessageImporter;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::policy::Policies;
 use crate::leader::routing::{RouteScratch, Router};
@@ -249,6 +250,10 @@ impl Publisher<'_> {
                 || (held.messages + messages <= limits.script_waiting_max
                     && held.bytes + bytes <= limits.script_waiting_bytes_max)
         })
+    }
+
+    pub(crate) fn importer(&mut self) -> MessageImporter<'_> {
+        MessageImporter::new(self.store, self.consumers, self.throttles, self.inbound)
     }
 
     fn route_effects(&mut self) -> RouteEffects<'_> {
