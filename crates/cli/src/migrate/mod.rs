@@ -74,8 +74,9 @@ pub(crate) async fn run(args: MigrateArgs, before: TargetArgs) -> Result<(), Fai
     let (address, http) = (args.source.resolve()?, target.http()?);
     http.check_broker().await?;
     let tanda = Rc::new(Api::of_target(http.clone(), vhost.clone()));
+    let overview = tanda.read("/api/overview").await?;
     let source = Source::open(address, Rc::clone(&tanda), vhost).await?;
-    let mut plan = Plan::prepare(&source, &tanda, http).await?;
+    let mut plan = Plan::prepare(&source, &tanda, &overview, http).await?;
     let mut out = Output::new();
     if !is_json {
         plan.report.print(&mut out)?;

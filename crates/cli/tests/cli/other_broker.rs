@@ -42,6 +42,7 @@ const ARGUMENTS: &[(&str, &[&str])] = &[
     ("message cancel", &["q --idempotency-key k"]),
     ("message release", &["q --idempotency-key k"]),
     ("message show", &["q --idempotency-key k"]),
+    ("migrate", &["--from 127.0.0.1:0"]),
     ("policy create", &["p q --max-length 1"]),
     ("policy update", &["p --max-length 1"]),
     ("policy set", &["p q --max-length 1"]),

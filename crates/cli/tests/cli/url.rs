@@ -116,6 +116,7 @@ const IN_BROKER: &str = "\
     connection close none --yes => exit 3: none
     definitions import empty.json --vhost other
     definitions export => bert
+    migrate --from 127.0.0.1:0 => exit 1: the HTTP API of the source
     user delete bert --yes
     vhost delete other --yes
     backup copy

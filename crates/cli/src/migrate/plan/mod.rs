@@ -29,6 +29,7 @@ impl Plan {
     pub(super) async fn prepare(
         source: &Source,
         tanda: &Api,
+        target_overview: &Value,
         mut http: HttpClient,
     ) -> Result<Self, Failure> {
         let mut document = Document(source.api.read(PATH).await?);
@@ -36,7 +37,7 @@ impl Plan {
             document.select_vhost(vhost)?;
         }
         let queues = source.api.queues().await?;
-        let mut report = Report::new(source, tanda, &tanda.read("/api/overview").await?);
+        let mut report = Report::new(source, tanda, target_overview);
         let mut survey = Survey {
             source,
             queues: &queues,
