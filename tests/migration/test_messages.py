@@ -12,7 +12,7 @@ from pathlib import Path
 import pika
 import pytest
 
-from bulk import BulkClient
+from bulk import BODY, BulkClient
 from migration import QUORUM, Migration, numbered
 from servers import TIMEOUT_S, Tanda, until
 
@@ -117,6 +117,36 @@ def test_a_full_queue_stops_and_loses_nothing(migration: Migration, limit: str) 
     migration.finish()
     assert migration.bodies(target, "jobs") == numbered(9)
     assert vhost not in str(target.api("GET", "global-parameters"))
+
+
+def test_a_slow_consumer_and_an_interrupt_cause_no_requeue(migration: Migration) -> None:
+    source, target, vhost = migration.source, migration.target, migration.vhost
+    migration.fill("jobs", [], arguments=QUORUM | {"x-delivery-limit": 0})
+    with BulkClient(source, vhost, "jobs") as client:
+        client.send(300)
+    target.add_vhost(vhost)
+    target.api("PUT", f"policies/{vhost}/p", {"pattern": "jobs", "definition": {"max-length": 50}})
+    with target.channel(vhost) as channel:
+        channel.queue_declare("jobs", durable=True, arguments=QUORUM | {"x-delivery-limit": 0})
+        channel.basic_qos(prefetch_count=1)
+        bodies = []
+
+        def on_message(_: object, method: pika.spec.Basic.Deliver, __: object, body: bytes) -> None:
+            bodies.append(body)
+            channel.basic_ack(method.delivery_tag)
+
+        def consume(count: int) -> None:
+            until(lambda: channel.connection.sleep(0.1) or len(bodies) >= count, "messages arrive")
+
+        channel.basic_consume("jobs", on_message)
+        with migration.running("--window=8") as command:
+            consume(20)
+            command.send_signal(signal.SIGINT)
+            assert command.wait(TIMEOUT_S) == 0
+        with migration.running("--finish") as command:
+            consume(300)
+            assert command.wait(TIMEOUT_S) == 0
+    assert bodies == [BODY % it for it in range(300)]
 
 
 def test_an_oversized_message_stops_its_queue(migration: Migration, tmp_path: Path) -> None:

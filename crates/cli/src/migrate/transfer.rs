@@ -137,6 +137,7 @@ impl Transfer {
         };
         let known = refusals.next_size(queue, ready);
         let target = match sink.wait_for_room(known.unwrap_or_default()).await {
+            Err(Error::Refused(..)) if retries.is_stopping() => return Ok(()),
             Err(Error::Refused(text, _)) if known.is_some() => Err(Error::Permanent(format!(
                 "{text}. An earlier run found this message; if it has left, pass --retry"
             ))),
