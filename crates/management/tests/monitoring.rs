@@ -1,6 +1,7 @@
 //! The HTTP monitoring endpoints, and queues in any virtual host.
 
 mod blocked;
+mod per_object;
 mod restricted;
 mod statistics;
 

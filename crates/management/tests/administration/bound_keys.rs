@@ -238,7 +238,14 @@ fn http_and_metrics_serve_the_virtual_host_but_not_the_broker() {
             "{path}: {response:?}"
         );
     }
-    let metrics = t.get("/metrics").text;
+    let detailed = "/metrics/detailed?family=queue_metrics&family=node_coarse_metrics&\
+                    family=vhost_status&family=exchange_bindings&family=connection_metrics";
+    for path in ["/metrics", "/metrics/per-object", detailed] {
+        assert_only_own_series(&t.get(path).text);
+    }
+}
+
+fn assert_only_own_series(metrics: &str) {
     assert!(metrics.contains("queue=\"mine\""), "{metrics}");
     for line in metrics.lines().filter(|it| !it.starts_with('#')) {
         assert!(
@@ -246,7 +253,12 @@ fn http_and_metrics_serve_the_virtual_host_but_not_the_broker() {
             "{line}"
         );
     }
-    for family in ["commit_duration", "resident_memory", "global_messages"] {
+    for family in [
+        "commit_duration",
+        "resident_memory",
+        "global_messages",
+        "auth_attempts",
+    ] {
         assert!(!metrics.contains(family), "{metrics}");
     }
 }

@@ -181,6 +181,8 @@ fn tags_decide_what_a_user_may_monitor() {
     let stats = "/api/tanda/vhosts/%2F/queues/jobs/stats";
     for path in [
         "/metrics",
+        "/metrics/per-object",
+        "/metrics/detailed",
         "/api/tanda/history",
         "/api/nodes/tanda/memory",
         stats,

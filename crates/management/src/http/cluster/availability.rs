@@ -167,7 +167,8 @@ pub(in crate::http) async fn require(state: Api, request: Request, next: Next) -
 /// Whether the node answers from what it knows itself, and with the last known credentials.
 pub(super) fn is_local(path: &str, is_read: bool) -> bool {
     let is_check = path.starts_with("/api/health") && !path.ends_with("/virtual-hosts");
-    let is_status = [super::PATH, auth::OPEN_PATH, "/api/tanda/node", "/metrics"].contains(&path);
+    let is_status = [super::PATH, auth::OPEN_PATH, "/api/tanda/node"].contains(&path)
+        || path.starts_with("/metrics");
     path == login::PATH || is_read && (is_check || is_status || path.starts_with("/api/nodes"))
 }
 

@@ -139,7 +139,13 @@ fn only_other_reachable_nodes_have_peer_alarms() {
 
 #[test]
 fn outdated_credentials_only_read_the_state_of_the_node() {
-    for path in [PATH, "/metrics", "/api/nodes", "/api/health/checks/alarms"] {
+    for path in [
+        PATH,
+        "/metrics",
+        "/metrics/detailed",
+        "/api/nodes",
+        "/api/health/checks/alarms",
+    ] {
         assert!(is_local(path, true) && !is_local(path, false), "{path}");
     }
     for path in ["/api/users", "/api/tanda/backup", "/api/connections"] {

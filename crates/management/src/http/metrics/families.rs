@@ -1,30 +1,40 @@
 //! The counters and gauges of one scrape.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use prometheus_client::{
     collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder},
+    encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, prometheus_text},
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
+    registry::Registry,
 };
+
+use crate::http::problem::Problem;
 
 pub(super) type Labels = Vec<(&'static str, String)>;
 
 #[derive(Debug, Default)]
-pub(super) struct Families(Vec<Family>);
+pub(super) struct Families(pub(super) Vec<Family>);
 
 #[derive(Debug)]
 pub(super) struct Family {
     /// A name that ends in `_total` is a counter, and any other a gauge.
     pub(super) name: &'static str,
     help: &'static str,
-    series: Vec<(Labels, f64)>,
+    series: Vec<(Arc<Labels>, f64)>,
 }
 
 impl Families {
     pub(super) fn family(&mut self, name: &'static str, help: &'static str) -> &mut Family {
-        let series = Vec::new();
-        self.0.push_mut(Family { name, help, series })
+        self.0.push_mut(Family::new(name, help))
+    }
+
+    pub(super) fn append_to(self, text: &mut String, prefix: Option<&str>) -> Result<(), Problem> {
+        let mut registry = prefix.map_or_else(Registry::default, Registry::with_prefix);
+        registry.register_collector(Box::new(self));
+        prometheus_text::encode(text, &registry)
+            .ok()
+            .ok_or_else(Problem::stopped)
     }
 
     /// Adds a metric without labels; `None` leaves it out.
@@ -41,8 +51,20 @@ impl Families {
 }
 
 impl Family {
-    pub(super) fn add(&mut self, labels: Labels, value: f64) {
-        self.series.push((labels, value));
+    pub(super) const fn new(name: &'static str, help: &'static str) -> Self {
+        let series = Vec::new();
+        Self { name, help, series }
+    }
+
+    pub(super) fn add(&mut self, labels: impl Into<Arc<Labels>>, value: f64) {
+        self.series.push((labels.into(), value));
+    }
+
+    /// Adds a label to every series.
+    pub(super) fn label(&mut self, name: &'static str, value: &str) {
+        for (labels, _) in &mut self.series {
+            Arc::make_mut(labels).push((name, value.to_owned()));
+        }
     }
 }
 
@@ -62,7 +84,7 @@ impl Collector for Families {
                 [(labels, value)] if labels.is_empty() => encode(*value, metric)?,
                 series => {
                     for (labels, value) in series {
-                        encode(*value, metric.encode_family(labels)?)?;
+                        encode(*value, metric.encode_family(&**labels)?)?;
                     }
                 }
             }

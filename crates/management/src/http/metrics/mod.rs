@@ -1,11 +1,15 @@
-//! `/metrics`, in the text format of Prometheus. Documented in `docs/monitoring.md`.
+//! Metrics in the text format of Prometheus. Documented in `docs/monitoring.md`.
 
 mod broker;
+mod catalog;
 mod cluster;
 mod counter_history;
 mod families;
+mod objects;
+mod plugin;
 mod queues;
 mod quotas;
+mod selection;
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,23 +37,37 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get("/metrics", "Scrape Prometheus metrics", scrape);
+    plugin::routes(routes);
 }
 
 async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
     auth.require_scoped_monitoring("metrics")?;
+    standard_text(&state, &auth, |_| ()).await.map(respond)
+}
+
+fn respond(text: String) -> Response {
+    ([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text).into_response()
+}
+
+/// The series of `/metrics`, after `edit`.
+async fn standard_text(
+    state: &ApiState,
+    auth: &AuthContext,
+    edit: fn(&mut Families),
+) -> Result<String, Problem> {
     // A bound key gets only the series that belong to its virtual host.
     let sees_broker = auth.principal.can_monitor();
     let status = state.status().await?;
     let mut families = Families::default();
     if sees_broker {
-        broker::node(&mut families, &nodes::describe(&state, &status).await);
+        broker::node(&mut families, &nodes::describe(state, &status).await);
         broker::storage(&mut families, &status);
         broker::memory_parts(&mut families, &status);
         broker::restrictions(&mut families, &status, &auth.principal);
         broker::connections(&mut families, &state.registry.totals());
     }
     broker::build(&mut families, state.behaviour.rabbitmq_version);
-    let view = super::cluster::view(&state);
+    let view = super::cluster::view(state);
     // A single node has one engine, whose counters need no history.
     let history = view.as_ref().map(|_| match sees_broker {
         true => Arc::clone(&state.counter_history),
@@ -60,13 +78,13 @@ async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
     let top = match view {
         None if status.failed.is_some() => None,
         None => {
-            identity(&mut families, &state).await?;
+            identity(&mut families, state).await?;
             if sees_broker {
                 broker::messages(&mut families, &*state.client.ask(ReadBroker {}).await?);
             }
-            Some(engine(&mut families, &mut history, &state, &auth).await?)
+            Some(engine(&mut families, &mut history, state, auth).await?)
         }
-        Some(view) => member(&mut families, &mut history, &state, &auth, &view).await,
+        Some(view) => member(&mut families, &mut history, state, auth, &view).await,
     };
     let text = spawn_blocking(move || {
         if let Some(top) = top {
@@ -74,6 +92,7 @@ async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
         }
         history.end_scrape(Instant::now());
         drop(history);
+        edit(&mut families);
         let mut registry = Registry::default();
         if sees_broker {
             let help = "Time to write and sync one batch of the log";
@@ -83,12 +102,10 @@ async fn scrape(state: Api, auth: AuthContext) -> Result<Response, Problem> {
         let mut text = String::new();
         prometheus_text::encode(&mut text, &registry).map(|()| text)
     });
-    let text = text
-        .await
+    text.await
         .ok()
         .and_then(Result::ok)
-        .ok_or_else(Problem::stopped)?;
-    Ok(([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text).into_response())
+        .ok_or_else(Problem::stopped)
 }
 
 /// Each node reports the messages of its own engines, and only the leader reports queues. A sum
@@ -105,7 +122,7 @@ async fn member(
         cluster::add(families, view, totals.snapshots_received);
         broker::messages(families, &totals.messages);
     }
-    if view.own_state != OwnState::Current || view.leader.is_none() {
+    if !is_serving(view) {
         return None;
     }
     timeout(LEADER_TIMEOUT, identity(families, state))
@@ -121,6 +138,10 @@ async fn member(
     let mut top = engine(families, history, state, auth).await.ok()?;
     top.check_leaders(&*super::cluster::view(state)?);
     Some(top)
+}
+
+fn is_serving(view: &ClusterView) -> bool {
+    view.own_state == OwnState::Current && view.leader.is_some()
 }
 
 async fn identity(families: &mut Families, state: &ApiState) -> Result<(), Problem> {

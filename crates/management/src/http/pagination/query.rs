@@ -32,6 +32,12 @@ impl<'a> Query<'a> {
         found.map(|(_, value)| &**value)
     }
 
+    /// The values of a parameter that may be repeated.
+    pub(in crate::http) fn all(&self, key: &str) -> impl Iterator<Item = &str> {
+        let fields = self.fields.iter().filter(move |(name, _)| *name == key);
+        fields.map(|(_, value)| &**value)
+    }
+
     /// Whether a parameter is `true`; false if absent.
     pub(in crate::http) fn is(&self, key: &str) -> Result<bool, Problem> {
         match self.text(key) {
