@@ -62,6 +62,29 @@ test("a queue named <script> is created, published to, explained and browsed", a
   assert.equal(await depth(SCRIPT), 1);
 });
 
+test("a queue's charts open with the last hour, in which a gap has no value", async (context) => {
+  const isHistory = (/** @type {URL} */ url) => url.searchParams.get("lengths_age") === "3600";
+  // A test cannot wait for an hour, so it adds old samples to the broker's answer.
+  await page.route(isHistory, async (route) => {
+    const json = await broker.api("GET", queuePath(SCRIPT) + new URL(route.request().url()).search);
+    for (const { samples } of [json.messages_details, json.messages_ready_details]) {
+      for (let step = 300; step <= 360; step++) {
+        samples.push({ sample: 42, timestamp: samples[0].timestamp - step * 10_000 });
+      }
+    }
+    await route.fulfill({ json });
+  });
+  context.after(() => page.unroute(isHistory));
+  await ui.link("Activity").click();
+  const chart = page.getByRole("figure", { name: "Depths over time" });
+  const ready = chart.getByRole("listitem").filter({ hasText: "Ready" });
+  await chart.locator(".u-over").hover({ position: { x: 10, y: 50 } });
+  await ready.getByText("42").waitFor();
+  await chart.locator(".u-over").hover();
+  await ready.getByText("–").waitFor();
+  await ui.link("Messages").click();
+});
+
 test("backticks in a name do not mark a command in an explanation", async () => {
   const [name, exchange] = ["expiring", "`tanda x`"];
   const segment = encodeURIComponent(exchange);

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::{
     connection::Consumer,
     partial::MissingNode,
-    rates::{MessageStats, Rate},
+    rates::{MessageStats, SampledRate, Samples},
 };
 
 /// `GET /api/queues/{vhost}/{name}`, and an item of `GET /api/queues`.
@@ -74,6 +74,9 @@ pub struct Queue {
     pub effective_policy_definition: Value,
     /// Keys of the definition that cannot take effect yet.
     pub pending_policy_keys: Vec<String>,
+    /// The effective `delivery-limit`. Only for a single queue that has one or is a quorum queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delivery_limit: Option<DeliveryLimit>,
     /// The node that leads the queue.
     pub node: String,
     /// In a cluster, the same as `node`.
@@ -94,11 +97,11 @@ pub struct Queue {
     pub idle_since: Option<String>,
     /// All messages, including those that are neither ready nor unacknowledged.
     pub messages: u64,
-    pub messages_details: Rate,
+    pub messages_details: SampledRate,
     pub messages_ready: u64,
-    pub messages_ready_details: Rate,
+    pub messages_ready_details: SampledRate,
     pub messages_unacknowledged: u64,
-    pub messages_unacknowledged_details: Rate,
+    pub messages_unacknowledged_details: SampledRate,
     /// Waiting for their due time, retries included.
     pub messages_delayed: u64,
     /// Waiting for capacity in a throttle's bucket.
@@ -107,6 +110,18 @@ pub struct Queue {
     pub messages_behind: u64,
     /// Parked by a failed `on_enqueue` script, or stopped behind such a message.
     pub messages_parked: u64,
+    /// Only for a single queue, with `lengths_age`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub messages_delayed_details: Option<Box<Samples>>,
+    /// Only for a single queue, with `lengths_age`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub messages_throttled_details: Option<Box<Samples>>,
+    /// Only for a single queue, with `lengths_age`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub messages_behind_details: Option<Box<Samples>>,
+    /// Only for a single queue, with `lengths_age`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub messages_parked_details: Option<Box<Samples>>,
     /// Ready messages that a pause or an in-flight limit holds back.
     pub messages_held: u64,
     pub paused_fairness_keys: u64,
@@ -138,4 +153,13 @@ pub struct Queue {
     /// The same as `consumer_utilisation`.
     pub consumer_capacity: f64,
     pub message_stats: MessageStats,
+}
+
+/// A number, or the text `unlimited`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DeliveryLimit {
+    Unlimited,
+    #[serde(untagged)]
+    Limited(u32),
 }

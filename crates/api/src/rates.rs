@@ -12,6 +12,63 @@ pub struct Rate {
     pub rate: f64,
 }
 
+/// A [`Rate`] that has samples if it is a queue's and the query asks for them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SampledRate {
+    /// Change per second, averaged over the last 5 to 10 seconds.
+    pub rate: f64,
+    #[serde(flatten)]
+    pub history: Option<Box<Samples>>,
+}
+
+impl From<f64> for SampledRate {
+    fn from(rate: f64) -> Self {
+        Self {
+            rate,
+            history: None,
+        }
+    }
+}
+
+/// Earlier values of a counter or a depth.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Samples {
+    /// The newest first. A time whose value is unknown has no sample.
+    pub samples: Vec<RateSample>,
+    /// The mean of the samples; absent with fewer than two.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub avg: Option<f64>,
+    /// Change per second from the oldest sample to the newest; absent with fewer than two.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub avg_rate: Option<f64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RateSample {
+    /// The depth, or the counter's total.
+    pub sample: u64,
+    /// Unix time in milliseconds.
+    pub timestamp: u64,
+}
+
+impl Samples {
+    pub fn new(samples: Vec<RateSample>) -> Self {
+        let (mut avg, mut avg_rate) = (None, None);
+        if let [newest, .., oldest] = samples.as_slice() {
+            let sum: f64 = samples.iter().map(|it| it.sample as f64).sum();
+            let seconds = newest.timestamp.abs_diff(oldest.timestamp) as f64 / 1000.0;
+            avg = Some(sum / samples.len() as f64);
+            avg_rate = Some((newest.sample as f64 - oldest.sample as f64) / seconds);
+        }
+        Self {
+            samples,
+            avg,
+            avg_rate,
+        }
+    }
+}
+
 /// Declares a struct of counters, with a method per counter that sets its total and its rate.
 macro_rules! counters {
     ($(#[$doc:meta])* $name:ident {
@@ -25,14 +82,14 @@ macro_rules! counters {
             #[serde(skip_serializing_if = "Option::is_none")]
             pub $total: Option<u64>,
             #[serde(skip_serializing_if = "Option::is_none")]
-            pub $details: Option<Rate>,
+            pub $details: Option<SampledRate>,
         )*}
 
         impl $name {$(
             #[must_use]
             pub fn $total(mut self, reading: impl Into<(u64, f64)>) -> Self {
                 let (total, rate) = reading.into();
-                (self.$total, self.$details) = (Some(total), Some(Rate { rate }));
+                (self.$total, self.$details) = (Some(total), Some(rate.into()));
                 self
             }
         )*}

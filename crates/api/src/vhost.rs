@@ -1,5 +1,7 @@
 //! Virtual hosts.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +18,8 @@ pub struct Vhost {
     pub metadata: Metadata,
     /// Always false.
     pub tracing: bool,
+    /// The state on each node, by its name.
+    pub cluster_state: BTreeMap<String, VhostState>,
     /// The messages in the queues that the client may see.
     pub messages: u64,
     pub messages_ready: u64,
@@ -23,6 +27,11 @@ pub struct Vhost {
     /// The queues whose messages and consumers are unknown and not counted; absent if none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unavailable_queues: Option<u64>,
+}
+
+string_enum! {
+    /// `stopped` is a node that is stopping or catching up, and `nodedown` one that is unreachable.
+    VhostState { Running, Stopped, Nodedown }
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]

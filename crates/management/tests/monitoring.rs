@@ -2,6 +2,7 @@
 
 mod blocked;
 mod per_object;
+mod rabbitmq_fields;
 mod restricted;
 mod statistics;
 

@@ -574,67 +574,163 @@ export interface paths {
                             message_stats?: {
                                 ack?: number | null;
                                 ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 confirm?: number | null;
                                 confirm_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 dead_letter?: number | null;
                                 dead_letter_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver?: number | null;
                                 deliver_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver_get?: number | null;
                                 deliver_get_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver_no_ack?: number | null;
                                 deliver_no_ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 drop_unroutable?: number | null;
                                 drop_unroutable_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 expire?: number | null;
                                 expire_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get?: number | null;
                                 get_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get_empty?: number | null;
                                 get_empty_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get_no_ack?: number | null;
                                 get_no_ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish?: number | null;
                                 publish_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish_in?: number | null;
                                 publish_in_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish_out?: number | null;
                                 publish_out_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 redeliver?: number | null;
                                 redeliver_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 return_unroutable?: number | null;
                                 return_unroutable_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                             } | null;
                             name?: string;
@@ -876,67 +972,163 @@ export interface paths {
                             message_stats?: {
                                 ack?: number | null;
                                 ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 confirm?: number | null;
                                 confirm_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 dead_letter?: number | null;
                                 dead_letter_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver?: number | null;
                                 deliver_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver_get?: number | null;
                                 deliver_get_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver_no_ack?: number | null;
                                 deliver_no_ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 drop_unroutable?: number | null;
                                 drop_unroutable_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 expire?: number | null;
                                 expire_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get?: number | null;
                                 get_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get_empty?: number | null;
                                 get_empty_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get_no_ack?: number | null;
                                 get_no_ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish?: number | null;
                                 publish_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish_in?: number | null;
                                 publish_in_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish_out?: number | null;
                                 publish_out_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 redeliver?: number | null;
                                 redeliver_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 return_unroutable?: number | null;
                                 return_unroutable_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                             } | null;
                             name?: string;
@@ -2122,6 +2314,10 @@ export interface paths {
             parameters: {
                 query?: {
                     columns?: string;
+                    lengths_age?: string;
+                    lengths_incr?: string;
+                    msg_rates_age?: string;
+                    msg_rates_incr?: string;
                     name?: string;
                     page?: string;
                     page_size?: string;
@@ -2172,6 +2368,10 @@ export interface paths {
             parameters: {
                 query?: {
                     columns?: string;
+                    lengths_age?: string;
+                    lengths_incr?: string;
+                    msg_rates_age?: string;
+                    msg_rates_incr?: string;
                     name?: string;
                     page?: string;
                     page_size?: string;
@@ -2224,6 +2424,10 @@ export interface paths {
             parameters: {
                 query?: {
                     columns?: string;
+                    lengths_age?: string;
+                    lengths_incr?: string;
+                    msg_rates_age?: string;
+                    msg_rates_incr?: string;
                 };
                 header?: never;
                 path: {
@@ -2696,67 +2900,163 @@ export interface paths {
                             message_stats?: {
                                 ack?: number | null;
                                 ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 confirm?: number | null;
                                 confirm_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 dead_letter?: number | null;
                                 dead_letter_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver?: number | null;
                                 deliver_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver_get?: number | null;
                                 deliver_get_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver_no_ack?: number | null;
                                 deliver_no_ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 drop_unroutable?: number | null;
                                 drop_unroutable_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 expire?: number | null;
                                 expire_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get?: number | null;
                                 get_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get_empty?: number | null;
                                 get_empty_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get_no_ack?: number | null;
                                 get_no_ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish?: number | null;
                                 publish_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish_in?: number | null;
                                 publish_in_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish_out?: number | null;
                                 publish_out_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 redeliver?: number | null;
                                 redeliver_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 return_unroutable?: number | null;
                                 return_unroutable_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                             } | null;
                             name?: string;
@@ -2970,67 +3270,163 @@ export interface paths {
                             message_stats?: {
                                 ack?: number | null;
                                 ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 confirm?: number | null;
                                 confirm_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 dead_letter?: number | null;
                                 dead_letter_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver?: number | null;
                                 deliver_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver_get?: number | null;
                                 deliver_get_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 deliver_no_ack?: number | null;
                                 deliver_no_ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 drop_unroutable?: number | null;
                                 drop_unroutable_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 expire?: number | null;
                                 expire_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get?: number | null;
                                 get_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get_empty?: number | null;
                                 get_empty_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 get_no_ack?: number | null;
                                 get_no_ack_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish?: number | null;
                                 publish_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish_in?: number | null;
                                 publish_in_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 publish_out?: number | null;
                                 publish_out_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 redeliver?: number | null;
                                 redeliver_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                                 return_unroutable?: number | null;
                                 return_unroutable_details?: {
+                                    avg?: number | null;
+                                    avg_rate?: number | null;
                                     rate?: number;
+                                    samples?: {
+                                        sample: number;
+                                        timestamp: number;
+                                    }[];
                                 } | null;
                             } | null;
                             name?: string;
@@ -5003,19 +5399,19 @@ export interface components {
         ChannelState: ("running" | "closing") | string;
         ChurnRates: {
             channel_closed?: number | null;
-            channel_closed_details?: components["schemas"]["Rate"] | null;
+            channel_closed_details?: components["schemas"]["SampledRate"] | null;
             channel_created?: number | null;
-            channel_created_details?: components["schemas"]["Rate"] | null;
+            channel_created_details?: components["schemas"]["SampledRate"] | null;
             connection_closed?: number | null;
-            connection_closed_details?: components["schemas"]["Rate"] | null;
+            connection_closed_details?: components["schemas"]["SampledRate"] | null;
             connection_created?: number | null;
-            connection_created_details?: components["schemas"]["Rate"] | null;
+            connection_created_details?: components["schemas"]["SampledRate"] | null;
             queue_created?: number | null;
-            queue_created_details?: components["schemas"]["Rate"] | null;
+            queue_created_details?: components["schemas"]["SampledRate"] | null;
             queue_declared?: number | null;
-            queue_declared_details?: components["schemas"]["Rate"] | null;
+            queue_declared_details?: components["schemas"]["SampledRate"] | null;
             queue_deleted?: number | null;
-            queue_deleted_details?: components["schemas"]["Rate"] | null;
+            queue_deleted_details?: components["schemas"]["SampledRate"] | null;
         };
         Cluster: {
             cluster_id: string | null;
@@ -5159,6 +5555,7 @@ export interface components {
             errors: number;
             last_error: string | null;
         };
+        DeliveryLimit: "unlimited" | number;
         Destination: {
             count: number;
             queue: string;
@@ -5534,37 +5931,37 @@ export interface components {
         };
         MessageStats: {
             ack?: number | null;
-            ack_details?: components["schemas"]["Rate"] | null;
+            ack_details?: components["schemas"]["SampledRate"] | null;
             confirm?: number | null;
-            confirm_details?: components["schemas"]["Rate"] | null;
+            confirm_details?: components["schemas"]["SampledRate"] | null;
             dead_letter?: number | null;
-            dead_letter_details?: components["schemas"]["Rate"] | null;
+            dead_letter_details?: components["schemas"]["SampledRate"] | null;
             deliver?: number | null;
-            deliver_details?: components["schemas"]["Rate"] | null;
+            deliver_details?: components["schemas"]["SampledRate"] | null;
             deliver_get?: number | null;
-            deliver_get_details?: components["schemas"]["Rate"] | null;
+            deliver_get_details?: components["schemas"]["SampledRate"] | null;
             deliver_no_ack?: number | null;
-            deliver_no_ack_details?: components["schemas"]["Rate"] | null;
+            deliver_no_ack_details?: components["schemas"]["SampledRate"] | null;
             drop_unroutable?: number | null;
-            drop_unroutable_details?: components["schemas"]["Rate"] | null;
+            drop_unroutable_details?: components["schemas"]["SampledRate"] | null;
             expire?: number | null;
-            expire_details?: components["schemas"]["Rate"] | null;
+            expire_details?: components["schemas"]["SampledRate"] | null;
             get?: number | null;
-            get_details?: components["schemas"]["Rate"] | null;
+            get_details?: components["schemas"]["SampledRate"] | null;
             get_empty?: number | null;
-            get_empty_details?: components["schemas"]["Rate"] | null;
+            get_empty_details?: components["schemas"]["SampledRate"] | null;
             get_no_ack?: number | null;
-            get_no_ack_details?: components["schemas"]["Rate"] | null;
+            get_no_ack_details?: components["schemas"]["SampledRate"] | null;
             publish?: number | null;
-            publish_details?: components["schemas"]["Rate"] | null;
+            publish_details?: components["schemas"]["SampledRate"] | null;
             publish_in?: number | null;
-            publish_in_details?: components["schemas"]["Rate"] | null;
+            publish_in_details?: components["schemas"]["SampledRate"] | null;
             publish_out?: number | null;
-            publish_out_details?: components["schemas"]["Rate"] | null;
+            publish_out_details?: components["schemas"]["SampledRate"] | null;
             redeliver?: number | null;
-            redeliver_details?: components["schemas"]["Rate"] | null;
+            redeliver_details?: components["schemas"]["SampledRate"] | null;
             return_unroutable?: number | null;
-            return_unroutable_details?: components["schemas"]["Rate"] | null;
+            return_unroutable_details?: components["schemas"]["SampledRate"] | null;
         };
         Metadata: {
             default_queue_type?: string | null;
@@ -5844,6 +6241,7 @@ export interface components {
             consumer_details?: components["schemas"]["Consumer"][] | null;
             consumer_utilisation: number;
             consumers: number;
+            delivery_limit?: components["schemas"]["DeliveryLimit"] | null;
             durable: boolean;
             effective_policy_definition: unknown;
             exclusive: boolean;
@@ -5861,18 +6259,22 @@ export interface components {
             message_stats: components["schemas"]["MessageStats"];
             messages: number;
             messages_behind: number;
+            messages_behind_details?: components["schemas"]["Samples"] | null;
             messages_delayed: number;
-            messages_details: components["schemas"]["Rate"];
+            messages_delayed_details?: components["schemas"]["Samples"] | null;
+            messages_details: components["schemas"]["SampledRate"];
             messages_held: number;
             messages_paged_out: number;
             messages_parked: number;
+            messages_parked_details?: components["schemas"]["Samples"] | null;
             messages_persistent: number;
             messages_ram: number;
             messages_ready: number;
-            messages_ready_details: components["schemas"]["Rate"];
+            messages_ready_details: components["schemas"]["SampledRate"];
             messages_throttled: number;
+            messages_throttled_details?: components["schemas"]["Samples"] | null;
             messages_unacknowledged: number;
-            messages_unacknowledged_details: components["schemas"]["Rate"];
+            messages_unacknowledged_details: components["schemas"]["SampledRate"];
             missing_nodes?: components["schemas"]["MissingNode"][];
             name: string;
             node: string;
@@ -5915,6 +6317,10 @@ export interface components {
         };
         Rate: {
             rate: number;
+        };
+        RateSample: {
+            sample: number;
+            timestamp: number;
         };
         Ready: {
             ahead_in_key: number;
@@ -5976,6 +6382,17 @@ export interface components {
             throttled: number;
             unacknowledged: number;
             unroutable_rate: number;
+        };
+        SampledRate: {
+            avg?: number | null;
+            avg_rate?: number | null;
+            rate: number;
+            samples?: components["schemas"]["RateSample"][];
+        };
+        Samples: {
+            avg?: number | null;
+            avg_rate?: number | null;
+            samples: components["schemas"]["RateSample"][];
         };
         ScopedThrottle: {
             declaring_subscribers: number;
@@ -6147,6 +6564,9 @@ export interface components {
             name: string;
         };
         Vhost2: {
+            cluster_state: {
+                [key: string]: components["schemas"]["VhostState"];
+            };
             default_queue_type: string;
             description: string;
             messages: number;
@@ -6158,6 +6578,7 @@ export interface components {
             tracing: boolean;
             unavailable_queues?: number | null;
         };
+        VhostState: ("running" | "stopped" | "nodedown") | string;
     };
     responses: never;
     parameters: never;

@@ -1,6 +1,6 @@
 // A time series chart. Its legend shows the newest values, or those under the pointer.
 
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import * as format from "../format";
 import { systemTheme, theme } from "../state/preferences";
@@ -23,10 +23,13 @@ interface Props<T> {
 
 const HEIGHT = 190;
 const SPAN_SECONDS_MIN = 10;
+/** Samples that are further apart are not joined, because the time between them is unknown. */
+const GAP_MS = 15_000;
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
 export function Chart<T extends { at_ms: number }>(props: Props<T>) {
-  const { series, samples, stacked = false } = props;
+  const { series, stacked = false } = props;
+  const points = useMemo(() => withGaps(props.samples), [props.samples]);
   const element = useRef<HTMLDivElement>(null);
   const [plot, setPlot] = useState<uPlot>();
   const [pointed, setPointed] = useState<number | null>(null);
@@ -56,12 +59,14 @@ export function Chart<T extends { at_ms: number }>(props: Props<T>) {
   useEffect(() => {
     const lines = series.map((_, index) => {
       const summed = series.slice(stacked ? 0 : index, index + 1);
-      return samples.map((sample) => summed.reduce((sum, it) => sum + it.value(sample), 0));
+      return points.map(
+        ({ sample }) => sample && summed.reduce((sum, it) => sum + it.value(sample), 0),
+      );
     });
-    plot?.setData([samples.map((sample) => sample.at_ms / 1000), ...lines.reverse()]);
-  }, [plot, series, samples, stacked]);
+    plot?.setData([points.map((it) => it.at_ms / 1000), ...lines.reverse()]);
+  }, [plot, series, points, stacked]);
 
-  const sample = samples.at(pointed ?? -1);
+  const sample = points.at(pointed ?? -1)?.sample;
   return (
     <figure class="chart" aria-label={props.label}>
       <ul class="legend">
@@ -78,6 +83,16 @@ export function Chart<T extends { at_ms: number }>(props: Props<T>) {
       <div ref={element} class="plot" />
     </figure>
   );
+}
+
+function withGaps<T extends { at_ms: number }>(samples: T[]) {
+  return samples.flatMap((sample, index): { at_ms: number; sample: T | null }[] => {
+    const point = { at_ms: sample.at_ms, sample };
+    const sinceMs = sample.at_ms - (samples[index - 1] ?? sample).at_ms;
+    return sinceMs > GAP_MS
+      ? [{ at_ms: sample.at_ms - sinceMs / 2, sample: null }, point]
+      : [point];
+  });
 }
 
 function optionsOf<T>(parent: HTMLElement, series: Series<T>[], stacked: boolean): uPlot.Options {

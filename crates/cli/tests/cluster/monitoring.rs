@@ -109,6 +109,53 @@ fn counters_outlast_leaders_and_a_node_confirms_its_own_removal() {
 }
 
 #[test]
+fn a_queue_has_series_on_its_leader_and_samples_on_a_restarted_node() {
+    let mut cluster = Cluster::start();
+    cluster.node(0).ok("queue create jobs");
+    cluster.node(0).ok("send jobs hello");
+    let has_earlier_message = |node: &Broker| {
+        let text = get(node, "/api/queues/%2F/jobs?lengths_age=500&lengths_incr=1")?;
+        let queue: Value = serde_json::from_str(&text).ok()?;
+        let samples = queue["messages_details"]["samples"].as_array()?;
+        samples.iter().any(|it| it["sample"] == 1).then_some(())
+    };
+    wait_for("series on the leader alone", || {
+        let has_series = |index: &usize| {
+            let text = get(cluster.node(*index), "/metrics/per-object").unwrap();
+            text.contains(r#"rabbitmq_queue_messages{vhost="/",queue="jobs"} 1"#)
+        };
+        cluster
+            .running()
+            .filter(has_series)
+            .eq([cluster.leader_of("jobs")])
+            .then_some(())
+    });
+    let name = format!("tanda@{}", cluster.id(2));
+    let wait_for_state = |cluster: &Cluster, state: &str| {
+        let entry = format!("{name:?}:{state:?}");
+        wait_for(state, || {
+            get(cluster.node(0), "/api/vhosts/%2F").filter(|it| it.contains(&entry))
+        });
+    };
+    // A list has only its own node's samples. These span two rounds.
+    wait_for("the samples", || {
+        let all = get_json(
+            cluster.node(0),
+            "/api/queues?lengths_age=500&lengths_incr=1",
+        );
+        (all[0]["messages_details"]["samples"][7]["sample"] == 1).then_some(())
+    });
+    cluster.node(0).ok("queue purge jobs --yes");
+    cluster.kill(2);
+    wait_for_state(&cluster, "nodedown");
+    cluster.start_node(2, &[]);
+    wait_for_state(&cluster, "running");
+    wait_for("the other nodes' samples", || {
+        has_earlier_message(cluster.node(2))
+    });
+}
+
+#[test]
 fn an_alarm_names_the_node_that_has_it() {
     let mut cluster = Cluster::new(2);
     cluster.start_node(0, &[]);

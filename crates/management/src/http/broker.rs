@@ -14,12 +14,28 @@ use super::{
 };
 
 /// RabbitMQ's feature flags whose behaviour Tanda has. None of them can be disabled.
-const FEATURE_FLAGS: [(&str, &str); 3] = [
+const FEATURE_FLAGS: [(&str, &str); 7] = [
+    (
+        "detailed_queues_endpoint",
+        "/api/queues/detailed lists queues",
+    ),
+    (
+        "drop_unroutable_metric",
+        "Dropped unroutable messages are counted",
+    ),
+    (
+        "empty_basic_get_metric",
+        "Fetches that find no message are counted",
+    ),
     (
         "implicit_default_bindings",
         "The default exchange routes to every queue by its name",
     ),
     ("quorum_queue", "Queues can have the type quorum"),
+    (
+        "user_limits",
+        "A user's connections and channels can be limited",
+    ),
     (
         "virtual_host_metadata",
         "Virtual hosts have a description, tags and a default queue type",

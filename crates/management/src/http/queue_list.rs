@@ -2,6 +2,7 @@
 
 use std::{
     cmp::Ordering,
+    sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -11,7 +12,7 @@ use axum::{
 };
 use tanda_api::{
     rabbit_queue::{DOWN, DownQueue, ListedQueue, PAUSED, Queue, QueueSettings},
-    rates::{MessageStats, Rate},
+    rates::{MessageStats, SampledRate},
     topology::Listing,
 };
 use tanda_engine::{
@@ -23,8 +24,9 @@ use super::{
     Api,
     auth::AuthContext,
     cluster,
-    pagination::{LIST_OPTIONS, Pages, Row, SortKey},
+    pagination::{LIST_OPTIONS, Pages, Query, Row, SortKey},
     problem::Problem,
+    queue_history::{SAMPLE_OPTIONS, SampleRequest},
     routes::Routes,
     scan::{self, QueueRow},
     users::no_vhost,
@@ -36,11 +38,17 @@ const IDLE_MS: u64 = 10_000;
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["/api/queues", "/api/queues/{vhost}"] {
-        let route = routes.get(path, "List queues", list).query(LIST_OPTIONS);
+        let route = routes
+            .get(path, "List queues", list)
+            .query(LIST_OPTIONS)
+            .query(SAMPLE_OPTIONS);
         route.returns::<Listing<ListedQueue>>().error_object();
     }
     let route = routes.get("/api/queues/detailed", "List queues", detailed);
-    route.query(LIST_OPTIONS).returns::<Listing<ListedQueue>>();
+    route
+        .query(LIST_OPTIONS)
+        .query(SAMPLE_OPTIONS)
+        .returns::<Listing<ListedQueue>>();
 }
 
 async fn list(
@@ -50,6 +58,8 @@ async fn list(
     query: RawQuery,
 ) -> Result<Response, Problem> {
     let pages = Pages::read(query.0.as_deref())?;
+    let samples = SampleRequest::read(&Query::read(query.0.as_deref())?, &state.clock)?;
+    let history = Arc::clone(&state.queue_history);
     let mut vhosts = listing::vhosts(&state.client).await?;
     if let Some(Path(name)) = vhost {
         vhosts.retain(|it| it.name == name);
@@ -60,8 +70,12 @@ async fn list(
     }
     vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
     scan::with_queues(&state, &auth.principal, vhosts, move |rows| {
+        let listing = match samples {
+            Some(it) => it.list(&history, &pages, &rows)?,
+            None => pages.rows(&rows)?,
+        };
         // `body::Json` would first build a tree of the whole list.
-        Ok(axum::Json(pages.rows(&rows)?).into_response())
+        Ok(axum::Json(listing).into_response())
     })
     .await?
 }
@@ -81,7 +95,7 @@ impl QueueRow<'_> {
     pub(super) fn running(&self) -> Queue {
         let (it, depths) = (self.sample, &self.sample.depths);
         let node = cluster::name(self.cluster.and_then(|view| view.leader_of(it.group)));
-        let [all, ready, unacked] = depths.rates.map(|rate| Rate { rate });
+        let [all, ready, unacked] = depths.rates.map(SampledRate::from);
         Queue {
             name: it.name.to_string(),
             vhost: self.vhost.to_owned(),
@@ -94,6 +108,7 @@ impl QueueRow<'_> {
             operator_policy: it.policy.operator_policy.as_deref().map(str::to_owned),
             effective_policy_definition: self.visible(&it.policy.definition),
             pending_policy_keys: it.policy.pending.clone(),
+            delivery_limit: None,
             leader: self.cluster.map(|_| node.clone()),
             node,
             members: self.replicas(false),
@@ -111,6 +126,10 @@ impl QueueRow<'_> {
             messages_throttled: depths.throttled,
             messages_behind: depths.behind,
             messages_parked: depths.parked,
+            messages_delayed_details: None,
+            messages_throttled_details: None,
+            messages_behind_details: None,
+            messages_parked_details: None,
             messages_held: self.controls.held,
             paused_fairness_keys: self.controls.paused_keys,
             message_bytes: depths.bytes,

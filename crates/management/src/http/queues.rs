@@ -32,6 +32,8 @@ use super::{
     peers::Missing,
     principal::Principal,
     problem::Problem,
+    queue_history::{SAMPLE_OPTIONS, SampleRequest},
+    queue_settings,
     routes::Routes,
     scan::{self, QueueRow, QueueScan},
     vhosts,
@@ -85,6 +87,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .get("/api/queues/{vhost}/{name}", "Show a queue", one)
         .query(&[("columns", "The dotted paths of the fields to return")])
+        .query(SAMPLE_OPTIONS)
         .returns::<ListedQueue>()
         .error_object();
     routes
@@ -165,6 +168,7 @@ impl<'a> QueueRef<'a> {
         &self,
         vhost: &str,
         viewer: &Principal,
+        samples: Option<SampleRequest>,
     ) -> Result<(Missing, ListedQueue), Problem> {
         let state = self.state;
         let scan = QueueScan::begin(&state.client).await;
@@ -194,10 +198,16 @@ impl<'a> QueueRef<'a> {
         }
         let (missing, consumers) =
             consumers::of_queue(state, self.vhost, self.name, CONSUMERS_MAX).await?;
+        let delivery_limit = queue_settings::delivery_limit(state, &sample).await?;
+        let queue = match samples {
+            Some(it) => it.describe(state, &row).await?,
+            None => row.running(),
+        };
         let queue = Queue {
+            delivery_limit,
             consumer_details: Some(consumers.consumers),
             missing_nodes: consumers.missing_nodes,
-            ..row.running()
+            ..queue
         };
         Ok((missing, ListedQueue::Running(Box::new(queue))))
     }
@@ -363,11 +373,18 @@ async fn one(
         return Err(Problem::queue_not_found(&name));
     }
     let queue = QueueRef::open(&state, &vhost, &name).await?;
-    let (missing, json) = queue.describe(&vhost, &auth.principal).await?;
-    let response = match Columns::read(&Query::read(query.as_deref())?) {
+    let query = Query::read(query.as_deref())?;
+    let (columns, samples) = (
+        Columns::read(&query),
+        SampleRequest::read(&query, &state.clock)?,
+    );
+    let (missing, json) = queue.describe(&vhost, &auth.principal, samples).await?;
+    // There can be thousands of samples.
+    let response = spawn_blocking(move || match columns {
         Some(columns) => Json(columns.of(&json)).into_response(),
         None => Json(json).into_response(),
-    };
+    });
+    let response = response.await.ok().ok_or_else(Problem::stopped)?;
     Ok((missing, response))
 }
 

@@ -38,6 +38,7 @@ use super::{
     cookie::OverTls,
     history, peers,
     problem::Problem,
+    sampler::Sampler,
     starting,
     upgrade::{SessionEndpoint, SessionUpgrade},
 };
@@ -96,6 +97,7 @@ impl HttpService {
         let state = Arc::new(ApiState::new(deps));
         tasks.spawn(peers::serve_peers(Arc::clone(&state)));
         tasks.spawn(history::record(Arc::clone(&state)));
+        tasks.spawn(Sampler::new(Arc::clone(&state)).run());
         Self {
             state,
             router: OnceLock::new(),

@@ -19,8 +19,8 @@ use tokio::sync::{Mutex, watch};
 
 use super::{
     Problem, cluster::compatibility::CompatibilityCheck, connections::ListLimit, history::History,
-    messages::Browsing, metrics::CounterHistory, scan::ScanLimiter, sessions::Sessions,
-    tenant_requests::TenantRequests,
+    messages::Browsing, metrics::CounterHistory, queue_history::QueueHistory, scan::ScanLimiter,
+    sessions::Sessions, tenant_requests::TenantRequests,
 };
 
 /// What the API needs from the rest of the broker.
@@ -74,6 +74,7 @@ pub(super) struct ApiState {
     pub(super) tenant_counter_history: Arc<Mutex<CounterHistory>>,
     pub(super) connection_lists: ListLimit,
     pub(super) history: History,
+    pub(super) queue_history: Arc<QueueHistory>,
 }
 
 impl ApiState {
@@ -81,6 +82,7 @@ impl ApiState {
         Self {
             behaviour: deps.config.compatibility.behaviour(),
             compatibility_check: CompatibilityCheck::default(),
+            queue_history: Arc::new(QueueHistory::new(deps.config.memory_limit.0)),
             deps,
             browsing: Browsing::default(),
             tenant_requests: TenantRequests::default(),

@@ -10,7 +10,7 @@ use axum::{
 };
 use tanda_api::{
     topology::Listing,
-    vhost::{PutVhost, Vhost},
+    vhost::{PutVhost, Vhost, VhostState},
 };
 use tanda_engine::{
     QueueKind, VhostId, VhostInfo, VhostMetadata, admin_call,
@@ -22,6 +22,7 @@ use super::{
     Answer, Api, ApiState, EmptyAnswer,
     auth::AuthContext,
     body::{Json, bad, object, refused},
+    cluster,
     pagination::{LIST_OPTIONS, Pages},
     permissions,
     problem::Problem,
@@ -115,6 +116,7 @@ async fn describe(
         name.is_none_or(|name| name == it.name) && auth.principal.can_see_vhost(&it.name)
     });
     let vhosts = all.iter().map(|(it, _)| it.clone()).collect();
+    let nodes = node_states(state);
     scan::with_queues(state, &auth.principal, vhosts, move |rows| {
         let mut sums = BTreeMap::<VhostId, (Depths, u64)>::new();
         for row in rows {
@@ -125,14 +127,33 @@ async fn describe(
         let all = all.into_iter();
         all.map(|(it, metadata)| {
             let (depths, unavailable) = sums.remove(&it.id).unwrap_or_default();
-            vhost_json(it.name, &metadata, &depths, unavailable)
+            vhost_json(it.name, &metadata, &depths, unavailable, nodes.clone())
         })
         .collect()
     })
     .await
 }
 
-fn vhost_json(name: String, metadata: &VhostMetadata, depths: &Depths, unavailable: u64) -> Vhost {
+/// A node serves either all virtual hosts or none.
+fn node_states(state: &ApiState) -> BTreeMap<String, VhostState> {
+    let view = cluster::view(state).unwrap_or_default();
+    let others = view.nodes.iter().filter(|it| Some(it.id) != view.own_id);
+    let others = others.map(|it| match (it.is_reachable, it.is_caught_up) {
+        (true, true) => (Some(it.id), VhostState::Running),
+        (true, false) => (Some(it.id), VhostState::Stopped),
+        (false, _) => (Some(it.id), VhostState::Nodedown),
+    });
+    let all = others.chain([(view.own_id, VhostState::Running)]);
+    all.map(|(id, it)| (cluster::name(id), it)).collect()
+}
+
+fn vhost_json(
+    name: String,
+    metadata: &VhostMetadata,
+    depths: &Depths,
+    unavailable: u64,
+    cluster_state: BTreeMap<String, VhostState>,
+) -> Vhost {
     let kind = metadata.default_queue_type.unwrap_or(QueueKind::Classic);
     Vhost {
         name,
@@ -141,6 +162,7 @@ fn vhost_json(name: String, metadata: &VhostMetadata, depths: &Depths, unavailab
         default_queue_type: metadata::kind_name(kind).to_owned(),
         metadata: metadata::to_json(metadata),
         tracing: false,
+        cluster_state,
         messages: depths.messages,
         messages_ready: depths.ready,
         messages_unacknowledged: depths.unacked,

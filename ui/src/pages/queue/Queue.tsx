@@ -13,7 +13,7 @@ import { navigate } from "../../state/route";
 import { account } from "../../state/session";
 import { Bind, bindingColumns, bindingKey } from "../Bindings";
 import { Publish } from "../Publish";
-import { Activity, useSamples } from "./Activity";
+import { Activity } from "./Activity";
 import { Findings } from "./Findings";
 import { Messages } from "./Messages";
 import { RedriveTab } from "./RedriveTab";
@@ -26,7 +26,6 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   const resource = useApi("/api/queues/{vhost}/{name}", id, { everyMs: 1000 });
   const access = useApi("/api/tanda/vhosts/{vhost}/access/{name}", id, { everyMs: 0 }).data;
   const queue = isRunning(resource.data) ? resource.data : undefined;
-  const samples = useSamples(queue);
   const mayInspect = Boolean(access?.configure || account().can_monitor);
   const report = useApi(
     "/api/tanda/vhosts/{vhost}/queues/{name}/settings",
@@ -70,7 +69,9 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
                 labels={tabs.filter((label) => typeof label === "string")}
                 current={tab}
               />
-              {tab === "" && <Activity queue={queue} samples={samples} mayInspect={mayInspect} />}
+              {tab === "" && (
+                <Activity key={JSON.stringify(id)} queue={queue} mayInspect={mayInspect} />
+              )}
               {tab === "messages" && <Messages queue={id} mayInspect={mayInspect} />}
               {tab === "redrive" && <RedriveTab key={JSON.stringify(id)} queue={queue} />}
               {tab === "bindings" && <QueueBindings queue={id} mayBind={Boolean(access?.write)} />}

@@ -89,6 +89,8 @@ pub(super) const QUEUES: &[Metric<Queue>] = metrics! { it;
         queue_messages_persistent "Persistent messages" = it.messages_persistent;
         queue_messages_persistent_bytes "Size of the persistent messages"
             = it.message_bytes_persistent;
+        queue_messages_ram "Messages in memory" = it.messages_ram;
+        queue_messages_paged_out "Messages that are paged out" = it.messages_paged_out;
         queue_head_message_timestamp "When the oldest ready message was enqueued"
             = it.head_message_timestamp?;
     }

@@ -10,7 +10,7 @@ use super::Call;
 use crate::http::{
     ApiState,
     cluster::compatibility::{CompatibilityCheck, ReadCompatibility},
-    connections, history, messages, node_metrics, node_totals, nodes, sessions,
+    connections, history, messages, node_metrics, node_totals, nodes, queue_history, sessions,
 };
 
 /// Runs until it is dropped. Returns at once on a single node.
@@ -50,6 +50,7 @@ async fn dispatch(state: Arc<ApiState>, request: Request) -> Result<Bytes, Strin
         node_metrics::ReadMetrics,
         node_totals::ReadTotals,
         nodes::DescribeNode,
+        queue_history::ReadQueueHistory,
         sessions::ListSessions,
         sessions::SyncSession,
     }

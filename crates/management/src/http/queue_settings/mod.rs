@@ -17,6 +17,7 @@ use super::{
 };
 use crate::settings::json;
 use edit::Edit;
+pub(super) use view::delivery_limit;
 
 #[derive(Deserialize)]
 pub(super) struct QueuePath {

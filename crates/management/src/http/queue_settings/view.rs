@@ -1,11 +1,12 @@
 //! The table of settings and the settings of one queue, as JSON.
 
-use tanda_api::settings::{
-    EffectiveSetting, SettingSource, SettingSpec, SettingTable, SettingType, Settings,
+use tanda_api::{
+    rabbit_queue::DeliveryLimit,
+    settings::{EffectiveSetting, SettingSource, SettingSpec, SettingTable, SettingType, Settings},
 };
 use tanda_engine::{
-    Defaults, MissingOrderingKey, Ordering, admin_call,
-    manage::settings::SettingsReport,
+    Defaults, MissingOrderingKey, Ordering, QueueKind, admin_call,
+    manage::{monitor::QueueSample, settings::SettingsReport},
     settings::{
         Presets, QueueDefinition, QueueType, Resolver, Setting, SettingValue, Source, ValueType,
         Values,
@@ -67,6 +68,25 @@ const fn setting_type(value_type: ValueType) -> SettingType {
         ValueType::Throttles => SettingType::Throttles,
         ValueType::Script => SettingType::Script,
     }
+}
+
+/// The field `delivery_limit` of RabbitMQ's API.
+pub(in crate::http) async fn delivery_limit(
+    state: &ApiState,
+    queue: &QueueSample,
+) -> Result<Option<DeliveryLimit>, Problem> {
+    let (mut client, defaults) = (state.client.clone(), state.queue_defaults());
+    let report = settings::report(&mut client, queue.vhost, &queue.name, &defaults).await?;
+    let report = report.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
+    let found = report
+        .effective
+        .into_iter()
+        .find(|it| it.0 == Setting::DeliveryLimit);
+    let limit = found.and_then(|it| u32::try_from(it.1?.as_integer()?).ok());
+    Ok(match limit {
+        Some(limit) => Some(DeliveryLimit::Limited(limit)),
+        None => (queue.kind == QueueKind::Quorum).then_some(DeliveryLimit::Unlimited),
+    })
 }
 
 pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> Answer<Settings> {

@@ -42,6 +42,39 @@ impl<'a> QueueScan<'a> {
         }
     }
 
+    pub(in crate::http) fn available_groups(&self) -> Vec<GroupId> {
+        let data = self.view.iter().flat_map(|it| &it.groups).map(|it| it.id);
+        let all = std::iter::once(GroupId::META).chain(data);
+        all.filter(|it| !self.unavailable.contains(it)).collect()
+    }
+
+    /// The `from` of a group's first slice.
+    pub(in crate::http) fn start_of(group: GroupId) -> u32 {
+        u32::from(group.0) << GROUP_SHIFT
+    }
+
+    /// One slice of a group; the group's last has no `next`.
+    pub(in crate::http) async fn slice<T, C>(
+        &self,
+        group: GroupId,
+        request: C,
+    ) -> Result<Slice<T>, ClientError>
+    where
+        C: AdminCall<Reply = Slice<T>>,
+    {
+        let asked = self.client.ask(request);
+        let mut slice = if group.is_meta() {
+            asked.await?
+        } else {
+            let silent = ClientError::Unavailable(tanda_engine::Outcome::NotExecuted);
+            timeout(GROUP_TIMEOUT, asked).await.unwrap_or(Err(silent))?
+        };
+        slice
+            .next
+            .take_if(|it| *it >> GROUP_SHIFT != u32::from(group.0));
+        Ok(slice)
+    }
+
     /// The depths of the available queues. It costs less than their samples and holds no memory.
     pub(in crate::http) async fn sum(&mut self) -> Result<Depths, ClientError> {
         let parts = self.visit(|from| SumQueues { from }).await?;
@@ -172,16 +205,9 @@ impl<'a> QueueScan<'a> {
     where
         C: AdminCall<Reply = Slice<T>>,
     {
-        let number = u32::from(group.0);
-        let (mut parts, mut next) = (Vec::new(), Some(number << GROUP_SHIFT));
-        while let Some(from) = next.filter(|it| it >> GROUP_SHIFT == number) {
-            let asked = self.client.ask(request(from));
-            let slice = if group.is_meta() {
-                asked.await?
-            } else {
-                let silent = ClientError::Unavailable(tanda_engine::Outcome::NotExecuted);
-                timeout(GROUP_TIMEOUT, asked).await.unwrap_or(Err(silent))?
-            };
+        let (mut parts, mut next) = (Vec::new(), Some(Self::start_of(group)));
+        while let Some(from) = next {
+            let slice = self.slice(group, request(from)).await?;
             parts.push(slice.part);
             next = slice.next;
         }
