@@ -52,10 +52,14 @@ def test_unusable_keys_are_skipped_and_cause_few_fetches(jwks_flag: str, tmp_pat
         start = time.monotonic()
         for valid in (token(kid="fetched"), token(alg="RS256", kid="padded")):
             assert http(broker, valid, "whoami")["name"] == "app"
-        unusable = [token(kid=it) for it in ("unknown", "encryption", "missing", None)]
-        for invalid in [*unusable, token(alg="PS256", kid="padded")] * 3:
-            with pytest.raises(Refused, match="no signing key"):
+        for _ in range(3):
+            with pytest.raises(Refused, match="401.*no signing key"):
+                http(broker, token(kid="missing"), "whoami")
+        unusable = [token(kid=it) for it in ("unknown", "encryption", None)]
+        for invalid in [*unusable, token(alg="PS256", kid="padded")]:
+            with pytest.raises(Refused, match="signing key") as refused:
                 http(broker, invalid, "whoami")
+            assert "503" in str(refused.value) or KeySet.fetches > 2
         assert 2 <= KeySet.fetches <= 2 + (time.monotonic() - start) // 10
 
 
@@ -65,6 +69,15 @@ def test_limits_of_a_fetch(jwks_flag: str, tmp_path: Path, path: str, cause: str
         with pytest.raises(Refused, match="503"):
             http(broker, token(kid="fetched"), "whoami")
         assert cause in (tmp_path / "log").read_text()
+
+
+def test_jwks_uri_works_although_discovery_fails(jwks_flag: str, tmp_path: Path) -> None:
+    issuer = jwks_flag.partition("=")[2]
+    sign_on = ["--oauth-client-id=ui", "--oauth-public-url=http://mq.test"]
+    with running(tmp_path, jwks_flag, f"--oauth-issuer={issuer}", *sign_on) as broker:
+        assert http(broker, token(kid="fetched", iss=issuer), "whoami")["name"] == "app"
+        with pytest.raises(Refused, match="iss claim"):
+            http(broker, token(kid="fetched"), "whoami")
 
 
 def test_key_files_and_lenient_options(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

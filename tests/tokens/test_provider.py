@@ -64,7 +64,7 @@ def test_discovery_and_rotation(provider: Provider, tmp_path: Path) -> None:
         new = provider.token()
         for connection in connections:
             connection.renew(new)
-        with pytest.raises(Refused, match="no signing key"):
+        with pytest.raises(Refused, match="signing key"):
             http(broker, old, "whoami")
         for issuer in (None, "https://other.test"):
             with pytest.raises(Refused, match="iss claim"):
@@ -87,7 +87,7 @@ def test_an_outage_keeps_the_cached_keys_and_is_reported(
             connect(broker, issued)
         assert "with a new key are refused" in str(broker.api("GET", "health")["warnings"])
         broker.restart()
-        until(lambda: "its tokens are refused" in str(broker.api("GET", "health")), "it warns")
+        until(lambda: "cannot fetch" in str(broker.api("GET", "health")), "it warns")
         provider.run("rotateKey")
         Amqp(broker, provider.token())
         assert "provider" not in str(broker.api("GET", "health"))

@@ -8,7 +8,7 @@ from tanda import ServerError, fila
 
 from broker import ADMIN_KEY, Broker
 from checks import ONE, fails, unique, until
-from connections import Amqp, Refused, http
+from connections import Amaquet, Amqp, Refused, http, translated
 from signing import token
 
 
@@ -37,6 +37,8 @@ def test_patterns(broker: Broker, scope: str, allowed: list[str], denied: list[s
     [
         ({"scope": ["mq.tag:monitoring"]}, True),
         ({"realm": {"roles": ["ops"]}}, True),
+        ({"realm": {"roles": {"mq": ["tag:monitoring"]}}}, True),
+        ({"realm": {"roles": {"other": ["tag:monitoring"]}}}, False),
         ({"https://example.com/roles": "staff ops"}, True),
         ({"authorization": {"permissions": [{"scopes": ["mq.tag:monitoring"]}]}}, True),
         ({"scope": "tag:monitoring other.tag:monitoring"}, False),
@@ -49,13 +51,19 @@ def test_sources_of_scopes(broker: Broker, claims: dict[str, Any], can_monitor: 
 
 
 def test_routing_keys(broker: Broker, queue: str) -> None:
-    signed = token("read:*/* write:*/* write:*/amq.topic/{sub}.*")
+    signed = token("configure:*/* read:*/* write:*/*/{sub}.*")
     amqp = Amqp(broker, signed)
-    amqp.channel.queue_bind(queue, "amq.topic", "#")
-    amqp.publish("amq.topic", "app.created")
+    amqp.channel.exchange_declare("events", "topic")
+    amqp.publish("events", "app.created")
     amqp.publish("amq.direct", "other.created")
-    with pytest.raises(Refused, match="403.*access to topic"):
-        amqp.publish("amq.topic", "other.created")
+    for connection, exchange in ((amqp, "events"), (Amqp(broker, token()), "amq.topic")):
+        with pytest.raises(Refused, match="403.*access to topic"):
+            connection.publish(exchange, "other.created")
+        with pytest.raises(Refused, match="403.*access to topic"), translated():
+            connection.channel.queue_bind(queue, exchange, "#")
+    client = fila.Client(f"127.0.0.1:{broker.ports['fila']}", api_key=signed)
+    with client, pytest.raises(ServerError, match="(?i)forbidden"):
+        client.producer.send(fila.Message(queue, b"x"))
     with fails("FORBIDDEN"):
         broker.connect(signed).set(unique(), ONE)
 
@@ -67,7 +75,7 @@ def test_a_scan_shows_only_readable_keys(broker: Broker) -> None:
     assert client.scan() == ["app.1"]
 
 
-def test_fila_scripts_need_the_administrator_tag(broker: Broker) -> None:
+def test_scripts_configuration_and_redrives_need_the_administrator_tag(broker: Broker) -> None:
     address, script = f"127.0.0.1:{broker.ports['fila']}", "function on_enqueue(m) return {} end"
     name = unique()
     with fila.Client(address, api_key=token(f"configure:*/* write:*/{name}")) as client:
@@ -75,6 +83,12 @@ def test_fila_scripts_need_the_administrator_tag(broker: Broker) -> None:
         client.producer.send(fila.Message(name, b"x"))
         with pytest.raises(ServerError, match="(?i)forbidden"):
             client.admin.create_queue(unique(), on_enqueue=script)
+        with pytest.raises(ServerError, match="(?i)forbidden"):
+            client.admin.set_config("a", "b")
+        with pytest.raises(ServerError, match="(?i)forbidden"):
+            client.admin.redrive(f"{name}.dlq")
+    with fails("FORBIDDEN"):
+        Amaquet(broker, token()).client.call("queue.redrive", queue=f"{name}.dlq")
     with fila.Client(address, api_key=token("tag:administrator")) as client:
         client.admin.create_queue(unique(), on_enqueue=script)
 

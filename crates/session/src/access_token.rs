@@ -36,7 +36,7 @@ macro_rules! token_errors {
 }
 
 token_errors! {
-    Disabled: "this broker accepts no tokens, because oauth.issuer is not set",
+    Disabled: "this broker accepts no tokens, because it has no oauth options",
     Malformed: "the token is not a valid JWT",
     TooLarge: "the token exceeds 12 KiB, or its scopes exceed 2048 or 16 KiB",
     Algorithm: "the token's algorithm is not in oauth.algorithms",
@@ -50,7 +50,7 @@ token_errors! {
     NoName: "the token has no user name of 1 to 255 bytes in sub or client_id",
     NoAccess: "the token has no scope in this virtual host",
     OtherUser: "only a token with the same user name can replace a connection's token",
-    Unavailable: "the broker cannot fetch the identity provider's signing keys: try again later",
+    Unavailable: "the broker cannot fetch the token's signing key at present: try again later",
 }
 
 impl fmt::Display for TokenError {

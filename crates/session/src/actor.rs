@@ -59,6 +59,10 @@ impl Actor {
         match self {
             Self::Caller(caller) => caller.may(permission, queue),
             Self::User(..) | Self::Token(..) if self.is_superadmin() => true,
+            // A send has no routing key, so the scopes that limit keys do not count.
+            Self::Token(.., grants) if permission == Permission::Produce => {
+                grants.may(permission, queue)
+            }
             // Write on a queue allows only bindings; a user sends through the default exchange.
             Self::User(identity, vhost) if permission == Permission::Produce => {
                 let identity = &**identity;

@@ -26,6 +26,8 @@ const LIFETIME_MS_MAX: u64 = 100 * 365 * 24 * 3_600_000;
 pub(super) struct ClaimRules {
     name_claims: Vec<String>,
     scope_paths: Vec<String>,
+    /// The broker's members of maps by resource server. Their scopes have no prefix.
+    own_paths: Vec<String>,
     aliases: BTreeMap<String, Vec<String>>,
     prefix: String,
 }
@@ -38,7 +40,13 @@ impl ClaimRules {
             let scopes = scopes.split_whitespace().map(str::to_owned);
             aliases.entry(role.to_owned()).or_default().extend(scopes);
         }
+        let id = config
+            .oauth_resource_server_id
+            .as_deref()
+            .unwrap_or_default();
+        let keys = config.oauth_additional_scopes_key.iter();
         Self {
+            own_paths: keys.map(|key| format!("{key}.{id}")).collect(),
             name_claims: join(
                 &config.oauth_preferred_username_claims,
                 ["sub", "client_id"],
@@ -83,8 +91,15 @@ impl ClaimRules {
         let aliased = found.iter().filter_map(|it| self.aliases.get(*it));
         let aliased: Vec<_> = aliased.flatten().map(String::as_str).collect();
         found.extend(aliased);
+        let mut own = found
+            .iter()
+            .filter_map(|it| it.strip_prefix(&self.prefix))
+            .collect();
+        for path in &self.own_paths {
+            collect(claims, path, &mut own);
+        }
         let (mut scopes, mut bytes) = (Vec::new(), 0);
-        for scope in found.iter().filter_map(|it| it.strip_prefix(&self.prefix)) {
+        for scope in own {
             bytes += scopes.push_mut(substitute(scope, claims)?).len();
             if bytes > SCOPE_BYTES_MAX || scopes.len() > SCOPES_MAX {
                 return None;

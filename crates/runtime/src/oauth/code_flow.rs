@@ -149,7 +149,7 @@ impl CodeFlow {
 
     async fn endpoint(&self, select: fn(&Metadata) -> Option<Uri>) -> Result<Uri, &'static str> {
         if select(&self.provider.metadata()).is_none() {
-            self.provider.refresh().await;
+            self.provider.refresh(None).await;
         }
         select(&self.provider.metadata()).ok_or("discovery has found no HTTPS endpoint for logins")
     }

@@ -30,7 +30,7 @@ pub(super) struct Provider {
 }
 
 /// The result of the last successful fetch.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Metadata {
     pub(super) keys: Vec<SigningKey>,
     pub(super) authorization_endpoint: Option<Uri>,
@@ -46,6 +46,8 @@ struct State {
     is_idle: bool,
     /// When a client last caused a fetch.
     requested_at: Option<Instant>,
+    /// The key ID that caused it.
+    requested_key: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -87,8 +89,10 @@ impl Provider {
         self.state.borrow().error.is_some()
     }
 
-    /// Starts a fetch unless a client did so recently, and waits for any running fetch.
-    pub(super) async fn refresh(&self) {
+    /// Starts a fetch unless a client did so recently, and waits for any running fetch. Returns
+    /// false if the cache may be too old to know `key_id`.
+    pub(super) async fn refresh(&self, key_id: Option<&str>) -> bool {
+        let mut is_current = false;
         self.state.send_if_modified(|state| {
             let is_recent = state
                 .requested_at
@@ -96,10 +100,13 @@ impl Provider {
             let starts = state.is_idle && !is_recent;
             if starts {
                 (state.is_idle, state.requested_at) = (false, Some(Instant::now()));
+                state.requested_key = key_id.map(str::to_owned);
             }
+            is_current = !state.is_idle || state.requested_key.as_deref() == key_id;
             starts
         });
         drop(self.state.subscribe().wait_for(|it| it.is_idle).await);
+        is_current
     }
 
     /// Runs all fetches, so that a client that disconnects cancels none. Never returns.
@@ -119,28 +126,43 @@ impl Provider {
     }
 
     async fn fetch(&self) -> Result<Metadata, String> {
-        let (mut metadata, mut jwks_uri) = (Metadata::default(), self.jwks_uri.clone());
-        if let Some(issuer) = &self.issuer {
-            let url = parse_url(&format!("{issuer}/.well-known/openid-configuration"));
-            let url = url.ok_or("oauth.issuer is not an HTTPS URL")?;
-            let found: Discovery = self.http.get(&url).await?;
-            if found.issuer.trim_end_matches('/') != issuer {
-                return Err(format!(
-                    "{url} names the issuer {:?}: correct oauth.issuer",
-                    found.issuer
-                ));
+        let mut metadata = Metadata::clone(&self.metadata());
+        let url = match (self.discover(&mut metadata).await, self.jwks_uri.clone()) {
+            (found, None) => found?.ok_or("the provider's jwks_uri is not an HTTPS URL")?,
+            (Ok(_), Some(url)) => url,
+            (Err(error), Some(url)) => {
+                crate::log!(
+                    warn,
+                    error,
+                    "cannot discover the endpoints for single sign-on"
+                );
+                url
             }
-            // A remote provider must not direct requests to this machine's plain HTTP ports.
-            let parse = |text: &str| parse_url(text).filter(|it| is_https(it) || !is_https(&url));
-            jwks_uri = jwks_uri.or_else(|| parse(&found.jwks_uri));
-            metadata.authorization_endpoint =
-                found.authorization_endpoint.as_deref().and_then(parse);
-            metadata.token_endpoint = found.token_endpoint.as_deref().and_then(parse);
-        }
-        let url = jwks_uri.ok_or("the provider's jwks_uri is not an HTTPS URL")?;
+        };
         let KeySet { keys } = self.http.get(&url).await?;
         metadata.keys = keys.iter().filter_map(SigningKey::from_jwk).collect();
         Ok(metadata)
+    }
+
+    /// Updates the endpoints, and returns the URL of the keys.
+    async fn discover(&self, metadata: &mut Metadata) -> Result<Option<Uri>, String> {
+        let Some(issuer) = &self.issuer else {
+            return Ok(None);
+        };
+        let url = parse_url(&format!("{issuer}/.well-known/openid-configuration"));
+        let url = url.ok_or("oauth.issuer is not an HTTPS URL")?;
+        let found: Discovery = self.http.get(&url).await?;
+        if found.issuer.trim_end_matches('/') != issuer {
+            return Err(format!(
+                "{url} names the issuer {:?}: correct oauth.issuer",
+                found.issuer
+            ));
+        }
+        // A remote provider must not direct requests to this machine's plain HTTP ports.
+        let parse = |text: &str| parse_url(text).filter(|it| is_https(it) || !is_https(&url));
+        metadata.authorization_endpoint = found.authorization_endpoint.as_deref().and_then(parse);
+        metadata.token_endpoint = found.token_endpoint.as_deref().and_then(parse);
+        Ok(parse(&found.jwks_uri))
     }
 }
 

@@ -34,10 +34,12 @@ impl Token {
         self.claims.expires_at
     }
 
-    /// The virtual host whose share it takes when a request names none: that of its first scope.
+    /// Whose share of HTTP requests it takes: that of its only virtual host, or else its own.
     pub fn tenant(&self) -> String {
-        let first = self.scopes.first().and_then(|it| it.vhost.to_glob(""));
-        first.unwrap_or_default()
+        let mut vhosts = self.scopes.iter().map(|it| it.vhost.to_glob("*"));
+        let first = vhosts.next().flatten().filter(|it| !it.contains('*'));
+        let only = first.filter(|first| vhosts.all(|it| it.as_ref() == Some(first)));
+        only.unwrap_or_else(|| format!("\0{}", self.claims.name))
     }
 
     fn scopes_in(&self, vhost: &str) -> impl Iterator<Item = &Scope> {
@@ -74,7 +76,7 @@ impl Identity for Token {
         Some(self.expires_at())
     }
 
-    /// Amaquet checks no routing keys. If the token limits them for a permission, only the scopes
+    /// Grants have no routing keys. If the token limits them for a permission, only the scopes
     /// that allow every key count.
     fn grants(&self, vhost: &str) -> Vec<Grant> {
         let allows_all = |it: &Scope| Some(it.routing_key.as_ref()?.matches_everything());
@@ -102,23 +104,24 @@ impl Identity for Token {
         self.scopes_on(permission, vhost, name).next().is_some()
     }
 
-    /// Sessions do not know the type of an exchange, except that of the default one.
+    /// Sessions know only the types of the predeclared exchanges. Any other counts as a topic
+    /// exchange if a scope limits its keys.
     fn restricts_keys(&self, vhost: &str, exchange: &str) -> bool {
-        let mut scopes = self
-            .scopes_in(vhost)
-            .filter(|it| it.name.matches(exchange, vhost));
-        !matches!(exchange, "" | "amq.default")
-            && scopes.any(|it| {
-                it.routing_key
-                    .as_ref()
-                    .is_some_and(|it| !it.matches_everything())
-            })
+        match exchange {
+            "" | "amq.default" | "amq.direct" | "amq.fanout" | "amq.headers" | "amq.match" => false,
+            "amq.topic" => true,
+            _ => self
+                .scopes_in(vhost)
+                .filter(|it| it.name.matches(exchange, vhost))
+                .filter_map(|it| it.routing_key.as_ref())
+                .any(|it| !it.matches_everything()),
+        }
     }
 
     fn may_use_key(&self, access: TopicAccess<'_>) -> bool {
         let scopes = self.scopes_on(access.permission, access.vhost, access.exchange);
-        let mut patterns = scopes.filter_map(|it| it.routing_key.as_ref()).peekable();
-        patterns.peek().is_none() || patterns.any(|it| it.matches(access.key, access.vhost))
+        let mut patterns = scopes.filter_map(|it| it.routing_key.as_ref());
+        patterns.any(|it| it.matches(access.key, access.vhost))
     }
 }
 

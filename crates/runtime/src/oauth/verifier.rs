@@ -67,7 +67,7 @@ impl TokenVerifier {
     /// The health warning. Anyone may read it, so only the log names the provider.
     pub fn warning(&self) -> Option<String> {
         let provider = self.provider.as_ref().filter(|it| it.is_failing())?;
-        let effect = match provider.metadata().keys.is_empty() {
+        let effect = match provider.metadata().keys.is_empty() && self.file_keys.is_empty() {
             true => "its tokens are refused",
             false => "tokens with a new key are refused",
         };
@@ -108,9 +108,9 @@ impl TokenVerifier {
             return Ok(key);
         }
         let provider = self.provider.as_ref().ok_or(TokenError::UnknownKey)?;
-        provider.refresh().await;
+        let is_current = provider.refresh(id).await;
         self.cached_key(id, algorithm)
-            .ok_or_else(|| match provider.is_failing() {
+            .ok_or_else(|| match provider.is_failing() || !is_current {
                 true => TokenError::Unavailable,
                 false => TokenError::UnknownKey,
             })

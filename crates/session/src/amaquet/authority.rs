@@ -166,16 +166,17 @@ impl Link {
         if caller.is_superadmin() {
             return Ok(());
         }
-        if let Some(user) = caller.user() {
-            // A key's grant for these commands allows more than the user's matching permission.
-            if let Command::QueuePush(it) = command {
-                let may = user.role() >= Role::Management && caller.may(permission, &it.queue.0);
-                return may
-                    .then_some(())
-                    .ok_or_else(|| self.forbid(spec.name, permission, "amq.default"));
-            } else if matches!(command, Command::QueueRedrive(_)) {
-                return Err(self.forbid(spec.name, permission, "*"));
-            }
+        // A key's grant for these commands allows more than the user's matching permission.
+        if let Some(user) = caller.user()
+            && let Command::QueuePush(it) = command
+        {
+            let may = user.role() >= Role::Management && caller.may(permission, &it.queue.0);
+            return may
+                .then_some(())
+                .ok_or_else(|| self.forbid(spec.name, permission, "amq.default"));
+        }
+        if caller.user_name().is_some() && matches!(command, Command::QueueRedrive(_)) {
+            return Err(self.forbid(spec.name, permission, "*"));
         }
         let mut refused = None;
         if spec.on.is_empty() {

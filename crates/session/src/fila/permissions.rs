@@ -53,7 +53,7 @@ pub(super) fn refuses(link: &mut Link, call: &RawRequest) -> bool {
         RequiredPermission::Superadmin => (caller.is_superadmin(), ""),
     };
     let is_restricted_token = caller.token().is_some() && !caller.is_superadmin();
-    let is_allowed = is_allowed && !(is_restricted_token && sets_script(call));
+    let is_allowed = is_allowed && !(is_restricted_token && exceeds_scopes(call));
     if caller
         .user()
         .map_or(is_allowed, |it| role_allows(it.role(), call, is_allowed))
@@ -79,6 +79,15 @@ fn role_allows(role: Role, call: &RawRequest, is_permitted: bool) -> bool {
         _ => Role::Administrator,
     };
     is_permitted && role >= needed
+}
+
+/// Whether a request does more than `configure` allows on AMQP and HTTP.
+fn exceeds_scopes(call: &RawRequest) -> bool {
+    sets_script(call)
+        || matches!(
+            call.opcode,
+            Opcode::Redrive | Opcode::SetConfig | Opcode::GetConfig | Opcode::ListConfig
+        )
 }
 
 fn sets_script(call: &RawRequest) -> bool {

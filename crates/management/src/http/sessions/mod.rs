@@ -16,6 +16,7 @@ pub(super) use self::table::{LIFETIME_SECONDS, Login};
 use self::table::{Record, Table, TokenHash};
 use super::{
     ApiState, cluster,
+    credential::SessionCredential,
     peers::{self, Call, Missing, Nodes, Replies},
     problem::Problem,
 };
@@ -41,7 +42,11 @@ impl Default for Sessions {
 
 /// Returns the nodes that did not get a copy.
 pub(super) async fn begin(state: &ApiState, token: &str, login: Login) -> Result<Missing, Problem> {
-    let record = Record::new(hash(token), login);
+    let mut record = Record::new(hash(token), login);
+    if let SessionCredential::Token(jwt) = &record.login.credential {
+        // Otherwise the sessions of expired JWTs would evict valid ones.
+        record.remaining_ms = state.clock.wall_now().until(jwt.expires_at());
+    }
     state.sessions.table.merge(&record, state.clock.now());
     Ok(sync(state, hash(token)).await?.missing)
 }

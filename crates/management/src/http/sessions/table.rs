@@ -31,7 +31,7 @@ struct Session {
 pub(in crate::http) struct Record {
     token: TokenHash,
     /// A duration does not depend on the nodes' clocks agreeing.
-    remaining_ms: u64,
+    pub(super) remaining_ms: u64,
     pub(super) login: Login,
     /// An ended session keeps its place in the table, so that no outdated copy can restore it.
     pub(super) is_ended: bool,
