@@ -3,6 +3,7 @@
 mod across_nodes;
 mod backup;
 mod chaos;
+mod compatibility;
 mod controls;
 mod damage;
 mod failover;
