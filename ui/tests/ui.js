@@ -1,5 +1,9 @@
 // Operates the UI as a user does, by roles and labels.
 
+import { basename, join } from "node:path";
+
+const ASSETS = join(import.meta.dirname, "../../crates/management/assets");
+
 export class Ui {
   /** @type {string[]} Script errors, policy violations, server errors and alert boxes. */
   problems = [];
@@ -22,6 +26,12 @@ export class Ui {
   /** @param {import("playwright-core").Browser} browser @param {string} url */
   static async open(browser, url) {
     const context = await browser.newContext({ viewport: { width: 1360, height: 860 } });
+    // The bundle on disk replaces the one in the binary, which saves a rebuild of the broker.
+    if (process.env.FRESH_BUNDLE) {
+      await context.route("**/ui/app.{js,css}", (route) =>
+        route.fulfill({ path: join(ASSETS, basename(route.request().url())) }),
+      );
+    }
     const ui = new Ui(await context.newPage(), url);
     await ui.page.goto(url);
     return ui;

@@ -6,8 +6,8 @@ import { href } from "../state/route";
 
 export function Page(props: {
   title: string;
-  /** The label and route of the list that the object belongs to. */
-  parent?: [string, string];
+  /** The label and route of the page that the object belongs to. */
+  parent?: [string, ...string[]];
   subtitle?: ComponentChildren;
   actions?: ComponentChildren;
   children: ComponentChildren;
@@ -21,7 +21,7 @@ export function Page(props: {
       <header class="page-header">
         <div>
           {parent && (
-            <a class="crumb" href={href(parent[1])}>
+            <a class="crumb" href={href(...parent.slice(1))}>
               {parent[0]}
             </a>
           )}

@@ -29,8 +29,8 @@ function Shell({ account }: { account: Account }) {
   const segments = useStore(route);
   const vhost = useStore(scope);
   const main = useRef<HTMLElement>(null);
-  // The segments after these select a tab, which keeps the page's state and the focus.
-  const page = JSON.stringify(segments.slice(0, 3));
+  // A final fourth segment selects a tab, which keeps the page's state and the focus.
+  const page = JSON.stringify(segments.length > 4 ? segments : segments.slice(0, 3));
   // biome-ignore lint/correctness/useExhaustiveDependencies: runs for each new page
   useEffect(() => {
     if (!main.current?.contains(document.activeElement)) {

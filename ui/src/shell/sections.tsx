@@ -18,8 +18,7 @@ import { Connections } from "../pages/Connections";
 import { Exchange } from "../pages/exchange/Exchange";
 import { Exchanges } from "../pages/exchange/Exchanges";
 import { Overview } from "../pages/Overview";
-import { Queue } from "../pages/queue/Queue";
-import { Queues } from "../pages/queue/Queues";
+import { queuePage } from "../pages/queue/routes";
 import { StoredKey } from "../pages/StoredKey";
 import { StoredKeys } from "../pages/StoredKeys";
 import { Throttle } from "../pages/Throttle";
@@ -44,7 +43,7 @@ const SECTIONS: Section[] = [
     path: "queues",
     label: "Queues",
     icon: "queue",
-    page: (vhost, name, tab = "") => (name ? <Queue {...{ vhost, name, tab }} /> : <Queues />),
+    page: queuePage,
   },
   {
     path: "exchanges",

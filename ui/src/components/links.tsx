@@ -1,0 +1,61 @@
+// Links to the pages of objects. A name is plain text if the account may not open its page.
+
+import type { ComponentChildren } from "preact";
+import { href, hrefWith } from "../state/route";
+import { account } from "../state/session";
+
+type Named = { vhost: string; name: string };
+/** `children` replace the name as the label. */
+type Labelled = { children?: ComponentChildren };
+
+export const queueHref = (queue: Named, ...rest: string[]) =>
+  href("queues", queue.vhost, queue.name, ...rest);
+
+function Name({ to, children }: Labelled & { to: string | false | undefined }) {
+  return to ? (
+    <a class="name" href={to}>
+      {children}
+    </a>
+  ) : (
+    <span class="name">{children}</span>
+  );
+}
+
+export function QueueLink(props: Named & Labelled) {
+  return <Name to={queueHref(props)}>{props.children ?? props.name}</Name>;
+}
+
+export function TenantLink({ queue, name }: { queue: Named; name: string }) {
+  return <Name to={queueHref(queue, "tenants", name)}>{name || <em>no fairness key</em>}</Name>;
+}
+
+export function MessageLink({ queue, id, children }: Labelled & { queue: Named; id: string }) {
+  return <Name to={queueHref(queue, "messages", id)}>{children ?? id}</Name>;
+}
+
+/** Clients choose tags, so only the connection makes one unique. */
+export function consumerHref(queue: Named, tag: string, connection?: string | null): string {
+  const segments = ["queues", queue.vhost, queue.name, "consumers", tag];
+  return hrefWith(segments, { connection: connection ?? undefined });
+}
+
+export function ConsumerLink(props: { queue: Named; tag: string; connection?: string | null }) {
+  const { queue, tag, connection } = props;
+  return <Name to={consumerHref(queue, tag, connection)}>{tag || <em>no tag</em>}</Name>;
+}
+
+/** Without monitoring access, an account sees only the connections of its own `user`. */
+export function ConnectionLink(props: { name: string; client?: string | null; user?: string }) {
+  const mayOpen = account().can_monitor || props.user === account().name;
+  return <Name to={mayOpen && href("connections", props.name)}>{props.client || props.name}</Name>;
+}
+
+export function ThrottleLink({ vhost, name }: { vhost?: string | null; name: string }) {
+  const to = vhost ? href("throttles", vhost, name) : href("throttles", name);
+  return <Name to={account().can_monitor && to}>{name}</Name>;
+}
+
+export function PolicyLink({ vhost, name, operator }: Named & { operator?: boolean }) {
+  const to = href("policies", vhost, name, ...(operator ? ["operator"] : []));
+  return <Name to={account().can_set_policies && to}>{name}</Name>;
+}
