@@ -1,5 +1,6 @@
 //! The Fila client and its builder.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use crate::shell::retry::Failover;
 use crate::shell::siblings::{Role, Siblings};
 use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
+use crate::token::TokenCache;
 use crate::trace::Tracer;
 
 /// Default time for which a request is retried while a cluster has no leader.
@@ -119,6 +121,18 @@ impl ClientBuilder {
     /// Sets the API key, required if the server has authentication enabled.
     pub fn api_key(mut self, api_key: impl Into<String>) -> Self {
         self.config.connection.api_key = Some(api_key.into());
+        self
+    }
+
+    /// Logs in with access tokens (JWTs) instead of an API key, and renews them without a
+    /// reconnect. The client calls `callback` again when half of a token's remaining lifetime has
+    /// passed. If the callback fails or takes over 10 s, the previous token stays in use.
+    pub fn token<F, E>(mut self, callback: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, E>> + Send,
+        E: fmt::Display,
+    {
+        self.config.tokens = Some(TokenCache::new(callback));
         self
     }
 
@@ -293,6 +307,9 @@ impl ClientBuilder {
             return Err(format!(
                 "the connection name has {bytes} bytes: use at most {max}"
             ));
+        }
+        if self.config.tokens.is_some() && self.config.connection.api_key.is_some() {
+            return Err("the credentials are ambiguous: set an API key or a token".to_owned());
         }
         let HeaderNames { priority, ttl } = &self.header_names;
         if priority.is_empty() || ttl.is_empty() || priority == ttl {

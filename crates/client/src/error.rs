@@ -260,6 +260,9 @@ pub enum ConnectError {
     /// A setting of the builder is invalid; no connection was attempted.
     #[error("{0}")]
     InvalidOption(String),
+    /// The token callback supplied no valid token; no connection was attempted.
+    #[error(transparent)]
+    Token(#[from] crate::TokenError),
 }
 
 impl ConnectError {
@@ -268,10 +271,14 @@ impl ConnectError {
     pub fn retryable(&self) -> bool {
         match self {
             Self::Io(error) => shared_error::is_retryable(error),
-            Self::TimedOut { .. } => true,
+            Self::Token(_) | Self::TimedOut { .. } => true,
             Self::Rejected(rejection) => rejection.retryable(),
             Self::NotFila { .. } | Self::Unencodable(_) | Self::InvalidOption(_) => false,
         }
+    }
+
+    fn is_refused_by_server(&self) -> bool {
+        matches!(self, Self::Rejected(it) if it.code == ErrorCode::Unauthorized)
     }
 }
 

@@ -132,6 +132,7 @@ mod state;
 mod subscription;
 mod throttle;
 mod tls;
+mod token;
 mod trace;
 mod worker;
 
@@ -151,6 +152,7 @@ pub use subscription::Subscription;
 pub use tanda_wire::fila::{EncodeError, ErrorCode, Headers};
 pub use throttle::{AtMost, InvalidThrottle, Throttle, ThrottleProblem, WhenThrottleKeyMissing};
 pub use tls::{Tls, TlsBuilder, TlsError, TlsProblem};
+pub use token::TokenError;
 pub use worker::{CancelCause, HandlerError, PermanentError, Worker, WorkerError};
 
 /// Compiles the Rust samples of the manual.

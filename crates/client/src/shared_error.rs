@@ -6,11 +6,15 @@ use std::{fmt, io};
 
 use crate::tls;
 
-/// Whether another attempt to connect can succeed. The system's own `PermissionDenied` comes from a
-/// firewall and may pass, unlike that of a [`Dial`](crate::Dial).
+/// Whether another attempt to connect can succeed.
 pub(crate) fn is_retryable(error: &io::Error) -> bool {
-    let is_denied = error.kind() == io::ErrorKind::PermissionDenied && error.get_ref().is_some();
-    !is_denied && tls::problem(error).is_none()
+    !is_denied(error) && tls::problem(error).is_none()
+}
+
+/// Whether a [`Dial`](crate::Dial) was refused. The system's own `PermissionDenied` comes from a
+/// firewall and may pass.
+pub(crate) fn is_denied(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::PermissionDenied && error.get_ref().is_some()
 }
 
 pub(crate) fn connection_lost(
@@ -89,6 +93,11 @@ macro_rules! impl_shared {
 
             fn is_retryable(&self) -> bool {
                 self.retryable()
+            }
+
+            fn is_login_refused(&self) -> bool {
+                self.is_refused_by_server()
+                    || matches!(self, Self::Io(it) if $crate::shared_error::is_denied(it))
             }
         }
     };

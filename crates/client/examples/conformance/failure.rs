@@ -124,6 +124,8 @@ impl From<fire::ConnectError> for Failure {
         let retryable = error.retryable();
         let failure = if let fire::ConnectError::Refused(rejection) = error {
             fire::RequestError::Refused(rejection).into()
+        } else if matches!(error, fire::ConnectError::InvalidOption(_)) {
+            Self::other(error)
         } else {
             Self::new("closed", error)
         };

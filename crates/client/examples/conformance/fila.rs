@@ -12,6 +12,7 @@ use tanda_client::{
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done, results};
 use crate::handles::{Cancellable, Handles};
+use crate::token;
 use crate::trace::Recorder;
 
 #[derive(Default)]
@@ -67,6 +68,9 @@ impl Clients {
         let builder = Client::builder()
             .address(command.texts("addresses").join(","))
             .with(command.optional_text("api_key"), ClientBuilder::api_key)
+            .with(token::source(command), |it, source| {
+                it.token(move || token::fetch(source.clone()))
+            })
             .with(command.optional_text("name"), ClientBuilder::name)
             .with(
                 command.optional_text("priority_header"),

@@ -12,6 +12,7 @@ use tanda_client::fire::{
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done, results};
 use crate::handles::{Cancellable, Handles};
+use crate::token;
 use crate::typed_value::{fields, object};
 
 #[derive(Default)]
@@ -56,6 +57,9 @@ impl Clients {
     async fn connect(&self, command: Arguments<'_>) -> Result<(), Failure> {
         let builder = FireClient::builder(command.text("url"))
             .with(command.optional_text("name"), FireClientBuilder::name)
+            .with(token::source(command), |it, source| {
+                it.token(move || token::fetch(source.clone()))
+            })
             .with(command.tls()?, FireClientBuilder::tls)
             .with(
                 command.number("heartbeat_s"),

@@ -8,6 +8,7 @@ mod fila;
 mod fire;
 mod handles;
 mod manage;
+mod token;
 mod trace;
 mod typed_value;
 mod worker;
@@ -36,6 +37,7 @@ impl Driver {
         let op = command.text("op");
         match op.split_once('.') {
             Some(("fire", op)) => self.fire.execute(op, command).await,
+            Some(("token", "set")) => Ok(token::set(command)),
             Some(("manage", op)) => self.managers.execute(op, command).await,
             Some(("fila" | "trace", op)) => self.fila.execute(op, command).await,
             Some(("admin", op)) => {

@@ -8,6 +8,7 @@ use tanda_client::management::{
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done};
 use crate::handles::Handles;
+use crate::token;
 
 #[derive(Default)]
 pub(crate) struct Managers(Handles<Management>);
@@ -57,6 +58,9 @@ impl Managers {
 fn open(command: Arguments<'_>) -> Result<Management, Failure> {
     let builder = Management::builder(command.text("url"))
         .with(command.optional_text("api_key"), ManagementBuilder::api_key)
+        .with(token::source(command), |it, source| {
+            it.token(move || token::fetch(source.clone()))
+        })
         .with(command.optional_text("username"), |it, username| {
             it.login(username, command.text("password"))
         })

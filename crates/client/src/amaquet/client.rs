@@ -1,5 +1,6 @@
 //! The Amaquet client and its builder.
 
+use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use crate::log::Log;
 use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
 use crate::tls::Tls;
+use crate::token::TokenCache;
 
 /// Default limit on commands in flight; matches the server's default.
 const COMMANDS_MAX: usize = 256;
@@ -222,6 +224,17 @@ impl AmaquetClientBuilder {
         self
     }
 
+    /// Logs in with tokens instead of an API key, and renews them. See
+    /// [`ClientBuilder::token`](crate::ClientBuilder::token).
+    pub fn token<F, E>(mut self, callback: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, E>> + Send,
+        E: fmt::Display,
+    {
+        self.config.tokens = Some(TokenCache::new(callback));
+        self
+    }
+
     /// Pins the node's public key ([`Hello::public_key`]). By default any key is accepted.
     pub const fn server_key(mut self, public_key: [u8; 32]) -> Self {
         self.config.connection.server_key = Some(public_key);
@@ -274,6 +287,10 @@ impl AmaquetClientBuilder {
     /// # Errors
     /// Fails if no stream can be opened or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<AmaquetClient, ConnectError> {
+        if self.config.tokens.is_some() && self.config.connection.api_key.is_some() {
+            let problem = "the credentials are ambiguous: set an API key or a token";
+            return Err(ConnectError::InvalidOption(problem.to_owned()));
+        }
         let protocol = Amaquet::default();
         let shared = Arc::clone(&protocol.shared);
         let commands = start(Servers::One(dial), self.config, protocol).await?;

@@ -170,6 +170,12 @@ pub enum ConnectError {
     /// The API key exceeds the server's size limit.
     #[error("the API key cannot be sent: {0}")]
     TooLarge(#[source] PayloadTooLarge),
+    /// A setting of the builder is invalid; no connection was attempted.
+    #[error("{0}")]
+    InvalidOption(String),
+    /// The token callback supplied no valid token; no connection was attempted.
+    #[error(transparent)]
+    Token(#[from] crate::TokenError),
 }
 
 impl ConnectError {
@@ -178,14 +184,19 @@ impl ConnectError {
     pub fn retryable(&self) -> bool {
         match self {
             Self::Io(error) => shared_error::is_retryable(error),
-            Self::TimedOut { .. } => true,
+            Self::Token(_) | Self::TimedOut { .. } => true,
             Self::Refused(refusal) => refusal.retryable(),
             Self::Tls(_)
             | Self::KeyWanted
             | Self::NotAmaquet { .. }
             | Self::NotGenuine { .. }
-            | Self::TooLarge(_) => false,
+            | Self::TooLarge(_)
+            | Self::InvalidOption(_) => false,
         }
+    }
+
+    fn is_refused_by_server(&self) -> bool {
+        matches!(self, Self::Refused(it) if it.known_code() == Some(ErrorCode::Unauthenticated))
     }
 }
 

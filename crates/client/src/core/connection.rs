@@ -13,13 +13,14 @@ use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{
     FrameHeader, MAX_FRAME_DEFAULT, effective_max_frame, write_body, write_frame_split,
 };
-use tanda_wire::fila::{Body, Capabilities, EncodeError, Opcode, PROTOCOL_VERSION};
+use tanda_wire::fila::{Body, Capabilities, EncodeError, ErrorCode, Opcode, PROTOCOL_VERSION};
 
 use super::event::{Event, Failure, ProtocolError};
 use super::inbound::{Inbound, Splitter};
 use super::keepalive::{Due, Keepalive, KeepaliveConfig};
 use crate::error::Rejection;
 use crate::outbox::Outbox;
+use crate::token::TokenLogin;
 
 /// Request ID of the handshake.
 const HANDSHAKE_ID: u32 = 0;
@@ -76,6 +77,7 @@ pub struct Connection<C> {
     newest_id: u32,
     peer_frame_bytes_max: u32,
     output: Outbox,
+    pub(crate) token_login: TokenLogin,
     events: VecDeque<Event<C>>,
 }
 
@@ -100,6 +102,7 @@ impl<C> Connection<C> {
             newest_id: 0,
             peer_frame_bytes_max: MAX_FRAME_DEFAULT,
             output,
+            token_login: TokenLogin::default(),
             events: VecDeque::new(),
         })
     }
@@ -155,6 +158,23 @@ impl<C> Connection<C> {
     pub(crate) fn send_name(&mut self, name: &str) {
         let request_id = self.free_id();
         self.write_control(request_id, &NamePing::new(name));
+    }
+
+    /// Asks the server to replace the token of the login, and returns the request ID.
+    pub(crate) fn send_token(&mut self, token: &str) -> Result<u64, EncodeError> {
+        let request_id = self.free_id();
+        // This ping has the layout of the one that names a connection.
+        let ping = NamePing {
+            marker: "tanda:token",
+            name: token,
+        };
+        write_body(
+            self.output.buffer(),
+            request_id,
+            self.peer_frame_bytes_max,
+            &ping,
+        )?;
+        Ok(request_id.into())
     }
 
     /// Grants credit to a live subscription; does nothing for another request ID.
@@ -310,6 +330,7 @@ impl<C> Connection<C> {
         match header.opcode {
             Opcode::Delivery => self.on_delivery(request_id, body),
             Opcode::Ping => self.write_control(request_id, &Pong {}),
+            Opcode::Pong if self.token_login.on_reply(request_id.into()) => {}
             Opcode::Disconnect => {
                 self.phase = Phase::Closing;
                 self.events.push_back(Event::Closing);
@@ -388,7 +409,12 @@ impl<C> Connection<C> {
 
     fn on_error_frame(&mut self, request_id: u32, body: &[u8]) -> Result<(), ProtocolError> {
         let decoded = decode_rejection(body);
+        let login = &mut self.token_login;
         let failure = match &decoded {
+            Ok(it) if login.on_error(request_id.into(), it) => return Ok(()),
+            Ok(it) if it.code == ErrorCode::Unauthorized && login.on_unauthenticated(it) => {
+                return Ok(());
+            }
             Ok(rejection) => Failure::Rejected(rejection.clone()),
             Err(error) => Failure::InvalidFrame(format!("Error cannot be read: {error}")),
         };

@@ -13,6 +13,7 @@ use super::nodes::{Nodes, Redirect};
 use super::protocol::{ConnectionCore, OpenError};
 use super::stream::BufferedStream;
 use super::task::{Clock, TaskConfig};
+use crate::token::RENEWAL_FAILED;
 
 /// A connection after its handshake.
 pub(super) type Opened<D, E> = (BufferedStream<<D as Dial>::Stream>, E);
@@ -120,9 +121,30 @@ async fn open<D: Dial, E: ConnectionCore>(
     clock: Clock,
 ) -> OpenResult<D, E> {
     let timeout_ms = config.connect_timeout_ms;
+    let Some(tokens) = &config.tokens else {
+        return handshake(dial, &config.connection, timeout_ms, clock).await;
+    };
+    let warn = |error| config.log.write(RENEWAL_FAILED, error);
+    let token = Box::pin(tokens.current(warn)).await?;
+    let settings = E::with_token(&config.connection, token.reveal());
+    let mut result = handshake::<D, E>(dial, &settings, timeout_ms, clock).await;
+    match &mut result {
+        Ok((_, connection)) => connection.token_login().token = Some(token),
+        Err(error) if error.is_login_refused() => tokens.invalidate(&token),
+        Err(_) => {}
+    }
+    result
+}
+
+async fn handshake<D: Dial, E: ConnectionCore>(
+    dial: &mut D,
+    settings: &E::Config,
+    timeout_ms: u64,
+    clock: Clock,
+) -> OpenResult<D, E> {
     let opening = async {
         let stream = dial.dial().await?;
-        BufferedStream::open(stream, &config.connection, clock.now_ms()).await
+        BufferedStream::open(stream, settings, clock.now_ms()).await
     };
     // The handshake's state would otherwise enlarge the futures of the application.
     let opened = timeout(Duration::from_millis(timeout_ms), Box::pin(opening)).await;

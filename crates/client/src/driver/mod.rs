@@ -15,6 +15,7 @@ pub(crate) mod nodes;
 #[cfg(test)]
 pub(crate) mod pipe;
 mod protocol;
+mod renewer;
 mod stream;
 mod subscriptions;
 mod task;

@@ -8,6 +8,7 @@ use bytes::BytesMut;
 
 use super::Backlog;
 use super::nodes::Redirect;
+use crate::token::{TokenError, TokenLogin};
 
 /// Encoding pauses while this much output is unsent.
 const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
@@ -101,6 +102,14 @@ pub(crate) trait ConnectionCore: Sized + Send + 'static {
     /// Creates a connection with its handshake queued for sending.
     fn begin(config: &Self::Config, now_ms: u64) -> Result<Self, Self::OpenError>;
 
+    /// Returns the settings for a login with `token`.
+    fn with_token(config: &Self::Config, token: &str) -> Self::Config;
+
+    fn token_login(&mut self) -> &mut TokenLogin;
+
+    /// Queues a request that replaces the token, and returns its ID.
+    fn renew_token(&mut self, token: &str) -> Result<u64, Self::OpenError>;
+
     /// Whether the peer has accepted the handshake.
     fn is_accepted(&mut self) -> Result<bool, Self::OpenError>;
 
@@ -137,7 +146,9 @@ pub(crate) trait ConnectionCore: Sized + Send + 'static {
 }
 
 /// Why a connection could not be opened.
-pub(crate) trait OpenError: fmt::Display + From<io::Error> + Send {
+pub(crate) trait OpenError:
+    fmt::Display + From<io::Error> + From<TokenError> + Send
+{
     fn timed_out(timeout_ms: u64) -> Self;
 
     /// The peer speaks another protocol.
@@ -145,6 +156,9 @@ pub(crate) trait OpenError: fmt::Display + From<io::Error> + Send {
 
     /// Whether the same settings may succeed later.
     fn is_retryable(&self) -> bool;
+
+    /// Whether other credentials may succeed.
+    fn is_login_refused(&self) -> bool;
 }
 
 /// A request error that can report the loss of the connection.

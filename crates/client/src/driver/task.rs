@@ -12,11 +12,13 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use super::connector::{Connector, Opened, Servers};
 use super::dial::Dial;
 use super::handle::TaskSender;
+use super::renewer::Renewer;
 use super::stream::BufferedStream;
 use super::{ConnectionCore, Driver, Loss, OpenError, Protocol, TaskCommand};
 use crate::log::Log;
 use crate::policy::ReconnectPolicy;
 use crate::state::{ConnectionState, StateListener};
+use crate::token::TokenCache;
 
 /// Commands processed per loop iteration.
 const COMMANDS_PER_TURN: usize = 1_024;
@@ -29,6 +31,7 @@ const FAILURES_PER_REMINDER: u32 = 8;
 #[derive(Debug, Clone)]
 pub(crate) struct TaskConfig<C> {
     pub(crate) connection: C,
+    pub(crate) tokens: Option<TokenCache>,
     pub(crate) connect_timeout_ms: u64,
     pub(crate) reconnect: ReconnectPolicy,
     pub(crate) listener: StateListener,
@@ -39,6 +42,7 @@ impl<C: Default> Default for TaskConfig<C> {
     fn default() -> Self {
         Self {
             connection: C::default(),
+            tokens: None,
             connect_timeout_ms: 5_000,
             reconnect: ReconnectPolicy::default(),
             listener: StateListener::default(),
@@ -232,9 +236,11 @@ impl<D: Dial, P: Protocol> Task<D, P> {
     async fn serve(&mut self, stream: &mut BufferedStream<D::Stream>) -> Option<Loss> {
         let mut timer = Timer::new(self.clock);
         let mut close_by_ms = None;
+        let TaskConfig { tokens, log, .. } = &*self.connector.config;
+        let mut renewer = tokens.clone().map(|it| Renewer::new(it, log.clone()));
         poll_fn(|cx| {
             loop {
-                match self.turn(cx, stream, &mut timer, &mut close_by_ms) {
+                match self.turn(cx, stream, &mut timer, &mut close_by_ms, &mut renewer) {
                     Ok(true) => {}
                     Ok(false) if self.connector.is_moving() && self.driver.has_left() => {
                         return Poll::Ready(Some(Loss::new("the client moved to another node")));
@@ -258,6 +264,7 @@ impl<D: Dial, P: Protocol> Task<D, P> {
         stream: &mut BufferedStream<D::Stream>,
         timer: &mut Timer,
         close_by_ms: &mut Option<u64>,
+        renewer: &mut Option<Renewer>,
     ) -> Result<bool, Loss> {
         let now_ms = self.clock.now_ms();
         let mut is_busy = !self.driver.is_congested() && self.inbox.poll(cx, &mut self.driver);
@@ -271,6 +278,9 @@ impl<D: Dial, P: Protocol> Task<D, P> {
         let protocol = &mut self.driver.protocol;
         if let Some(redirect) = protocol.on_events(now_ms, connection, &mut self.driver.backlog) {
             self.connector.follow(redirect);
+        }
+        if let Some(renewer) = renewer {
+            is_busy |= renewer.poll(cx, connection)?;
         }
         is_busy |= received?;
         if let Poll::Ready(result) = self.connector.poll_redirect(cx) {
@@ -355,7 +365,9 @@ impl<D: Dial, P: Protocol> Task<D, P> {
                 }
                 Err(error) => {
                     loss = Loss::new(&error);
-                    if !error.is_retryable() {
+                    // Unlike a password, the next token may be accepted.
+                    let has_tokens = self.connector.config.tokens.is_some();
+                    if !(error.is_retryable() || (has_tokens && error.is_login_refused())) {
                         log.write("the client has stopped", &loss.reason);
                         self.driver.give_up(&loss);
                         return None;

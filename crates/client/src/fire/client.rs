@@ -1,5 +1,6 @@
 //! The FireMQ client and its builder.
 
+use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -7,6 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tanda_wire::firemq::Url;
+use tanda_wire::firemq::url::USER_DEFAULT;
 
 use super::consume::Subscribe;
 use super::core::{Answer, ConnectionConfig};
@@ -25,6 +27,7 @@ use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
 use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
+use crate::token::TokenCache;
 
 /// Default limit on unconfirmed publishes.
 const PUBLISHES_MAX: usize = 1_024;
@@ -341,8 +344,8 @@ pub struct FireClientBuilder {
 #[derive(Clone)]
 struct Secret(String);
 
-impl std::fmt::Debug for Secret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a URL")
     }
 }
@@ -361,6 +364,17 @@ impl FireClientBuilder {
     /// verified against the system's CAs.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
+        self
+    }
+
+    /// Logs in with tokens instead of a password, and renews them. See
+    /// [`ClientBuilder::token`](crate::ClientBuilder::token).
+    pub fn token<F, E>(mut self, callback: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, E>> + Send,
+        E: fmt::Display,
+    {
+        self.config.tokens = Some(TokenCache::new(callback));
         self
     }
 
@@ -456,6 +470,10 @@ impl FireClientBuilder {
 
     async fn connect_over<D: Dial>(self, url: &Url, dial: D) -> Result<FireClient, ConnectError> {
         let mut config = self.config;
+        if config.tokens.is_some() && url.password != USER_DEFAULT {
+            let problem = "the credentials are ambiguous: set a token or a password in the URL";
+            return Err(ConnectError::InvalidOption(problem.to_owned()));
+        }
         config.connection.vhost.clone_from(&url.vhost);
         config.connection.user.clone_from(&url.user);
         config.connection.password.clone_from(&url.password);

@@ -208,6 +208,12 @@ pub enum ConnectError {
     /// The user, password and virtual host are too long for the protocol.
     #[error("user and password cannot be sent: {0}")]
     TooLarge(#[source] FrameTooLarge),
+    /// A setting of the builder is invalid; no connection was attempted.
+    #[error("{0}")]
+    InvalidOption(String),
+    /// The token callback supplied no valid token; no connection was attempted.
+    #[error(transparent)]
+    Token(#[from] crate::TokenError),
 }
 
 impl ConnectError {
@@ -216,13 +222,21 @@ impl ConnectError {
     pub fn retryable(&self) -> bool {
         match self {
             Self::Io(error) => shared_error::is_retryable(error),
-            Self::TimedOut { .. } => true,
+            Self::Token(_) | Self::TimedOut { .. } => true,
             // A server whose write-ahead log failed recovers when it restarts.
             Self::Refused(refusal) => {
                 refusal.retryable() || refusal.code == ReplyCode::InternalError
             }
-            Self::Url(_) | Self::Tls(_) | Self::NotFireMq { .. } | Self::TooLarge(_) => false,
+            Self::Url(_)
+            | Self::Tls(_)
+            | Self::NotFireMq { .. }
+            | Self::TooLarge(_)
+            | Self::InvalidOption(_) => false,
         }
+    }
+
+    fn is_refused_by_server(&self) -> bool {
+        matches!(self, Self::Refused(it) if it.code == ReplyCode::AccessRefused)
     }
 }
 

@@ -11,6 +11,7 @@ use hyper::header::HeaderValue;
 use super::http::{Http, segment};
 use super::{Management, ManagementError};
 use crate::Tls;
+use crate::token::TokenCache;
 
 /// The settings of a [`Management`] client.
 #[derive(Clone)]
@@ -19,6 +20,7 @@ pub struct ManagementBuilder {
     url: String,
     api_key: Option<String>,
     login: Option<(String, String)>,
+    tokens: Option<TokenCache>,
     vhost: Option<String>,
     tls: Option<Tls>,
     timeout: Duration,
@@ -30,6 +32,7 @@ impl ManagementBuilder {
             url,
             api_key: None,
             login: None,
+            tokens: None,
             vhost: None,
             tls: None,
             timeout: Duration::from_secs(30),
@@ -39,6 +42,17 @@ impl ManagementBuilder {
     /// Authenticates with an API key.
     pub fn api_key(mut self, api_key: impl Into<String>) -> Self {
         self.api_key = Some(api_key.into());
+        self
+    }
+
+    /// Logs in with tokens instead of an API key, and renews them. See
+    /// [`ClientBuilder::token`](crate::ClientBuilder::token).
+    pub fn token<F, E>(mut self, callback: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, E>> + Send,
+        E: fmt::Display,
+    {
+        self.tokens = Some(TokenCache::new(callback));
         self
     }
 
@@ -101,6 +115,7 @@ impl ManagementBuilder {
             host: authority.to_string(),
             prefix: url.path().trim_end_matches('/').to_owned(),
             authorization: self.authorization()?,
+            tokens: self.tokens,
             tls,
             timeout: self.timeout,
         };
@@ -114,6 +129,11 @@ impl ManagementBuilder {
     fn authorization(&self) -> Result<Option<HeaderValue>, ManagementError> {
         let text = match (&self.api_key, &self.login) {
             (None, None) => return Ok(None),
+            _ if self.tokens.is_some() => {
+                return Err(invalid(
+                    "the credentials are ambiguous: set a token without an API key or a login",
+                ));
+            }
             (Some(_), Some(_)) => return Err(invalid("set an API key or a login, not both")),
             (Some(key), None) => format!("Bearer {key}"),
             (None, Some((username, _))) if username.contains(':') => {

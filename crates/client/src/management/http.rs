@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use super::ManagementError;
 use crate::Tls;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
+use crate::token::{Token, TokenCache};
 
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// All but the unreserved characters of RFC 3986.
@@ -35,6 +36,7 @@ pub(super) struct Http {
     /// The URL's path, without a trailing slash.
     pub(super) prefix: String,
     pub(super) authorization: Option<HeaderValue>,
+    pub(super) tokens: Option<TokenCache>,
     pub(super) tls: Option<Tls>,
     pub(super) timeout: Duration,
 }
@@ -58,11 +60,20 @@ impl Http {
         if let Some(authorization) = &self.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
+        let token = Box::pin(self.token()).await?;
+        if let Some(token) = &token {
+            request = request.header(AUTHORIZATION, format!("Bearer {}", token.reveal()));
+        }
         let body = body.map_or_else(Full::default, |it| it.to_string().into());
         let request = request.body(body).map_err(|error| {
             ManagementError::InvalidArgument(format!("cannot create the request: {error}"))
         })?;
         let (status, body) = Box::pin(self.send(request)).await?;
+        if let (StatusCode::UNAUTHORIZED, Some(tokens), Some(token)) =
+            (status, &self.tokens, &token)
+        {
+            tokens.invalidate(token);
+        }
         if !status.is_success() {
             return Err(ManagementError::of_response(status, &body));
         }
@@ -76,6 +87,17 @@ impl Http {
                 "{error}; check that {} is a broker's HTTP API",
                 self.address
             ),
+        })
+    }
+
+    async fn token(&self) -> Result<Option<Token>, ManagementError> {
+        let Some(tokens) = &self.tokens else {
+            return Ok(None);
+        };
+        let token = tokens.current(drop).await.map(Some);
+        token.map_err(|error| ManagementError::Connection {
+            outcome_unknown: false,
+            reason: error.to_string(),
         })
     }
 

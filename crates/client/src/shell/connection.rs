@@ -6,6 +6,7 @@ use super::job::InFlight;
 use crate::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::driver::ConnectionCore;
 use crate::error::ConnectError;
+use crate::token::TokenLogin;
 
 impl ConnectionCore for Connection<InFlight> {
     type Config = ConnectionConfig;
@@ -14,6 +15,21 @@ impl ConnectionCore for Connection<InFlight> {
 
     fn begin(config: &ConnectionConfig, now_ms: u64) -> Result<Self, ConnectError> {
         Self::new(config, now_ms).map_err(ConnectError::Unencodable)
+    }
+
+    fn with_token(config: &ConnectionConfig, token: &str) -> ConnectionConfig {
+        ConnectionConfig {
+            api_key: Some(token.to_owned()),
+            ..config.clone()
+        }
+    }
+
+    fn token_login(&mut self) -> &mut TokenLogin {
+        &mut self.token_login
+    }
+
+    fn renew_token(&mut self, token: &str) -> Result<u64, ConnectError> {
+        self.send_token(token).map_err(ConnectError::Unencodable)
     }
 
     fn is_accepted(&mut self) -> Result<bool, ConnectError> {

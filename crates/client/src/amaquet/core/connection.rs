@@ -13,9 +13,11 @@ use tanda_wire::amaquet::{Kind, Opcode};
 
 use super::event::{ConnectionEvent, ProtocolError};
 use super::greeting::{self, GreetingProblem, Hello, Login, NONCE_BYTES};
+use crate::amaquet::ErrorCode;
 use crate::amaquet::error::{ConnectError, Rejection};
 use crate::driver::ConnectionCore;
 use crate::outbox::Outbox;
+use crate::token::TokenLogin;
 
 /// The request id of HELLO.
 const HELLO_ID: u64 = 1;
@@ -64,6 +66,7 @@ pub(crate) struct Connection<C> {
     state: State,
     refused: Option<ConnectError>,
     output: Outbox,
+    token_login: TokenLogin,
     waiting: HashMap<u64, C>,
     events: VecDeque<ConnectionEvent<C>>,
     payload_bytes_max: u32,
@@ -86,6 +89,7 @@ impl<C: Send + 'static> ConnectionCore for Connection<C> {
             refused: None,
             output: Outbox::default(),
             waiting: HashMap::new(),
+            token_login: TokenLogin::default(),
             events: VecDeque::new(),
             payload_bytes_max: PAYLOAD_BYTES_HARD_MAX,
             is_closed: false,
@@ -95,6 +99,24 @@ impl<C: Send + 'static> ConnectionCore for Connection<C> {
         });
         debug_assert!(written.is_ok(), "a few bytes are within every limit");
         Ok(connection)
+    }
+
+    fn with_token(config: &ConnectionConfig, token: &str) -> ConnectionConfig {
+        ConnectionConfig {
+            api_key: Some(token.to_owned()),
+            ..config.clone()
+        }
+    }
+
+    fn token_login(&mut self) -> &mut TokenLogin {
+        &mut self.token_login
+    }
+
+    fn renew_token(&mut self, token: &str) -> Result<u64, ConnectError> {
+        let written = self.write(Opcode::Auth, AUTH_ID, |out| {
+            greeting::write_auth(out, token)
+        });
+        written.map(|()| AUTH_ID).map_err(ConnectError::TooLarge)
     }
 
     fn is_accepted(&mut self) -> Result<bool, ConnectError> {
@@ -239,6 +261,17 @@ impl<C> Connection<C> {
         answer: Result<Bytes, Rejection>,
     ) -> Result<(), ProtocolError> {
         let request_id = header.request_id;
+        let login = &mut self.token_login;
+        let concerns_token = match &answer {
+            Ok(_) => login.on_reply(request_id),
+            Err(it) if login.on_error(request_id, it) => true,
+            Err(it) => {
+                it.known_code() == Some(ErrorCode::Unauthenticated) && login.on_unauthenticated(it)
+            }
+        };
+        if concerns_token {
+            return Ok(());
+        }
         if let Some(context) = self.waiting.remove(&request_id) {
             self.events
                 .push_back(ConnectionEvent::Answered { context, answer });

@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{Buf, BytesMut};
 use tanda_wire::firemq::consume::{Ack, Credit, Nack};
 use tanda_wire::firemq::frame::{
-    FrameTooLarge, Framing, MAX_FRAME_BEFORE_WELCOME, PREAMBLE, Split, split_frame, write_frame,
+    FrameTooLarge, Framing, MAX_FRAME_BEFORE_WELCOME, PREAMBLE, Split, begin_frame, end_frame,
+    split_frame, write_frame,
 };
 use tanda_wire::firemq::publish::Publish;
 use tanda_wire::firemq::session::{Auth, Close, Hello, MECHANISM_PLAIN, Ping};
-use tanda_wire::firemq::{Header, PROTOCOL_VERSION, RawMap, ReplyCode, capability};
+use tanda_wire::firemq::writer::MapWriter;
+use tanda_wire::firemq::{Header, Op, PROTOCOL_VERSION, RawMap, ReplyCode, Value, capability};
 
 use super::config::ConnectionConfig;
 use super::event::{Event, ProtocolError};
@@ -20,6 +22,7 @@ use super::request::{PublishWriter, RequestWriter};
 use crate::fire::error::Rejection;
 use crate::fire::fields::Fields;
 use crate::outbox::Outbox;
+use crate::token::TokenLogin;
 
 mod inbound;
 
@@ -60,6 +63,7 @@ pub struct Connection<C> {
     /// The incoming frame size limit: now, and after `welcome`.
     frame_bytes_max: (u32, u32),
     output: Outbox,
+    pub(crate) token_login: TokenLogin,
     events: VecDeque<Event<C>>,
 }
 
@@ -104,6 +108,7 @@ impl<C> Connection<C> {
             len_max,
             frame_bytes_max: (len_max, config.frame_bytes_max),
             output,
+            token_login: TokenLogin::default(),
             events: VecDeque::new(),
         })
     }
@@ -192,6 +197,22 @@ impl<C> Connection<C> {
     /// Fails if the frame exceeds the server's limit; nothing is sent.
     pub fn post(&mut self, publish: &Publish<'_>, body: &[u8]) -> Result<(), FrameTooLarge> {
         self.message(0).write(publish, body)
+    }
+
+    /// Queues the second `hello` that replaces the token of the login, and returns its `rid`.
+    pub(crate) fn send_token(&mut self, token: &str) -> Result<u64, FrameTooLarge> {
+        self.newest_rid += 1;
+        let auth = Fields::new()
+            .set("mech", MECHANISM_PLAIN)
+            .set("pass", token);
+        let out = self.output.buffer();
+        let start = begin_frame(out, Framing::Stream, Op::Hello);
+        let mut header = MapWriter::begin(out);
+        Value::from(self.newest_rid).encode(header.key("rid"));
+        header.key("auth").extend(auth.encode());
+        header.finish();
+        end_frame(out, start, 0, self.len_max)?;
+        Ok(self.newest_rid)
     }
 
     /// Grants a subscription additional credit.

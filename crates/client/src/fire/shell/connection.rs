@@ -6,6 +6,7 @@ use super::job::InFlight;
 use crate::driver::ConnectionCore;
 use crate::fire::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::fire::error::ConnectError;
+use crate::token::TokenLogin;
 
 impl ConnectionCore for Connection<InFlight> {
     type Config = ConnectionConfig;
@@ -14,6 +15,22 @@ impl ConnectionCore for Connection<InFlight> {
 
     fn begin(config: &ConnectionConfig, now_ms: u64) -> Result<Self, ConnectError> {
         Self::new(config, now_ms).map_err(ConnectError::TooLarge)
+    }
+
+    fn with_token(config: &ConnectionConfig, token: &str) -> ConnectionConfig {
+        ConnectionConfig {
+            user: String::new(),
+            password: token.to_owned(),
+            ..config.clone()
+        }
+    }
+
+    fn token_login(&mut self) -> &mut TokenLogin {
+        &mut self.token_login
+    }
+
+    fn renew_token(&mut self, token: &str) -> Result<u64, ConnectError> {
+        self.send_token(token).map_err(ConnectError::TooLarge)
     }
 
     fn is_accepted(&mut self) -> Result<bool, ConnectError> {

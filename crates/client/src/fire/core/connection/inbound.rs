@@ -42,6 +42,7 @@ impl<C> Connection<C> {
             ToClient::Ping(_) => self.write_small(&Pong {}),
             ToClient::Pong(_) => {}
             ToClient::Close(close) => self.on_close(&close),
+            ToClient::Ok(reply) if self.token_login.on_reply(reply.rid) => {}
             ToClient::Ok(reply) => self.on_ok(&reply),
             ToClient::Error(error) => self.on_error(&error)?,
             ToClient::Flow(flow) => {
@@ -185,6 +186,9 @@ impl<C> Connection<C> {
                 self.events.push_back(Event::Failed { context, refusal });
             }
             return Err(ProtocolError::Fatal(refusal));
+        }
+        if self.token_login.on_error(error.rid, &refusal) {
+            return Ok(());
         }
         self.events.push_back(match failed {
             Some(context) => Event::Failed { context, refusal },
