@@ -13,6 +13,7 @@ from suite.driver import COMMANDS, WEBSOCKET_ONLY, Driver
 from suite.fila_peer import FilaPeer
 from suite.fire_peer import FirePeer
 from suite.proxy import Proxy
+from suite.tokens import HEADER, TokenSource, broker_flags
 
 # One process runs all scenarios that need one of these, because they are slow to start.
 STARTED_ONCE = ("cluster", "mutual_tls_broker", "small_body_broker", "typescript-chromium")
@@ -74,7 +75,8 @@ def running(broker: Broker) -> Iterator[Broker]:
 @pytest.fixture(scope="session")
 def broker(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates) -> Iterator[Broker]:
     """Scenarios of one process run in turn, so any of them may restart this broker."""
-    yield from running(Broker(tmp_path_factory.mktemp("broker"), scenario_flags(certificates)))
+    directory = tmp_path_factory.mktemp("broker")
+    yield from running(Broker(directory, [*scenario_flags(certificates), *broker_flags(directory)]))
 
 
 @pytest.fixture
@@ -154,6 +156,14 @@ def fila(connect: Connector, broker: Broker) -> Fila:
 @pytest.fixture
 def manage(connect: Connector, broker: Broker) -> Management:
     return connect.management(broker)
+
+
+@pytest.fixture
+def source(connect: Connector) -> Iterator[TokenSource]:
+    source = TokenSource(connect.driver)
+    yield source
+    source.fails("the scenario has ended")  # A thread may still hang in the callback.
+    assert HEADER not in "".join(connect.driver.log), "the SDK has logged a token"
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@ package tanda
 import "time"
 
 // Reconnect configures what a client does after it loses its connection. With the zero value, the
-// client reconnects until it is closed or the broker refuses its credentials.
+// client reconnects until it is closed or the broker refuses its API key or password.
 type Reconnect struct {
 	// Disabled closes the client when the connection fails.
 	Disabled bool

@@ -25,6 +25,8 @@ import (
 // Options configures a client. The zero value is ready to use.
 type Options struct {
 	APIKey Secret
+	// Token logs in with tokens instead, and renews them without a reconnect.
+	Token tanda.TokenFunc
 	// Name identifies the client in lists of connections and in histories. It has at most 255 bytes.
 	Name string
 	// TLS turns TLS on, for all nodes.
@@ -64,6 +66,9 @@ func Dial(ctx context.Context, addrs string, opts *Options) (*Client, error) {
 	opts = cmp.Or(opts, &Options{})
 	if len(opts.Name) > maxName {
 		return nil, fmt.Errorf("%w: Name has %d bytes, above the limit of %d", tanda.ErrInvalid, len(opts.Name), maxName)
+	}
+	if opts.APIKey != "" && opts.Token != nil {
+		return nil, fmt.Errorf("%w: the credentials are ambiguous; set APIKey or Token", tanda.ErrInvalid)
 	}
 	pool := newPool(*opts)
 	c := &Client{tracer: cmp.Or[Tracer](opts.Tracer, noTracer{}), pool: pool, requests: newDispatcher(pool, opts.MaxInFlight)}

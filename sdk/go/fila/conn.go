@@ -42,12 +42,15 @@ type handshakeReply struct {
 	Capabilities uint32
 }
 
-func dial(ctx context.Context, addr string, opts *Options) (*conn, error) {
-	hello, err := filawire.Append(nil, handshake{protocolVersion, string(opts.APIKey), capabilityCredit})
+// property is the body of a ping that changes its connection.
+type property struct{ Key, Value string }
+
+func dial(ctx context.Context, addr, token string, opts *Options) (*conn, error) {
+	hello, err := filawire.Append(nil, handshake{protocolVersion, cmp.Or(token, string(opts.APIKey)), capabilityCredit})
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
-	name, err := filawire.Append(nil, struct{ Key, Name string }{"tanda:name", opts.Name})
+	name, err := filawire.Append(nil, property{"tanda:name", opts.Name})
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
@@ -61,6 +64,7 @@ func dial(ctx context.Context, addr string, opts *Options) (*conn, error) {
 			return err
 		}
 		c.mux = newMux(int(min(cmp.Or(reply.MaxFrame, defaultMaxFrame), link.MaxMessage)))
+		c.hasToken = token != ""
 		if opts.Name == "" {
 			return nil
 		}
@@ -106,6 +110,21 @@ func greet(socket io.ReadWriter, hello []byte, reply *handshakeReply) error {
 	}
 	return nil
 }
+
+// RenewToken replaces the token of the login. After a refusal, the previous token still applies.
+func (c *conn) RenewToken(ctx context.Context, token string) error {
+	body, err := filawire.Append(nil, property{"tanda:token", token})
+	if err != nil {
+		return link.Invalid(err)
+	}
+	pong := c.ping(body)
+	if err := link.Await(ctx, pong.done); err != nil {
+		return err
+	}
+	return pong.err
+}
+
+func (c *conn) Done() <-chan struct{} { return c.done }
 
 // read passes each answered batch to answered, until the connection fails.
 func (c *conn) read(answered func(*conn, *batch)) error {

@@ -26,6 +26,7 @@ const (
 // to them, without I/O or timers.
 type mux struct {
 	maxFrame int
+	hasToken bool
 	wake     chan struct{} // Signals that flush has output.
 
 	mu      sync.Mutex
@@ -36,7 +37,7 @@ type mux struct {
 	control []byte                 // Encoded frames that have no reply.
 	sent    map[uint32]*batch
 	streams map[uint32]*stream
-	pongs   map[uint32]chan struct{}
+	pongs   map[uint32]*pong
 	err     error
 }
 
@@ -48,6 +49,12 @@ type batch struct {
 	requests []*request
 	hints    []routeHint
 	err      error
+}
+
+// pong is the reply to a ping.
+type pong struct {
+	done chan struct{} // Closed when the broker has answered, or the connection has failed.
+	err  error         // The broker's refusal.
 }
 
 type routeHint struct {
@@ -71,7 +78,7 @@ func newMux(maxFrame int) *mux {
 		open:     map[filawire.Op]*batch{},
 		sent:     map[uint32]*batch{},
 		streams:  map[uint32]*stream{},
-		pongs:    map[uint32]chan struct{}{},
+		pongs:    map[uint32]*pong{},
 	}
 }
 
@@ -126,19 +133,18 @@ func (m *mux) post(f filawire.Frame) {
 	}
 }
 
-// ping returns a channel that is closed when the broker has answered a ping behind the queued
-// frames, or the connection has failed.
-func (m *mux) ping() <-chan struct{} {
+// ping queues a ping behind the other frames.
+func (m *mux) ping(body []byte) *pong {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	pong := make(chan struct{})
+	pong := &pong{done: make(chan struct{})}
 	if m.err != nil {
-		close(pong)
+		close(pong.done)
 		return pong
 	}
 	id := m.nextID()
 	m.pongs[id] = pong
-	m.control = filawire.Frame{Op: filawire.Ping, ID: id}.Append(m.control, m.maxFrame)
+	m.control = filawire.Frame{Op: filawire.Ping, ID: id, Body: body}.Append(m.control, m.maxFrame)
 	link.Notify(m.wake)
 	return pong
 }
@@ -170,6 +176,9 @@ func (m *mux) receive(f filawire.Frame) (*batch, error) {
 		return nil, nil
 	case f.Op == filawire.Disconnect:
 		return nil, errors.New("the broker closed the connection")
+	case m.endsLogin(f):
+		// Subscriptions continue with a new token, so the error must not match Unauthorized.
+		return nil, fmt.Errorf("the broker ended the login: %v", decodeError(f.Body))
 	case f.Op == filawire.Error && f.ID == 0:
 		return nil, decodeError(f.Body)
 	}
@@ -177,7 +186,10 @@ func (m *mux) receive(f filawire.Frame) (*batch, error) {
 	b, s := m.sent[f.ID], m.streams[f.ID]
 	delete(m.sent, f.ID)
 	if pong := m.pongs[f.ID]; pong != nil {
-		close(pong)
+		if f.Op == filawire.Error {
+			pong.err = decodeError(f.Body)
+		}
+		close(pong.done)
 		delete(m.pongs, f.ID)
 	}
 	if b != nil && b.frame.Op == filawire.Consume && f.Op == filawire.Consume.Reply() {
@@ -198,6 +210,16 @@ func (m *mux) receive(f filawire.Frame) (*batch, error) {
 	return b, nil
 }
 
+// endsLogin reports whether f says that the token has expired, as opposed to refusing a renewal.
+func (m *mux) endsLogin(f filawire.Frame) bool {
+	if !m.hasToken || f.Op != filawire.Error || !errors.Is(decodeError(f.Body), Unauthorized) {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.pongs[f.ID] == nil
+}
+
 // fail ends the streams, and returns the unanswered requests in the order of their frames.
 func (m *mux) fail(err error) (requests []*request) {
 	m.mu.Lock()
@@ -207,7 +229,7 @@ func (m *mux) fail(err error) (requests []*request) {
 		s.ended <- err
 	}
 	for _, pong := range m.pongs {
-		close(pong)
+		close(pong.done)
 	}
 	byAge := func(a, b *batch) int { return cmp.Compare(a.number, b.number) }
 	for _, b := range slices.SortedFunc(maps.Values(m.sent), byAge) {

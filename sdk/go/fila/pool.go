@@ -24,6 +24,7 @@ const (
 type pool struct {
 	link.Reconnector
 	opts     Options
+	login    *link.TokenLogin[*conn]
 	listener listener
 	tasks    link.Group
 	rotate   chan struct{} // Asks for another default node.
@@ -60,6 +61,7 @@ func newPool(opts Options) *pool {
 		nodes:       map[string]*node{},
 		leaders:     map[string]string{},
 	}
+	p.login = link.NewTokenLogin[*conn](opts.Token, Unauthorized, p.Log)
 	p.alive, p.kill = context.WithCancelCause(context.Background())
 	p.closing, p.beginClose = context.WithCancelCause(p.alive)
 	return p
@@ -162,7 +164,7 @@ func (p *pool) connect(ctx context.Context, addr string) (*conn, error) {
 	}
 	n.dialing = true
 	p.mu.Unlock()
-	c, err := dial(ctx, addr, &p.opts)
+	c, err := p.login.Open(ctx, func(token string) (*conn, error) { return dial(ctx, addr, token, &p.opts) })
 	p.mu.Lock()
 	n.dialing = false
 	p.changed.Broadcast()

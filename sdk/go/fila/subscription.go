@@ -166,7 +166,7 @@ func (s *Subscription) stop(st *stream) {
 	st.cancel()
 	ctx, cancel := context.WithTimeout(s.client.pool.alive, 5*time.Second)
 	defer cancel()
-	link.Await(ctx, st.mux.ping())
+	link.Await(ctx, st.mux.ping(nil).done)
 	st.end(tanda.ErrClosed)
 }
 

@@ -31,6 +31,8 @@ type Options struct {
 	TLS *tls.Config
 	// CertificateLogin logs in with the client certificate instead of a password. It needs fires.
 	CertificateLogin bool
+	// Token logs in with tokens instead of a password, and renews them without a reconnect.
+	Token tanda.TokenFunc
 	// Name identifies the client in the management API.
 	Name string
 	// DialTimeout limits each attempt to connect. The default is 10 s.

@@ -19,8 +19,12 @@ type conn struct {
 	done      chan struct{} // Closed when the session has failed and the goroutines have stopped.
 }
 
-func dial(ctx context.Context, e *endpoint, maxInFlight int, log *slog.Logger) (*conn, error) {
-	greeting, err := firewire.Append(nil, firewire.Hello, &e.hello, nil, firewire.MaxHandshake)
+func dial(ctx context.Context, e *endpoint, token string, maxInFlight int, log *slog.Logger) (*conn, error) {
+	hello := e.hello
+	if token != "" {
+		hello.Auth = auth{Mechanism: "plain", Password: token}
+	}
+	greeting, err := firewire.Append(nil, firewire.Hello, &hello, nil, firewire.MaxHandshake)
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
@@ -81,6 +85,17 @@ func readFrame(t transport, limit int) (firewire.Frame, error) {
 	}
 	return firewire.Split(raw)
 }
+
+// RenewToken replaces the token of the login. After a refusal, the previous token still applies.
+func (c *conn) RenewToken(ctx context.Context, token string) error {
+	renewal := &call{op: firewire.Hello, header: request{Auth: auth{Mechanism: "plain", Password: token}}}
+	if err := c.start(renewal); err != nil {
+		return err
+	}
+	return renewal.wait(ctx)
+}
+
+func (c *conn) Done() <-chan struct{} { return c.done }
 
 func (c *conn) run() {
 	defer close(c.done)

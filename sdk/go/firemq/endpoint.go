@@ -75,5 +75,9 @@ func parseEndpoint(rawURL string, opts *Options) (*endpoint, error) {
 	if opts.CertificateLogin {
 		auth.Mechanism, auth.User, auth.Password = "external", "", ""
 	}
+	if opts.Token != nil && auth.Password != "guest" {
+		return nil, fmt.Errorf("%w: the credentials are ambiguous; set Token without a password or CertificateLogin",
+			tanda.ErrInvalid)
+	}
 	return e, nil
 }

@@ -3,16 +3,18 @@ package firemq
 // These structs are the headers of frames. Ops with similar fields share one.
 
 type hello struct {
-	Version uint8  `fire:"ver"`
-	Vhost   string `fire:"vhost"`
-	Auth    struct {
-		Mechanism string `fire:"mech"`
-		User      string `fire:"user"`
-		Password  string `fire:"pass"`
-	} `fire:"auth"`
+	Version   uint8    `fire:"ver"`
+	Vhost     string   `fire:"vhost"`
+	Auth      auth     `fire:"auth"`
 	Heartbeat uint32   `fire:"heartbeat"`
 	Client    Table    `fire:"client"`
 	Caps      []string `fire:"caps"`
+}
+
+type auth struct {
+	Mechanism string `fire:"mech"`
+	User      string `fire:"user"`
+	Password  string `fire:"pass"`
 }
 
 type welcome struct {
@@ -42,6 +44,7 @@ type request struct {
 	NoAck       bool   `fire:"no_ack"`
 	ConsumerTag string `fire:"tag"`
 	Args        Table  `fire:"args"`
+	Auth        auth   `fire:"auth"`
 }
 
 type publish struct {

@@ -20,6 +20,7 @@ const maxLockWait = 3
 type supervisor struct {
 	link.Reconnector
 	endpoint    *endpoint
+	login       *link.TokenLogin[*conn]
 	maxInFlight int
 	topology    *topology
 	ctx         context.Context // Ends when the client closes.
@@ -43,12 +44,19 @@ func supervise(ctx context.Context, e *endpoint, opts *Options) (s *supervisor, 
 		done:        make(chan struct{}),
 		subs:        map[uint64]*Subscription{},
 	}
-	if s.conn, err = dial(ctx, e, s.maxInFlight, s.Log); err != nil {
+	s.login = link.NewTokenLogin[*conn](opts.Token, AccessRefused, s.Log)
+	if s.conn, err = s.dial(ctx); err != nil {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	go s.run(s.conn)
 	return s, nil
+}
+
+func (s *supervisor) dial(ctx context.Context) (*conn, error) {
+	return s.login.Open(ctx, func(token string) (*conn, error) {
+		return dial(ctx, s.endpoint, token, s.maxInFlight, s.Log)
+	})
 }
 
 // with calls use with the current session, and again with the next one if use has sent nothing.
@@ -131,7 +139,7 @@ func (s *supervisor) reconnect(old *conn) (c *conn, err error) {
 	s.detach()
 	lockedUntil := time.Now().Add(maxLockWait * old.heartbeat)
 	err = s.Redial(s.ctx, old.err, func() (err error) {
-		if c, err = dial(s.ctx, s.endpoint, s.maxInFlight, s.Log); err != nil {
+		if c, err = s.dial(s.ctx); err != nil {
 			return err
 		}
 		// The broker may not yet have noticed the end of the connection that held a lock.

@@ -15,13 +15,15 @@ import (
 	"strings"
 	"time"
 
+	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/internal/link"
 )
 
-// Options configures a client. Set either APIKey, or Username and Password.
+// Options configures a client. Set APIKey, Token, or Username and Password.
 type Options struct {
 	APIKey   fila.Secret
+	Token    tanda.TokenFunc
 	Username string
 	Password fila.Secret
 	// VHost defaults to the virtual host that a Fila client with the same API key uses.

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -24,6 +25,7 @@ const maxResponse = 16 << 20
 type endpoint struct {
 	base    string
 	header  http.Header
+	tokens  *link.TokenCache
 	timeout time.Duration
 	// Unlike an [http.Client], a transport follows no redirect.
 	transport *http.Transport
@@ -48,6 +50,8 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 		return nil, invalid("Timeout is %v, but must not be negative", opts.Timeout)
 	case opts.APIKey != "" && opts.Username != "", opts.Password != "" && opts.Username == "":
 		return nil, invalid("the credentials are ambiguous; set APIKey, or Username and Password")
+	case opts.Token != nil && (opts.APIKey != "" || opts.Username != ""):
+		return nil, invalid("the credentials are ambiguous; set Token without APIKey or Username")
 	case strings.ContainsFunc(string(opts.APIKey), unicode.IsControl):
 		return nil, invalid("APIKey has a control character; remove any line break")
 	case opts.APIKey != "":
@@ -59,11 +63,18 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 	timeout := link.Default(opts.Timeout, 30*time.Second)
 	// With a connection per request, the client needs no Close, and net/http repeats nothing.
 	transport := &http.Transport{TLSClientConfig: opts.TLS, TLSHandshakeTimeout: timeout, DisableKeepAlives: true}
-	return &endpoint{strings.TrimSuffix(base, "/"), header, timeout, transport}, nil
+	tokens := link.NewTokenCache(opts.Token, slog.New(slog.DiscardHandler))
+	return &endpoint{strings.TrimSuffix(base, "/"), header, tokens, timeout, transport}, nil
 }
 
 // call decodes the response into result. A nil result expects a response without content.
-func (e *endpoint) call(ctx context.Context, r request, result any) error {
+func (e *endpoint) call(ctx context.Context, r request, result any) (err error) {
+	var token *link.Token
+	if e.tokens != nil {
+		if token, err = e.tokens.Current(ctx); err != nil {
+			return err
+		}
+	}
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	attempt, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, trace), e.timeout)
@@ -72,7 +83,13 @@ func (e *endpoint) call(ctx context.Context, r request, result any) error {
 	if err != nil {
 		return link.Invalid(err)
 	}
+	if token != nil {
+		encoded.Header.Set("Authorization", "Bearer "+token.Text)
+	}
 	status, body, err := e.exchange(encoded)
+	if token != nil && status == http.StatusUnauthorized {
+		e.tokens.Invalidate(token)
+	}
 	if err != nil {
 		if err = link.Disconnected(fmt.Errorf("%s: %w", e.base, err)); ctx.Err() != nil {
 			err = context.Cause(ctx)
@@ -104,7 +121,7 @@ func (e *endpoint) encode(ctx context.Context, r request) (encoded *http.Request
 		}
 	}
 	if encoded, err = http.NewRequestWithContext(ctx, r.method, target, bytes.NewReader(body)); err == nil {
-		encoded.Header, encoded.URL.RawQuery = e.header, r.query.Encode()
+		encoded.Header, encoded.URL.RawQuery = e.header.Clone(), r.query.Encode()
 	}
 	return encoded, err
 }

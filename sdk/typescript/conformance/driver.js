@@ -39,6 +39,7 @@ export class Driver {
     const { id, op, ...args } = JSON.parse(line);
     const command = this.#commands[op];
     if (!command) return this.emit({ id, error: { kind: "unsupported", message: op } });
+    args.token &&= this.#tokenCallback(args.token);
     try {
       this.emit({ id, ok: (await command(args, this.handles.get(args.client))) ?? {} });
     } catch (error) {
@@ -51,10 +52,11 @@ export class Driver {
     return this.#lastHandle;
   }
 
-  async connect({ client: name, name: connectionName, reconnect, resend }, open) {
+  async connect({ client: name, name: connectionName, reconnect, resend, token }, open) {
     const client = await open({
       name: connectionName,
       resend,
+      token,
       reconnect: reconnect && {
         initialDelayMs: reconnect.initial_ms,
         maxDelayMs: reconnect.max_ms,
@@ -73,8 +75,19 @@ export class Driver {
     await Promise.all(Array.from(this.clients, (client) => client.close({ timeoutMs: 500 })));
   }
 
+  /** @param {string} source */
+  #tokenCallback(source) {
+    return () => {
+      this.emit({ event: "token", source });
+      const { value, error } = this.handles.get(source);
+      if (error) throw new Error(error);
+      return value ?? new Promise(() => {});
+    };
+  }
+
   #sharedCommands() {
     return {
+      "token.set": (args) => void this.handles.set(args.source, args),
       close: (_, client) => client.close(),
       cancel: ({ sub }) => this.handles.get(sub).subscription.cancel(),
       next: async ({ sub }) => {

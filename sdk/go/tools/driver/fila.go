@@ -15,7 +15,7 @@ var filaCommands = map[string]command{
 		client, err := fila.Dial(ctx, strings.Join(a.strings("addresses"), ","), &fila.Options{
 			APIKey: fila.Secret(a.string("api_key")), TLS: a.tls(), Reconnect: a.reconnect(), Resend: a.bool("resend"),
 			Name: a.string("name"), PriorityHeader: a.string("priority_header"), TTLHeader: a.string("ttl_header"),
-			Tracer: tracer(a),
+			Tracer: tracer(a), Token: token(a),
 		})
 		return keep(a, "client", client, err)
 	},

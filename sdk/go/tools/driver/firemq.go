@@ -14,7 +14,7 @@ var fireCommands = map[string]command{
 	"fire.connect": func(ctx context.Context, a object) (object, error) {
 		client, err := firemq.Dial(ctx, a.string("url"), &firemq.Options{
 			Name: a.string("name"), TLS: a.tls(), Reconnect: a.reconnect(), Resend: a.bool("resend"),
-			Heartbeat: time.Duration(a.int("heartbeat_s")) * time.Second,
+			Heartbeat: time.Duration(a.int("heartbeat_s")) * time.Second, Token: token(a),
 		})
 		return keep(a, "client", client, err)
 	},

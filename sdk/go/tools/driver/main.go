@@ -71,6 +71,8 @@ func run(ctx context.Context, a object) (object, error) {
 	switch op := a.string("op"); op {
 	case "close":
 		return nil, lookup[closer](a, "client").Close(ctx)
+	case "token.set":
+		return keep(a, "source", a, nil)
 	case "cancel":
 		return nil, lookup[closer](a, "sub").Close(ctx)
 	case "next":

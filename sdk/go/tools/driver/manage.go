@@ -11,7 +11,7 @@ var manageCommands = map[string]command{
 	"manage.open": func(_ context.Context, a object) (object, error) {
 		client, err := manage.New(a.string("url"), &manage.Options{
 			APIKey: fila.Secret(a.string("api_key")), Username: a.string("username"),
-			Password: fila.Secret(a.string("password")), VHost: a.string("vhost"), TLS: a.tls(),
+			Password: fila.Secret(a.string("password")), VHost: a.string("vhost"), TLS: a.tls(), Token: token(a),
 		})
 		return keep(a, "manager", client, err)
 	},

@@ -3,10 +3,11 @@
 import enum
 import ssl
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TypedDict
 
 from ._errors import InvalidArgumentError
+from ._token import TokenCallback
 
 PRIORITY_HEADER = "tanda-priority"
 TTL_HEADER = "tanda-ttl-ms"
@@ -25,6 +26,12 @@ class Options(TypedDict, total=False):
 
     name: str | None
     """Identifies the client in connection lists and message histories. At most 255 bytes."""
+
+    token: TokenCallback | None
+    """Returns an access token (a JWT), for the login and after half of each token's lifetime.
+
+    A plain function runs in a thread, and a coroutine on the client's event loop.
+    """
 
     tls: ssl.SSLContext | None
     """The CAs and the client certificate. For Fila, a context turns TLS on."""
@@ -65,6 +72,7 @@ class Settings:
     """`Options` with the defaults filled in."""
 
     name: str | None = None
+    token: TokenCallback | None = field(default=None, repr=False)
     tls: ssl.SSLContext | None = None
     connect_timeout: float = 10
     request_timeout: float = 60

@@ -45,6 +45,8 @@ class Session(ABC, Generic[T]):
     def __init__(self, link: Link, settings: Settings) -> None:
         self.link = link
         self.lost = asyncio.Event()
+        self.renewal: asyncio.Task[None] | None = None
+        """Renews the token, if the session has logged in with one."""
         self._settings = settings
         self._loop = asyncio.get_running_loop()
         self._framer = Framer()
@@ -56,19 +58,27 @@ class Session(ABC, Generic[T]):
 
     def on_lost(self, error: TandaError) -> None:
         self.lost.set()
+        if self.renewal:
+            self.renewal.cancel()
         for future in self._requests.values():
             reject(future, error._copy(outcome_unknown=True))
 
     @abstractmethod
+    async def renew_token(self, token: str) -> None:
+        """Replace the token of the login. After a refusal, the previous token still applies."""
+
+    @abstractmethod
     def _on_frame(self, frame: bytes) -> None: ...
 
-    def _expect(self, request_id: int) -> asyncio.Future[T]:
+    def _expect(self, request_id: int, *, timed: bool = True) -> asyncio.Future[T]:
         """Return the future of a request's reply."""
         future: asyncio.Future[T] = self._loop.create_future()
         if self.link.error:
             future.set_exception(self.link.error._copy())
             return future
         timer = self._loop.call_later(self._settings.request_timeout, self._on_timeout)
+        if not timed:
+            timer.cancel()
 
         def forget(_: object) -> None:
             timer.cancel()

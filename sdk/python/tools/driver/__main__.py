@@ -6,7 +6,7 @@ import sys
 import threading
 import traceback
 
-from . import admin_ops, fila_ops, fire_ops, manage_ops, trace_ops
+from . import admin_ops, fila_ops, fire_ops, manage_ops, token_ops, trace_ops
 from .context import Context, emit, error_json
 
 MODULES = {"admin": admin_ops, "fila": fila_ops, "fire": fire_ops, "worker": fila_ops}
@@ -14,6 +14,10 @@ MODULES = {"admin": admin_ops, "fila": fila_ops, "fire": fire_ops, "worker": fil
 
 async def dispatch(context, op, command):
     family, _, name = op.partition(".")
+    if op == "token.set":
+        return token_ops.results.update({command.pop("source"): command})
+    if "token" in command:
+        command["token"] = token_ops.callback(command["token"], blocking=context.blocking)
     if family == "manage":
         return await manage_ops.run(context, name, **command)
     if op == "trace.spans":

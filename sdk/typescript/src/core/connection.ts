@@ -97,6 +97,9 @@ export abstract class Connection {
     this.onClose(error);
   }
 
+  /** Replaces the token of the login. After a refusal, the previous token still applies. */
+  abstract renewToken(token: string): Promise<void>;
+
   protected abstract onFrame(frame: Uint8Array): void;
   protected abstract onClose(error: TandaError): void;
 

@@ -9,6 +9,7 @@ import {
   TandaError,
 } from "./errors.js";
 import { Log } from "./log.js";
+import { TokenLogin } from "./login.js";
 import type { ClientOptions, Status } from "./options.js";
 
 const FAILURES_PER_REMINDER = 8;
@@ -24,6 +25,7 @@ export class Link<C extends Connection> {
 
   readonly #open: () => Promise<C>;
   readonly #options: ClientOptions;
+  readonly #login: TokenLogin | undefined;
   readonly #stop = new AbortController();
   readonly #waiters = new Set<Deferred<C>>();
   #connection: C | undefined;
@@ -33,6 +35,7 @@ export class Link<C extends Connection> {
     this.#open = open;
     this.#options = options;
     this.log = new Log(options.log);
+    this.#login = options.token === undefined ? undefined : new TokenLogin(options.token, this);
     this.waitMs = integer("waitMs", options.waitMs ?? 10_000, 0);
     this.connectTimeoutMs = integer("connectTimeoutMs", options.connectTimeoutMs ?? 10_000, 1);
     this.maxInFlight = integer("maxInFlight", options.maxInFlight ?? 1024, 1);
@@ -57,6 +60,11 @@ export class Link<C extends Connection> {
       this.#stop.abort(new ClosedError());
       throw error;
     }
+  }
+
+  /** Runs the handshake of `connection`, with a token if the client uses them. */
+  logIn(connection: C, handshake: (token?: string) => Promise<void>): Promise<void> {
+    return this.#login ? this.#login.open(connection, handshake) : handshake();
   }
 
   /** Makes `connection` the current one. The previous connection stays open. */

@@ -35,11 +35,19 @@ export interface Abortable {
   signal?: AbortSignal;
 }
 
+/**
+ * Returns an access token (a JWT). A client calls it to log in, and again when half of the token's
+ * remaining lifetime has passed. `signal` is aborted after 10 s, or when the client closes.
+ */
+export type TokenCallback = (options: { signal: AbortSignal }) => string | Promise<string>;
+
 /** The options that Fila and FireMQ clients share. */
 export interface ClientOptions extends Abortable {
+  /** Logs in with tokens, and renews them without a reconnect. */
+  token?: TokenCallback;
   /** The time limit for opening one connection. Default: 10,000. */
   connectTimeoutMs?: number;
-  /** With `false`, a lost connection closes the client. Refused credentials always close it. */
+  /** With `false`, a lost connection closes the client. So does a refused key or password. */
   reconnect?: ReconnectOptions | false;
   /** How long a call waits for a connection, or for a cluster's leader. Default: 10,000. */
   waitMs?: number;

@@ -42,6 +42,9 @@ export async function connect(
   const tls = options.tls === true ? {} : options.tls || undefined;
   const keepaliveMs = integer("keepaliveMs", options.keepaliveMs ?? 5000, 0);
   const { apiKey, name = "" } = options;
+  if (apiKey !== undefined && options.token) {
+    throw new TypeError("the credentials are ambiguous; pass apiKey or token");
+  }
   if (typeof name !== "string")
     throw new TypeError(`name has the type ${typeof name}; pass a string`);
   integer("the size of name in bytes", toBytes(name).length, 0, 255);
@@ -53,9 +56,14 @@ export async function connect(
     return dialSocket(host, integer("the port", Number(port), 1, 65_535), tls);
   };
   for (const seed of seeds) dial(seed);
-  const open: Open = async (address, { connectTimeoutMs, signal }) => {
+  const open: Open = async (address, link) => {
+    const { connectTimeoutMs, signal } = link;
     const settings = { apiKey, name, connectTimeoutMs, keepaliveMs };
-    return new FilaConnection(address).open(dial(address), settings, signal);
+    const connection = new FilaConnection(address);
+    await link.logIn(connection, (token) =>
+      connection.open(dial(address), { ...settings, token }, signal),
+    );
+    return connection;
   };
   const cluster = new Cluster(seeds, open, options);
   await cluster.link.start();

@@ -38,6 +38,7 @@ export interface Stream {
 
 export interface Settings {
   apiKey: string | undefined;
+  token: string | undefined;
   name: string;
   connectTimeoutMs: number;
   keepaliveMs: number;
@@ -50,12 +51,14 @@ export class FilaConnection extends Connection {
   readonly #reassembly = new Reassembly();
   #maxFrame = DEFAULT_MAX_FRAME;
   #lastId = 0;
+  #hasToken = false;
+  #renewalId: number | undefined;
 
-  async open(dial: Dial, settings: Settings, signal: AbortSignal): Promise<this> {
-    const { apiKey, name, connectTimeoutMs, keepaliveMs } = settings;
+  async open(dial: Dial, settings: Settings, signal: AbortSignal): Promise<void> {
+    const { apiKey, token, name, connectTimeoutMs, keepaliveMs } = settings;
     const hello = encode(wire.handshake.request, {
       version: 1,
-      apiKey,
+      apiKey: token ?? apiKey,
       capabilities: CREDIT_FLOW_CONTROL,
     });
     const handshake = async () => {
@@ -68,6 +71,7 @@ export class FilaConnection extends Connection {
       this.inboundMax = Math.min(this.#maxFrame, INBOUND_BYTES_MAX);
     };
     await this.establish(dial, handshake, connectTimeoutMs, signal);
+    this.#hasToken = token !== undefined;
     if (name) {
       this.#send(
         Op.ping,
@@ -76,7 +80,12 @@ export class FilaConnection extends Connection {
       );
     }
     this.keepAlive(keepaliveMs, () => this.#send(Op.ping, this.#nextId()));
-    return this;
+  }
+
+  override async renewToken(token: string): Promise<void> {
+    const body = encode(wire.property, { key: "tanda:token", value: token });
+    this.#renewalId = this.#nextId();
+    await this.request(wire.ping, body, this.#renewalId);
   }
 
   /** Sends an encoded request and returns its decoded reply. */
@@ -169,6 +178,11 @@ export class FilaConnection extends Connection {
   #onError(id: number, body: Reader): void {
     const { errno, message, metadata } = wire.error.read(body);
     const error = new FilaError(errno, message, metadata);
+    if (this.#hasToken && error.code === "Unauthorized" && id !== this.#renewalId) {
+      // The token has expired. Subscriptions continue on a connection with a new one.
+      this.destroy(new ConnectionError(`${this.address} ended the login: ${error.message}`));
+      return;
+    }
     this.#pending.get(id)?.reject(error);
     this.#pending.delete(id);
     this.#listeners.get(id)?.end(error);

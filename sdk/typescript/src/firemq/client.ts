@@ -54,6 +54,11 @@ export class FireClient {
 
   private constructor(endpoint: Endpoint, dial: Dial, options: FireOptions) {
     const { username = endpoint.username, password = endpoint.password } = options;
+    if (options.token && (password !== "guest" || options.mechanism === "external")) {
+      throw new TypeError(
+        "the credentials are ambiguous; pass token without a password or mechanism",
+      );
+    }
     const hello = {
       ver: 1,
       vhost: endpoint.vhost,
@@ -236,7 +241,7 @@ export class FireClient {
 
   async #open(connection: FireConnection, dial: Dial): Promise<FireConnection> {
     const { signal } = this.#link;
-    await connection.open(dial, signal);
+    await this.#link.logIn(connection, (token) => connection.open(dial, signal, token));
     try {
       await abortable(this.#restore(connection), signal);
       return connection;

@@ -53,12 +53,16 @@ export class FireConnection extends Connection {
     this.#settings = settings;
   }
 
-  async open(dial: Dial, signal: AbortSignal): Promise<void> {
+  async open(dial: Dial, signal: AbortSignal, token?: string): Promise<void> {
     const handshake = async () => {
-      this.send(Op.hello, this.#settings.hello);
+      this.send(Op.hello, { ...this.#settings.hello, ...(token && tokenLogin(token)) });
       await this.#welcome?.promise;
     };
     await this.establish(dial, handshake, this.#settings.connectTimeoutMs, signal);
+  }
+
+  override async renewToken(token: string): Promise<void> {
+    if (!this.#closing) await this.request(Op.hello, tokenLogin(token));
   }
 
   /** Whether `publish` may be called. */
@@ -202,6 +206,10 @@ export class FireConnection extends Connection {
     this.#requests.delete(rid);
     return request;
   }
+}
+
+function tokenLogin(token: string): object {
+  return { auth: { mech: "plain", user: "", pass: token } };
 }
 
 function errorOf(header: Fields, kind = FireError): FireError {

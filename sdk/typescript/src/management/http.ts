@@ -1,9 +1,10 @@
 import { Buffer } from "node:buffer";
 import http from "node:http";
 import https from "node:https";
-import { deferred, onAbort } from "../core/async.js";
+import { abortable, deferred, onAbort } from "../core/async.js";
 import { ConnectionError, integer, ProtocolError } from "../core/errors.js";
 import { connectionFailed, EVERY_ADDRESS, nodeTlsOptions } from "../core/socket.js";
+import { type Token, TokenCache } from "../core/token.js";
 import { ManagementError } from "./errors.js";
 import type { ManagementOptions } from "./model.js";
 
@@ -14,6 +15,7 @@ export class Http {
   readonly #url: URL;
   readonly #options: https.RequestOptions;
   readonly #timeoutMs: number;
+  readonly #tokens: TokenCache | undefined;
 
   constructor(url: string, options: ManagementOptions) {
     // The error omits the URL, which could contain a password.
@@ -25,6 +27,7 @@ export class Http {
       throw new TypeError("tls has no effect on an http URL; use https");
     }
     this.#timeoutMs = integer("timeoutMs", options.timeoutMs ?? 30_000, 1);
+    this.#tokens = options.token === undefined ? undefined : new TokenCache(options.token);
     this.#options = {
       ...EVERY_ADDRESS,
       ...nodeTlsOptions(options.tls ?? {}),
@@ -36,7 +39,10 @@ export class Http {
 
   async request<T>(method: string, path: string, signal?: AbortSignal, body?: object): Promise<T> {
     signal?.throwIfAborted();
-    const { status, text } = await this.#exchange(method, path, signal, body && stringify(body));
+    const payload = body && stringify(body);
+    const token = this.#tokens && (await abortable(this.#tokens.current(), signal));
+    const { status, text } = await this.#exchange(method, path, signal, payload, token);
+    if (token && status === 401) this.#tokens?.invalidate(token);
     const json = status === 204 ? {} : parse(text);
     if (status < 300 && json) return json;
     const { error, reason } = json ?? {};
@@ -49,11 +55,12 @@ export class Http {
     throw new ManagementError(status, code, message);
   }
 
-  #exchange(method: string, route: string, signal?: AbortSignal, body?: string) {
+  #exchange(method: string, route: string, signal?: AbortSignal, body?: string, token?: Token) {
     const { host, pathname, protocol } = this.#url;
     const secure = protocol === "https:";
     const path = pathname.replace(/\/$/, "") + route;
     const request = (secure ? https : http).request(this.#url, { ...this.#options, method, path });
+    if (token) request.setHeader("authorization", `Bearer ${token.reveal()}`);
     const { promise, resolve, reject } = deferred<{ status: number; text: string }>();
     const details = { outcomeUnknown: false };
     const fail = (cause: Error) => reject(connectionFailed(host, cause, details.outcomeUnknown));
@@ -109,7 +116,10 @@ function parse(text: string) {
   }
 }
 
-function authorization({ apiKey, username, password }: ManagementOptions) {
+function authorization({ apiKey, token, username, password }: ManagementOptions) {
+  if (token && (apiKey ?? username ?? password) !== undefined) {
+    throw new TypeError("the credentials are ambiguous; pass token without apiKey or a user");
+  }
   if (username === undefined && password === undefined) {
     return apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
   }

@@ -1,10 +1,11 @@
 // The values that `Management` takes and returns. Times are milliseconds since the Unix epoch.
 
-import type { Abortable, TlsOptions } from "../core/options.js";
+import type { Abortable, TlsOptions, TokenCallback } from "../core/options.js";
 
-/** The options of `Management`. Pass either `apiKey`, or `username` and `password`. */
+/** The options of `Management`. Pass `apiKey`, `token`, or `username` and `password`. */
 export interface ManagementOptions {
   apiKey?: string;
+  token?: TokenCallback;
   username?: string;
   password?: string;
   /** Default: the virtual host that a Fila client with the same API key uses. */

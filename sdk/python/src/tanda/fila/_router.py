@@ -14,6 +14,7 @@ from .._errors import (
     TandaError,
 )
 from .._link import Link
+from .._login import TokenLogin
 from .._options import Settings
 from .._supervisor import Supervisor, cancel_all
 from ._session import FilaSession
@@ -84,9 +85,12 @@ class Router:
             raise InvalidArgumentError("the list of addresses is empty")
         for address in seeds:
             split_address(address)
+        if api_key is not None and settings.token:
+            raise InvalidArgumentError("the credentials are ambiguous; pass api_key or token")
         self.settings = settings
         self.supervisor = Supervisor(self._dial_any, settings)
         self._api_key = api_key
+        self._login = TokenLogin(settings.token, ErrorCode.UNAUTHORIZED)
         self._keepalive = keepalive
         self._addresses = list(seeds)
         self._cursor = 0
@@ -243,8 +247,11 @@ class Router:
         session = FilaSession(link, settings)
         host, port = split_address(address)
         try:
-            async with link.opening(session, host, port, settings.tls, settings.connect_timeout):
-                await session.handshake(self._api_key)
+            async with (
+                self._login.opening(session) as token,
+                link.opening(session, host, port, settings.tls, settings.connect_timeout),
+            ):
+                await session.handshake(token or self._api_key)
         except TandaError as error:
             return error
         link.keep_alive(self._keepalive)

@@ -30,6 +30,7 @@ class FilaSession(Session[tuple[int, bytes]]):
         self.max_frame = HANDSHAKE_FRAME_SIZE
         self.sinks: dict[int, Sink] = {}
         self._last_id = 0
+        self._renewal_id: int | None = None
         self._partial: dict[int, tuple[int, bytearray]] = {}
         self._partial_size = 0
 
@@ -53,6 +54,11 @@ class FilaSession(Session[tuple[int, bytes]]):
         self._framer.limit = self._settings.max_receive_size
         if name := self._settings.name:
             self.send(Op.PING, self.next_id(), wire.string("tanda:name") + wire.string(name))
+
+    async def renew_token(self, token: str) -> None:
+        self._renewal_id = self.next_id()
+        body = wire.string("tanda:token") + wire.string(token)
+        await self.request(Op.PING, body, self._renewal_id)
 
     def next_id(self) -> int:
         while True:
@@ -103,7 +109,10 @@ class FilaSession(Session[tuple[int, bytes]]):
 
     def _on_error(self, request_id: int, error: ServerError) -> None:
         request = self._requests.get(request_id)
-        if request and not request.done():
+        if self.renewal and error.code == ErrorCode.UNAUTHORIZED and request_id != self._renewal_id:
+            # The token has expired. Subscriptions continue on a connection with a new one.
+            self._on_fatal(error)
+        elif request and not request.done():
             reject(request, error)
         elif sink := self.sinks.pop(request_id, None):
             sink._on_interrupted(error)

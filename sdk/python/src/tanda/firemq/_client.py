@@ -16,6 +16,7 @@ from .._errors import (
     TandaError,
 )
 from .._link import Link
+from .._login import TokenLogin
 from .._options import Options, Settings, State, require_positive
 from .._supervisor import Supervisor
 from .._window import submit_all
@@ -28,7 +29,7 @@ from ._topology import Topology, blocks_restore
 from ._wire import Header, Op
 
 DEFAULT_URL = "fire://127.0.0.1"
-_NOT_FOUND = 404
+_ACCESS_REFUSED, _NOT_FOUND = 403, 404
 
 Arguments = Mapping[str, Any] | None
 
@@ -69,6 +70,11 @@ class AsyncClient:
             raise InvalidArgumentError("tls is set, but the URL's scheme is not fires or wss")
         if self._endpoint.secure and not settings.tls:
             settings = replace(settings, tls=ssl.create_default_context())
+        if settings.token and (external_auth or self._endpoint.password != "guest"):
+            raise InvalidArgumentError(
+                "the credentials are ambiguous; pass token without a password or external_auth"
+            )
+        self._login = TokenLogin(settings.token, _ACCESS_REFUSED)
         self._settings = settings
         self._heartbeat = heartbeat
         self._external_auth = external_auth
@@ -297,7 +303,12 @@ class AsyncClient:
         link = _create_link(endpoint, settings)
         session = FireSession(link, settings, self._publisher)
         timeout = settings.connect_timeout
-        async with link.opening(session, endpoint.host, endpoint.port, settings.tls, timeout):
+        async with (
+            self._login.opening(session) as token,
+            link.opening(session, endpoint.host, endpoint.port, settings.tls, timeout),
+        ):
+            if token:
+                endpoint = replace(endpoint, user="", password=token)
             heartbeat = await session.hello(endpoint, self._heartbeat, self._external_auth)
         if heartbeat:
             link.keep_alive(2 * heartbeat)

@@ -76,6 +76,12 @@ class FireSession(Session[tuple[Header, bytes]]):
         offered: int = welcome.get("heartbeat", 0)
         return min(offered, heartbeat) or offered or heartbeat
 
+    async def renew_token(self, token: str) -> None:
+        request_id = next(self._ids)
+        self.send(Op.HELLO, {"rid": request_id, "auth": {"mech": "plain", "pass": token}})
+        # A broker that has paused this publisher replies only after the pause.
+        await self._expect(request_id, timed=False)
+
     async def request(self, op: Op, header: Header) -> tuple[Header, bytes]:
         request_id = next(self._ids)
         self.send(op, {"rid": request_id, **header})

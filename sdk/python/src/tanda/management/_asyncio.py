@@ -2,10 +2,12 @@
 
 import asyncio
 import functools
+import inspect
 import ssl
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
+from .._token import CALLBACK_TIMEOUT, TokenCallback
 from ._client import Management, poll_delays
 from ._records import Filter, Removal
 
@@ -18,6 +20,7 @@ def _in_thread(
 ) -> Callable[Concatenate["AsyncManagement", P], Coroutine[Any, Any, T]]:
     @functools.wraps(method)
     async def call(self: "AsyncManagement", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        self._loop = asyncio.get_running_loop()
         return await asyncio.to_thread(method, self._inner, *args, **kwargs)
 
     return call
@@ -26,11 +29,15 @@ def _in_thread(
 class AsyncManagement:
     """`Management` for asyncio. Calls run in threads, so a cancelled one may still take effect."""
 
+    _loop: asyncio.AbstractEventLoop
+    """The loop of the latest call, which runs an asynchronous token callback."""
+
     def __init__(
         self,
         url: str,
         *,
         api_key: str | None = None,
+        token: TokenCallback | None = None,
         username: str | None = None,
         password: str | None = None,
         vhost: str | None = None,
@@ -40,6 +47,7 @@ class AsyncManagement:
         self._inner = Management(
             url,
             api_key=api_key,
+            token=functools.partial(self._call_from_thread, token) if callable(token) else token,
             username=username,
             password=password,
             vhost=vhost,
@@ -65,9 +73,17 @@ class AsyncManagement:
         dry_run: bool = False,
     ) -> Removal:
         """See `Management.remove`. The wait occupies no thread."""
+        self._loop = asyncio.get_running_loop()
         fields = {"count": count, "rate": rate, "dry_run": dry_run}
         job = await asyncio.to_thread(self._inner._start_removal, queue, filter, **fields)
         delays = poll_delays()
         while not (removal := await asyncio.to_thread(self._inner._poll_removal, job)):
             await asyncio.sleep(next(delays))
         return removal
+
+    def _call_from_thread(self, callback: TokenCallback) -> str:
+        result = callback()
+        if not inspect.isawaitable(result):
+            return result
+        limited = asyncio.wait_for(result, CALLBACK_TIMEOUT)
+        return asyncio.run_coroutine_threadsafe(limited, self._loop).result()

@@ -2,7 +2,7 @@
 
 import ssl
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from types import EllipsisType
 from typing import Literal
 from urllib.parse import urlencode
@@ -23,6 +23,7 @@ class Management:
     Args:
         url: The broker's HTTP listener, such as `http://127.0.0.1:15672`.
         api_key: The secret of an API key. A user passes `username` and `password` instead.
+        token: Returns an access token (a JWT), which the client uses for half of its lifetime.
         vhost: The virtual host; by default, the one that a Fila client with the same key uses.
         tls: The CAs and the client certificate for `https`.
         timeout: The seconds of silence after which a request fails.
@@ -33,13 +34,14 @@ class Management:
         url: str,
         *,
         api_key: str | None = None,
+        token: Callable[[], str] | None = None,
         username: str | None = None,
         password: str | None = None,
         vhost: str | None = None,
         tls: ssl.SSLContext | None = None,
         timeout: float = 30,
     ) -> None:
-        self._http = Http(url, login(api_key, username, password), tls, timeout)
+        self._http = Http(url, login(api_key, username, password), token, tls, timeout)
         self._vhost = None if vhost is None else segment(vhost)
 
     def ensure_queue(

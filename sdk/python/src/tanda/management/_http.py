@@ -12,6 +12,7 @@ from urllib.parse import quote, urlsplit
 
 from .._errors import ConnectionLostError, InvalidArgumentError, ManagementError, ProtocolError
 from .._options import require_positive
+from .._token import TokenCache
 
 T = TypeVar("T")
 
@@ -24,7 +25,12 @@ class Http:
     """Each request has its own connection, so a stale one never causes an unknown outcome."""
 
     def __init__(
-        self, url: str, login: dict[str, str], tls: ssl.SSLContext | None, timeout: float
+        self,
+        url: str,
+        login: dict[str, str],
+        token: Callable[[], str] | None,
+        tls: ssl.SSLContext | None,
+        timeout: float,
     ) -> None:
         require_positive("timeout", timeout)
         try:
@@ -45,6 +51,11 @@ class Http:
         self._tls = (tls or ssl.create_default_context()) if secure else None
         self._headers = {"Content-Type": "application/json", **login}
         self._timeout = timeout
+        if login and token:
+            raise InvalidArgumentError(
+                "the credentials are ambiguous; pass token without api_key or a user"
+            )
+        self._tokens = None if token is None else TokenCache(token)
 
     def fetch(self, method: str, path: str, decode: Callable[[Any], T], body: object = None) -> T:
         data = self.request(method, path, body)
@@ -56,13 +67,15 @@ class Http:
 
     def request(self, method: str, path: str, body: object = None) -> bytes:
         payload = None if body is None else encode(body).encode()
+        token = self._tokens.current_blocking() if self._tokens else None
+        headers = self._headers | ({"Authorization": f"Bearer {token.text}"} if token else {})
         written = False
         try:
             with closing(self._connection()) as connection:
                 connection.connect()
                 written = method != "GET"
                 target = self._url.path.rstrip("/") + path
-                connection.request(method, target, payload, self._headers)
+                connection.request(method, target, payload, headers)
                 with connection.getresponse() as response:
                     data = response.read(_MAX_RESPONSE_SIZE + 1)
                     if len(data) > _MAX_RESPONSE_SIZE:
@@ -73,6 +86,8 @@ class Http:
         except (OSError, HTTPException) as cause:
             text = f"the HTTP request to {self._url.netloc} failed: {cause!r:.300}"
             raise ConnectionLostError(text)._copy(outcome_unknown=written) from None
+        if self._tokens and token and response.status == 401:
+            self._tokens.invalidate(token)
         if response.status >= 300:
             raise _refusal(response.status, data)
         return data
