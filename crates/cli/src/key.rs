@@ -133,7 +133,7 @@ async fn create(args: NewKeyArgs, mut target: Target) -> Result<(), Failure> {
     }
     let expiry = expiry(args.expires_in, timestamps::now_ms())?;
     // A key in the environment takes precedence over a user there, as for the other key commands.
-    let has_key = !target.login.is_given() && target.api_key()?.is_some();
+    let has_key = !target.login.is_given() && target.key_or_token()?.is_some();
     let (created, granted) = if vhost.is_some() || target.has_url() || target.is_user() && !has_key
     {
         let created = create_over_http(&target, &args, expiry, vhost.clone());

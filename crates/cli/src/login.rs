@@ -13,6 +13,7 @@ use crate::{
     failure::Failure,
     password,
     target::variable,
+    token_file::TokenFile,
 };
 
 const USER_ENV: &str = "TANDA_USER";
@@ -48,9 +49,10 @@ pub(crate) struct LoginArgs {
 }
 
 /// Credentials for HTTP or FireMQ.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) enum Credentials {
     Key(Secret),
+    Token(TokenFile),
     User { name: String, password: Secret },
 }
 
@@ -91,15 +93,20 @@ impl LoginArgs {
     }
 
     /// Chooses the credentials. Precedence: flags, the URL's `user:password`, a user in the
-    /// environment, an API key in the environment.
+    /// environment, an API key or token in the environment.
     pub(crate) fn credentials(
         &self,
         key: &KeyArgs,
         userinfo: Option<&str>,
     ) -> Result<Option<Credentials>, Failure> {
         if key.is_given() && self.is_given() {
-            let text = "both an API key and a user's login are given; use one of them";
-            return Err(Failure::Usage(text.to_owned()));
+            let other = if key.has_token() {
+                "a token"
+            } else {
+                "an API key"
+            };
+            let text = format!("both {other} and a user's login are given; use one of them");
+            return Err(Failure::Usage(text));
         }
         let (name, in_url) = match (&self.username, userinfo) {
             _ if key.is_given() => (None, None),
@@ -115,7 +122,7 @@ impl LoginArgs {
                 let text = format!("a password is given without a user; add --user or {USER_ENV}");
                 return Err(Failure::Usage(text));
             }
-            return Ok(key.load()?.map(Credentials::Key));
+            return key.load();
         };
         let password = match self.password(in_url)? {
             Some(password) => password,

@@ -49,6 +49,7 @@ mod table;
 mod target;
 mod throttle;
 mod timestamps;
+mod token_file;
 mod top;
 mod user;
 mod verb;

@@ -14,11 +14,11 @@ use std::{
 };
 
 use tanda_api::{session::Session, upgrade};
-use tanda_client::{Client, ReconnectPolicy, Tls};
+use tanda_client::{Client, ConnectError, ReconnectPolicy, Tls};
 use tanda_text::{Endpoint, redact_url};
 
 use crate::{
-    credentials::{HOW_TO_GIVE, KeyArgs, Secret},
+    credentials::{HOW_TO_GIVE, KeyArgs},
     encryption::Encryption,
     failure::Failure,
     http_client::{HttpAddress, HttpClient, UpgradeDial, decode},
@@ -139,10 +139,11 @@ impl Target {
         };
         if self.upgrades(Protocol::Fila) {
             let dial = self.upgrade(upgrade::Protocol::Fila).await?;
-            let connected = Client::builder()
-                .reconnect(policy)
-                .connect_through(dial)
-                .await;
+            let mut builder = Client::builder().reconnect(policy);
+            if let Some(file) = dial.token_file() {
+                builder = builder.token(file.callback());
+            }
+            let connected = builder.connect_through(dial).await;
             return connected.map_err(|error| self.handshake_failure(Protocol::Fila, error));
         }
         let nodes = self.address(Protocol::Fila);
@@ -153,17 +154,25 @@ impl Target {
         let mut builder = Client::builder().address(&addr).reconnect(policy);
         let key = self.key.load()?;
         let has_key = key.is_some();
-        if let Some(key) = key {
-            builder = builder.api_key(key.reveal());
-        }
+        builder = match key {
+            Some(Credentials::Key(key)) => builder.api_key(key.reveal()),
+            Some(Credentials::Token(file)) => builder.token(file.callback()),
+            Some(Credentials::User { .. }) | None => builder,
+        };
         if self.encryption.is_enabled() {
             builder = builder.tls(self.encryption.load()?);
         }
         Guard::new(self, Protocol::Fila, None).check().await?;
-        builder.connect().await.map_err(|source| Failure::Connect {
-            addr,
-            has_key,
-            source,
+        builder.connect().await.map_err(|source| {
+            let is_login = matches!(source, ConnectError::Token(_) | ConnectError::Rejected(_));
+            if is_login && self.key.has_token() {
+                return self.handshake_failure(Protocol::Fila, source);
+            }
+            Failure::Connect {
+                addr,
+                has_key,
+                source,
+            }
         })
     }
 
@@ -182,7 +191,7 @@ impl Target {
         UpgradeDial::open(api, to, self.vhost.as_deref()).await
     }
 
-    /// A protocol's own handshake failed after the upgrade.
+    /// A protocol's own handshake failed, after an upgrade or with a token.
     pub(crate) fn handshake_failure(
         &self,
         protocol: Protocol,
@@ -196,7 +205,7 @@ impl Target {
         self.encryption.is_enabled()
     }
 
-    pub(crate) fn api_key(&self) -> Result<Option<Secret>, Failure> {
+    pub(crate) fn key_or_token(&self) -> Result<Option<Credentials>, Failure> {
         self.key.load()
     }
 
@@ -208,11 +217,19 @@ impl Target {
     pub(crate) fn firemq_login(&self, userinfo: Option<&str>) -> Result<FireLogin, Failure> {
         let (key, login) = (&self.key, &self.login);
         if userinfo.is_some() && key.is_given() && !login.is_given() {
-            note("warning: the API key is not used, because the FireMQ URL has a login");
+            let what = if key.has_token() { "token" } else { "API key" };
+            note(format_args!(
+                "warning: the {what} is not used, because the FireMQ URL has a login"
+            ));
             let credentials = login.credentials(&KeyArgs::default(), userinfo);
             return credentials.map(FireLogin::Given);
         }
-        if userinfo.is_some() || key.is_given() || login.is_given() || login.has_user() {
+        if userinfo.is_some()
+            || key.is_given()
+            || login.is_given()
+            || key.has_token()
+            || login.has_user()
+        {
             return login.credentials(key, userinfo).map(FireLogin::Given);
         }
         Ok(FireLogin::GuestThenKey)

@@ -12,6 +12,7 @@ use tanda_client::{
 use crate::{
     credentials::HOW_TO_GIVE,
     failure::{Failure, IS_IT_RUNNING},
+    login::Credentials,
     target::{Guard, Protocol, Target, TargetArgs, variable},
 };
 
@@ -69,15 +70,22 @@ impl Connector {
                 )));
             }
             let dial = self.target.upgrade(upgrade::Protocol::Amaquet).await?;
-            // The broker answers AUTH with the HTTP login, which the shell's `status` shows.
-            let connected = builder.api_key("unused").connect_through(dial).await;
+            builder = match dial.token_file() {
+                Some(file) => builder.token(file.callback()),
+                // The broker answers AUTH with the HTTP login, which the shell's `status` shows.
+                None => builder.api_key("unused"),
+            };
+            let connected = builder.connect_through(dial).await;
             return connected.map_err(|it| self.target.handshake_failure(Protocol::Amaquet, it));
         }
-        let api_key = self.target.api_key()?;
-        let has_key = api_key.is_some();
-        if let Some(api_key) = api_key {
-            builder = builder.api_key(api_key.reveal());
-        }
+        let key = self.target.key_or_token()?;
+        let has_key = key.is_some();
+        let has_token = matches!(key, Some(Credentials::Token(_)));
+        builder = match key {
+            Some(Credentials::Key(key)) => builder.api_key(key.reveal()),
+            Some(Credentials::Token(file)) => builder.token(file.callback()),
+            Some(Credentials::User { .. }) | None => builder,
+        };
         if let Some(node_key) = &self.node_key {
             builder = builder.server_key(read_key(node_key)?);
         }
@@ -88,7 +96,12 @@ impl Connector {
             .check()
             .await?;
         let connected = builder.connect().await;
-        connected.map_err(|error| Failure::Refused(self.explain(has_key, &error)))
+        connected.map_err(|error| {
+            if has_token && matches!(error, ConnectError::Token(_) | ConnectError::Refused(_)) {
+                return self.target.handshake_failure(Protocol::Amaquet, error);
+            }
+            Failure::Refused(self.explain(has_key, &error))
+        })
     }
 
     fn explain(&self, has_key: bool, error: &ConnectError) -> String {

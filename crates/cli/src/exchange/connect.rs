@@ -72,9 +72,12 @@ impl ConnectionArgs {
             None | Some("tcp") => "fire",
             Some(scheme) => scheme,
         };
-        let builder = |credentials| {
-            let url = url(scheme, &endpoint, credentials, vhost.clone());
-            let builder = FireClient::builder(&url).reconnect(ReconnectPolicy::never());
+        let builder = |credentials: Option<Credentials>| {
+            let url = url(scheme, &endpoint, credentials.clone(), vhost.clone());
+            let mut builder = FireClient::builder(&url).reconnect(ReconnectPolicy::never());
+            if let Some(Credentials::Token(file)) = credentials {
+                builder = builder.token(file.callback());
+            }
             if matches!(scheme, "fires" | "wss") {
                 return Ok(builder.tls(target.tls()?));
             }
@@ -82,12 +85,12 @@ impl ConnectionArgs {
         };
         let (credentials, key) = match target.firemq_login(endpoint.userinfo)? {
             FireLogin::Given(credentials) => (credentials, None),
-            FireLogin::GuestThenKey => (None, target.api_key().transpose()),
+            FireLogin::GuestThenKey => (None, target.key_or_token().transpose()),
         };
         Ok(Connector::Listener(Box::new(ListenerConnector {
             guard: Guard::new(&target, Protocol::FireMq, credentials.clone()),
             builder: builder(credentials)?,
-            fallback: key.map(|key| builder(Some(Credentials::Key(key?)))),
+            fallback: key.map(|key| builder(Some(key?))),
             address: shown.into_owned(),
             json: target.json,
         })))
@@ -105,8 +108,11 @@ impl Connector {
             "fire://unused/{}",
             segment(&target.take_vhost_or_default().await?)
         );
-        let builder = FireClient::builder(&url).reconnect(ReconnectPolicy::never());
+        let mut builder = FireClient::builder(&url).reconnect(ReconnectPolicy::never());
         let dial = target.upgrade(upgrade::Protocol::FireMq).await?;
+        if let Some(file) = dial.token_file() {
+            builder = builder.token(file.callback());
+        }
         let connected = builder.connect_through(dial).await;
         Ok(Connection {
             fire: connected.map_err(|error| target.handshake_failure(Protocol::FireMq, error))?,
@@ -142,7 +148,7 @@ fn url(
     vhost: Option<String>,
 ) -> String {
     let userinfo = match credentials {
-        None => String::new(),
+        None | Some(Credentials::Token(_)) => String::new(),
         // The broker accepts an API key as the password of any user.
         Some(Credentials::Key(key)) => format!("api-key:{}@", segment(key.reveal())),
         Some(Credentials::User { name, password }) => {

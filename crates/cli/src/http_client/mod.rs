@@ -356,6 +356,7 @@ pub(crate) fn decode<T: DeserializeOwned>(response: &Value) -> Result<T, Failure
 fn authorization(credentials: &Credentials) -> Vec<u8> {
     match credentials {
         Credentials::Key(key) => format!("Bearer {}", key.reveal()).into_bytes(),
+        Credentials::Token(file) => authorization(&Credentials::Key(file.current())),
         Credentials::User { name, password } => {
             let pair = format!("{name}:{}", password.reveal());
             format!("Basic {}", BASE64.encode(pair.as_bytes())).into_bytes()

@@ -10,7 +10,7 @@ use tanda_client::Dial;
 use tokio::time::timeout;
 
 use super::{HttpClient, TransportError, error_body, refusal, segment};
-use crate::failure::Failure;
+use crate::{failure::Failure, login::Credentials, token_file::TokenFile};
 
 type Stream = TokioIo<Upgraded>;
 
@@ -43,6 +43,14 @@ impl UpgradeDial {
             first: Some(first),
         })
     }
+
+    /// The file from which the messaging client must renew the login, if that is a token.
+    pub(crate) const fn token_file(&self) -> Option<&TokenFile> {
+        match &self.api.credentials {
+            Some(Credentials::Token(file)) => Some(file),
+            Some(_) | None => None,
+        }
+    }
 }
 
 impl Dial for UpgradeDial {
@@ -55,7 +63,7 @@ impl Dial for UpgradeDial {
         let upgraded = upgrade(&self.api, self.protocol, &self.path).await;
         upgraded.map_err(|UpgradeError(status, failure)| {
             let kind = match status {
-                // The client stops reconnecting.
+                // The client stops reconnecting, unless it can get another token.
                 Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) => {
                     io::ErrorKind::PermissionDenied
                 }

@@ -42,7 +42,7 @@ impl<T> Route<T> {
     ) -> Result<Self, Failure> {
         let vhost = target.take_vhost();
         let needs_login =
-            target.is_user() && (target.login.is_given() || target.api_key()?.is_none());
+            target.is_user() && (target.login.is_given() || target.key_or_token()?.is_none());
         let is_optional = !target.has_url() && vhost.is_none() && !needs_login;
         // HTTP might send the key without TLS, or prefer a user in the environment to it.
         let keeps_fila = is_optional && (target.is_encrypted() || target.is_user());

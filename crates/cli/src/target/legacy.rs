@@ -161,6 +161,9 @@ impl LegacyCheck<'_> {
         let (user, secret) = match credentials {
             Some(Credentials::User { name, password }) => (&**name, Some(password.reveal())),
             Some(Credentials::Key(key)) => ("api-key", Some(key.reveal())),
+            Some(Credentials::Token(file)) => {
+                return self.handshake(protocol, Some(&Credentials::Key(file.current())));
+            }
             None => ("guest", None),
         };
         match protocol {
@@ -185,7 +188,7 @@ impl LegacyCheck<'_> {
     fn credentials_for(&self, protocol: Protocol) -> Result<Option<Credentials>, Failure> {
         let target = self.target;
         if matches!(protocol, Protocol::Fila | Protocol::Amaquet) {
-            return Ok(target.api_key()?.map(Credentials::Key));
+            return target.key_or_token();
         }
         let address = target.addresses.of(protocol);
         let userinfo = Endpoint::parse(&address.text)

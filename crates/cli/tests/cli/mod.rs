@@ -38,6 +38,7 @@ mod send;
 mod setting_flags;
 mod text_files;
 mod tls;
+mod token_file;
 pub(crate) mod url;
 mod url_access;
 mod users;
