@@ -62,7 +62,7 @@ impl QueueState {
         self.expiries.set(slot, message.expires);
         self.body_lens.set(slot, message.body_len);
         if message.is_spilled {
-            self.set_spilled(slot);
+            self.spilled.insert(slot, message.len);
         }
         if let Some(fields) = message.unclassified {
             self.unclassified.insert(slot, Unclassified::of(fields));

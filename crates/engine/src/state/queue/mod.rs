@@ -299,11 +299,6 @@ impl QueueState {
         self.spilled.total
     }
 
-    fn set_spilled(&mut self, slot: Slot) {
-        self.spilled.slots.set(slot, Some(()));
-        self.spilled.add(self.entries.at(slot).len);
-    }
-
     /// Whether a message is gone after a restart.
     pub(crate) fn is_transient_message(&self, slot: Slot) -> bool {
         self.entries.at(slot).flags.has(Flags::TRANSIENT) || self.is_spilled(slot)

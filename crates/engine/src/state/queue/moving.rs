@@ -89,7 +89,7 @@ impl Moving {
                 .insert(slot, self.unclassified.unwrap_or_default());
         }
         if self.is_spilled {
-            queue.set_spilled(slot);
+            queue.spilled.insert(slot, entry.len);
         }
         if let Some(body) = self.body {
             queue.keep_body(slot, &body);

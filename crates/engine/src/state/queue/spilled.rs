@@ -1,6 +1,7 @@
 //! The transient messages that were written to the log to save memory.
 
 use super::column::Column;
+use super::entries::Slot;
 use crate::manage::browse::Load;
 
 #[derive(Debug)]
@@ -20,6 +21,11 @@ impl Spilled {
                 bytes: 0,
             },
         }
+    }
+
+    pub(super) fn insert(&mut self, slot: Slot, len: u32) {
+        self.slots.set(slot, Some(()));
+        self.add(len);
     }
 
     pub(super) fn add(&mut self, len: u32) {
