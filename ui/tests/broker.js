@@ -27,6 +27,10 @@ export class Broker {
       "line",
       (line) => line.includes("audit:") || console.error(line),
     );
+    // A test file that fails during its set-up runs no hooks.
+    const kill = () => this.process.kill("SIGKILL");
+    process.once("exit", kill);
+    this.process.once("exit", () => process.off("exit", kill));
     this.exited = once(this.process, "exit");
   }
 
