@@ -2,7 +2,7 @@
 
 use ahash::RandomState;
 
-use crate::settings::{Presets, QueueDefinition};
+use crate::settings::{NEEDS_FINALIZE, Presets, QueueDefinition, SettingError};
 use crate::{Backoff, RetryPolicy};
 
 /// Settings of one engine.
@@ -112,13 +112,21 @@ impl EngineConfig {
         self.cluster_version >= crate::settings::SETTINGS_VERSION
     }
 
-    /// A new queue with the presets, once every node can store them.
-    #[must_use]
-    pub fn with_presets(&self, queue: QueueDefinition) -> QueueDefinition {
-        match self.has_all_settings() {
-            true => self.presets.apply(queue),
-            false => queue,
+    /// A new queue with the presets.
+    ///
+    /// # Errors
+    /// Some nodes cannot store them.
+    pub fn with_presets(&self, queue: QueueDefinition) -> Result<QueueDefinition, SettingError> {
+        if !self.has_all_settings()
+            && let Some(setting) = self.presets.missing_in(&queue).next()
+        {
+            let problem = format!(
+                "the option compatibility sets {}, which {NEEDS_FINALIZE}",
+                setting.name()
+            );
+            return Err(SettingError { setting, problem });
         }
+        Ok(self.presets.apply(queue))
     }
 
     /// The hasher of all tables, seeded so that runs repeat and clients cannot predict it.

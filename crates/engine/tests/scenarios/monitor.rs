@@ -178,3 +178,14 @@ fn persistent_and_transient_bytes_include_paged_messages() {
         assert_eq!(sample(&mut h, "q").unacked_bytes, 15);
     }
 }
+
+#[test]
+fn body_bytes_recover_after_the_messages_with_large_headers_have_left() {
+    let mut h = counting_bodies(EngineConfig::default());
+    let ids = h.publish_ids(&vec![Msg::to("q").header("h", &"x".repeat(500)); 20]);
+    h.publish(&vec![Msg::to("q").payload("hello"); 20]);
+    h.subscribe(CONN, "q", Some(20));
+    h.run();
+    h.ack("q", &ids);
+    assert_eq!(sample(&mut h, "q").depths.bytes, 100);
+}

@@ -7,7 +7,7 @@ use std::{
 
 use tanda_api::definitions::{Export, Queue, User, Vhost};
 use tanda_engine::{
-    Defaults, Destination, PolicyKind, QueueInfo, QueueOrigin, Subject, VhostInfo, VhostMetadata,
+    Destination, PolicyKind, QueueInfo, QueueOrigin, Subject, VhostInfo, VhostMetadata,
     manage::{policy::ListVhostMetadata, quotas::ListQuotas},
     settings::SETTINGS_VERSION,
 };
@@ -29,11 +29,10 @@ pub(crate) async fn export(
     newest: &Principals,
     config: &Config,
 ) -> Result<Export, ClientError> {
-    let defaults = &tanda_runtime::settings::defaults(config);
     let mut document = empty(config);
     let mut vhosts = Vec::new();
     for (vhost, metadata) in client.ask(ListVhostMetadata {}).await? {
-        add_vhost(client, &vhost, &metadata, defaults, &mut document).await?;
+        add_vhost(client, &vhost, &metadata, config, &mut document).await?;
         let (name, metadata) = (vhost.name, metadata::to_json(&metadata));
         vhosts.push(Vhost { name, metadata });
     }
@@ -65,7 +64,6 @@ pub(crate) async fn export_vhost(
     vhost: &VhostInfo,
     config: &Config,
 ) -> Result<Export, ClientError> {
-    let defaults = &tanda_runtime::settings::defaults(config);
     let mut all = client.ask(ListVhostMetadata {}).await?.into_iter();
     let metadata = all.find(|(it, _)| it.id == vhost.id);
     let metadata = metadata.map(|(_, it)| it).unwrap_or_default();
@@ -74,7 +72,7 @@ pub(crate) async fn export_vhost(
         original_vhost_name: Some(vhost.name.clone()),
         ..empty(config)
     };
-    add_vhost(client, vhost, &metadata, defaults, &mut document).await?;
+    add_vhost(client, vhost, &metadata, config, &mut document).await?;
     Ok(document)
 }
 
@@ -95,7 +93,7 @@ async fn add_vhost(
     client: &LocalClient,
     vhost: &VhostInfo,
     metadata: &VhostMetadata,
-    defaults: &Defaults,
+    config: &Config,
     document: &mut Export,
 ) -> Result<(), ClientError> {
     let is_single_vhost = document.original_vhost_name.is_some();
@@ -137,7 +135,7 @@ async fn add_vhost(
         if it.durable
             && !it.exclusive
             && is_needed
-            && let Some(entry) = queue(client, vhost, metadata, defaults, &it).await?
+            && let Some(entry) = queue(client, vhost, metadata, config, &it).await?
         {
             document.queues.push(Queue {
                 name: it.name,
@@ -159,7 +157,7 @@ async fn queue(
     client: &LocalClient,
     vhost: &VhostInfo,
     metadata: &VhostMetadata,
-    defaults: &Defaults,
+    config: &Config,
     it: &QueueInfo,
 ) -> Result<Option<Queue>, ClientError> {
     if it.origin == QueueOrigin::DeadLetters {
@@ -176,7 +174,8 @@ async fn queue(
     let needs_type = metadata.default_queue_type.is_some();
     let mut entry = QueueExport {
         own,
-        defaults,
+        defaults: &tanda_runtime::settings::defaults(config),
+        presets: &config.compatibility.behaviour().presets,
         needs_type,
     }
     .entry();

@@ -190,7 +190,7 @@ impl Policies {
     ) -> EmptyAnswer {
         let (action, object) = self.authorize("Set", vhost, &name)?;
         let info = vhosts::find(&self.state, vhost).await?;
-        let entry = self.read_entry(name, body)?;
+        let entry = self.read_entry(info.id, name, body).await?;
         self.check_entry(&action, &info, &entry).await?;
         let result = store::set(&mut self.state.client.clone(), info.id, vec![entry]).await?;
         let is_new = result.map_err(|error| refused(error, || no_vhost(vhost)))?;
@@ -222,7 +222,7 @@ impl Policies {
     ) -> Result<PolicyDryRun, Problem> {
         let (action, _) = self.authorize("Check", vhost, &name)?;
         let vhost = vhosts::find(&self.state, vhost).await?;
-        let entry = self.read_entry(name, body)?;
+        let entry = self.read_entry(vhost.id, name, body).await?;
         self.check_entry(&action, &vhost, &entry).await?;
         self.dry_run(&vhost, Proposal::Set(vec![entry])).await
     }
@@ -235,9 +235,19 @@ impl Policies {
         self.dry_run(&vhost, Proposal::Clear(self.kind, name)).await
     }
 
-    fn read_entry(&self, name: String, body: Map<String, Value>) -> Result<PolicyEntry, Problem> {
+    /// A script that repeats an unchanged policy must not move stored messages to another one.
+    async fn read_entry(
+        &self,
+        vhost: VhostId,
+        name: String,
+        body: Map<String, Value>,
+    ) -> Result<PolicyEntry, Problem> {
         let mut entry = policy::from_body(name, self.kind, body).map_err(bad)?;
-        if self.state.behaviour.matches_policies_by_keys {
+        if self.state.behaviour.matches_policies_by_keys
+            && !store::list(&mut self.state.client.clone(), vhost)
+                .await?
+                .contains(&entry)
+        {
             policy::reach::RabbitVersion::V4.keep_reach(&mut entry);
         }
         Ok(entry)

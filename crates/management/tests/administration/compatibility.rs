@@ -124,6 +124,7 @@ fn a_new_policy_matches_by_its_keys_unless_tanda_exported_it() {
             "POST definitions/%2F",
             &json!({"product_name": "Tanda", "policies": [lazy]}),
         );
+        api.put("policies/%2F/p", &lazy);
         assert!(matches());
         api.call("POST definitions/%2F", &json!({"policies": [lazy]}));
         assert_eq!(matches(), mode == "tanda");
@@ -152,4 +153,17 @@ fn a_topic_permission_follows_the_type_of_its_exchange() {
         assert_eq!(seen, statuses);
         assert_eq!(api.get("topic-permissions/%2F/u")[0]["exchange"], "e");
     }
+}
+
+#[test]
+fn a_policy_overrides_a_preset_and_an_import_adds_none() {
+    let (api, path) = (start("rabbitmq-4.3"), "tanda/queues/q/settings");
+    api.put("policies/%2F/p", &policy("^q", &json!({"max-priority": 9})));
+    api.call(&format!("PATCH {path}"), &json!({"default-priority": null}));
+    let export = api.get("definitions");
+    assert_eq!(api.status("DELETE queues/%2F/q"), 204);
+    assert_eq!(api.call("POST definitions", &export).0, 204);
+    let settings = &api.get(path)["settings"];
+    assert_eq!(settings["max-priority"]["value"], 9);
+    assert_eq!(settings["default-priority"]["value"], 0);
 }

@@ -8,6 +8,12 @@ use super::{QueueDefinition, QueueType, Setting, SettingValue};
 pub struct Presets(pub Vec<(QueueType, Setting, SettingValue)>);
 
 impl Presets {
+    /// The settings that [`Self::apply`] would add.
+    pub fn missing_in(&self, queue: &QueueDefinition) -> impl Iterator<Item = Setting> {
+        let of_type = self.0.iter().filter(|it| it.0 == queue.queue_type);
+        of_type.map(|it| it.1).filter(|it| !queue.values.has(*it))
+    }
+
     /// Adds the values that the queue's creator has left open.
     #[must_use]
     pub fn apply(&self, mut queue: QueueDefinition) -> QueueDefinition {

@@ -232,7 +232,8 @@ settings! {
     "Delivery" {
         /// The highest priority of a message; higher ones count as this.
         MaxPriority = "max-priority", integer(0, 255), PLAIN, is_legacy_argument: true,
-            defaults: [Number(0), Derived("two levels, from 0 and from 5"), Number(255)];
+            defaults: [Number(0), Derived("two levels, from 0 and from 5"), Number(255)],
+            precedence: Precedence::Argument;
         /// The priority of a message that has none.
         DefaultPriority = "default-priority", integer(0, 255), PLAIN,
             defaults: [Number(0); 3], precedence: Precedence::Argument;

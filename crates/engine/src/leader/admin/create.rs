@@ -52,7 +52,8 @@ impl Creator<'_> {
             config,
         ) = (it, &self.store.config);
         let new = || {
-            let definition = config.with_presets(QueueDefinition::new(&values, &config.defaults)?);
+            let definition =
+                config.with_presets(QueueDefinition::new(&values, &config.defaults)?)?;
             check_name(&name, definition.is_paired)?;
             let definition = storable(definition, values.iter().map(|it| it.0), config)?;
             Ok(NewQueue {

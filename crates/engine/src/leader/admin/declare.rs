@@ -209,13 +209,14 @@ impl Declarer<'_> {
         let vhost = self.store.lookup().vhost_text(declare.vhost);
         let text = queue_text(&name, &vhost);
         let config = &self.store.config;
-        let definition = config.with_presets(declare.definition(&text, &config.defaults)?);
+        let definition = declare.definition(&text, &config.defaults)?;
         let given = Setting::ALL
             .iter()
             .copied()
             .filter(|it| definition.has_argument(*it));
         let definition = script_bytes(&definition.values, config)
-            .and_then(|_| storable(definition.clone(), given, config))
+            .and_then(|_| config.with_presets(definition.clone()))
+            .and_then(|it| storable(it, given, config))
             .map_err(|it| refused(format!("invalid args for {text}: {}", it.problem)))?;
         let partner = format!("{name}{DEAD_LETTER_SUFFIX}");
         if definition.is_paired

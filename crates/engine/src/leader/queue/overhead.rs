@@ -55,10 +55,13 @@ impl Overhead {
         }
     }
 
-    /// Whether messages have arrived uncounted, or some have left a short queue.
+    /// Whether messages have arrived uncounted, or enough have left to change the average.
     pub(crate) fn is_outdated(self, queue: &Queue) -> bool {
         let (known, messages) = (self.0.messages, queue.messages());
-        messages > known || messages < known && (1..=MEASURED_MAX as u64).contains(&messages)
+        let is_much_shorter = messages <= (known - known / 4).max(MEASURED_MAX as u64);
+        messages > known
+            || (1..known).contains(&messages) && is_much_shorter
+            || self.of(messages) > queue.bytes()
     }
 
     /// Replaces the estimate, and returns the number of messages that it has read.
@@ -81,7 +84,10 @@ impl Overhead {
             sum.bytes += bytes;
         }
         let average = if sum.messages > 0 { Self(sum) } else { *self };
-        let (messages, bytes) = (queue.messages(), average.of(queue.messages()));
+        let (messages, bytes) = (
+            queue.messages(),
+            average.of(queue.messages()).min(queue.bytes()),
+        );
         self.0 = Load { messages, bytes };
         found.len()
     }

@@ -47,10 +47,12 @@ fn a_queue_keeps_the_presets_of_its_creation() {
 
 #[test]
 fn a_preset_needs_its_type_an_open_setting_and_a_finalized_cluster() {
+    let refusal = with_presets(1).declare_jobs(QUORUM).unwrap_err();
+    assert!(refusal.contains("cluster finalize"), "{refusal}");
     let explicit = format!("{QUORUM} delivery-limit-counts=requeues");
     for (version, pairs, survives) in [
         (2, QUORUM, true),
-        (1, QUORUM, false),
+        (1, "queue-type=classic delivery-limit=0", false),
         (2, &explicit, false),
         (2, "queue-type=classic delivery-limit=0", false),
     ] {

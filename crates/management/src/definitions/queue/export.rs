@@ -4,7 +4,7 @@ use tanda_api::definitions::Queue;
 use tanda_engine::{
     DeclareQueue, Defaults,
     policy::arguments::queue_text,
-    settings::{DefaultValue, QueueDefinition, QueueType, Setting, Values},
+    settings::{DefaultValue, Presets, QueueDefinition, QueueType, Setting, Values},
 };
 
 use super::TYPE_ARGUMENT;
@@ -16,6 +16,7 @@ use crate::{
 pub(in crate::definitions) struct QueueExport<'a> {
     pub(in crate::definitions) own: &'a QueueDefinition,
     pub(in crate::definitions) defaults: &'a Defaults,
+    pub(in crate::definitions) presets: &'a Presets,
     /// The virtual host has a default type, which an entry without a type would get.
     pub(in crate::definitions) needs_type: bool,
 }
@@ -89,6 +90,9 @@ impl QueueExport<'_> {
             .unwrap_or_default()
             .filtered(|it| !is_configured(it));
         let mut settings = difference(&declared, &own.values);
+        // An import into this broker would otherwise add them.
+        let unset = self.presets.missing_in(own);
+        settings.extend(unset.map(|it| (it.name().to_owned(), json::value(None))));
         // RabbitMQ refuses a type that it does not know.
         if is_fila && let Some(it) = args.remove(TYPE_ARGUMENT) {
             settings.insert(Setting::QueueType.name().to_owned(), it);

@@ -44,8 +44,8 @@ async fn compare(state: &ApiState) -> Option<String> {
     if view.version < SETTINGS_VERSION {
         return (state.config.compatibility != Compatibility::Tanda).then(|| {
             format!(
-                "compatibility = {own} applies to no new queue yet, and not to nodes of release \
-                 0.1.1; upgrade every node and run `tanda cluster finalize`"
+                "compatibility = {own} does not apply to nodes of release 0.1.1, and may refuse new \
+                 queues and policies; upgrade every node and run `tanda cluster finalize`"
             )
         });
     }
@@ -59,8 +59,8 @@ async fn compare(state: &ApiState) -> Option<String> {
             .iter()
             .map(|(id, value)| format!("node {id} has {value}"));
         format!(
-            "the nodes differ in the option compatibility ({}), so responses and new queues and \
-             policies depend on the node; restart them with the same value",
+            "the nodes differ in the option compatibility ({}), so responses, topic permissions, \
+             and new queues and policies depend on the node; restart them with the same value",
             nodes.collect::<Vec<_>>().join(", ")
         )
     })
