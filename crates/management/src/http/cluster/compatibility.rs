@@ -44,8 +44,8 @@ async fn compare(state: &ApiState) -> Option<String> {
     if view.version < SETTINGS_VERSION {
         return (state.config.compatibility != Compatibility::Tanda).then(|| {
             format!(
-                "compatibility = {own} does not apply to nodes of release 0.1.1, and may refuse new \
-                 queues and policies; upgrade every node and run `tanda cluster finalize`"
+                "compatibility = {own} does not apply to nodes of release 0.1.1, and may refuse \
+                 new queues and policies; upgrade every node and run `tanda cluster finalize`"
             )
         });
     }
