@@ -164,6 +164,9 @@ pub struct ChannelDetails {
     pub name: String,
     pub number: u16,
     pub connection_name: String,
+    /// The `user_provided_name` of the connection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_name: Option<String>,
     pub node: String,
     pub peer_host: String,
     pub peer_port: u16,

@@ -68,6 +68,9 @@ pub struct Finding {
     pub cause: String,
     /// The object that is responsible.
     pub object: Option<Object>,
+    /// The first message of an ordering group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_id: Option<String>,
     /// When or how the condition ends.
     pub ends: String,
     pub ends_at_ms: Option<u64>,

@@ -18,6 +18,9 @@ pub struct Health {
     pub alerts: Vec<Alert>,
     /// Why the write-ahead log failed, storage is full, or the node or a group is unavailable.
     pub cause: Option<String>,
+    /// The queues that need attention, which `status` does not cover. Absent without a login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attention: Option<crate::attention::AttentionCounts>,
     pub uptime_ms: u64,
     pub version: String,
 }

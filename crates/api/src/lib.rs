@@ -42,10 +42,12 @@ macro_rules! string_enum {
     };
 }
 
+pub mod attention;
 pub mod broker;
 pub mod cluster;
 pub mod connection;
 pub mod controls;
+pub mod dead_letters;
 pub mod definitions;
 pub mod explain;
 pub mod health;

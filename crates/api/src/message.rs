@@ -134,6 +134,13 @@ pub struct Filter {
     /// The dead-letter reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The last error of a dead letter, apart from its IDs and numbers. An empty text selects the
+    /// dead letters without an error, and needs a `reason`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The broker's ID of one message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
 }
 
 /// The body of `POST /api/queues/{vhost}/{name}/get`.

@@ -78,9 +78,22 @@ pub struct PolicyDryRun {
     pub losses: Vec<Loss>,
     /// Further queues that would lose messages, and that the client may not see.
     pub hidden_queues: u64,
+    /// The first 100 visible queues that have the policy before or after the change, by name.
+    pub queues: Vec<AffectedQueue>,
+    pub queue_count: usize,
 }
 
-/// One way in which a change of policies would remove messages that a queue holds now.
+/// A queue with its policies of the kind that a dry run changes.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AffectedQueue {
+    pub name: String,
+    pub messages: u64,
+    pub policy_before: Option<String>,
+    pub policy_after: Option<String>,
+}
+
+/// One way in which a change of policies or settings would remove messages that a queue holds now.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Loss {

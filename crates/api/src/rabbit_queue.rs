@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
+    attention::AttentionSummary,
     connection::Consumer,
     partial::MissingNode,
     rates::{MessageStats, SampledRate, Samples},
@@ -90,6 +91,12 @@ pub struct Queue {
     pub online: Option<Vec<String>>,
     /// `running` or `paused`.
     pub state: String,
+    /// Present if the queue is in the attention list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attention: Option<AttentionSummary>,
+    /// The queue `NAME.dlq`. Only in a list, with `fold_dead_letters`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_queue: Option<DeadLetterQueue>,
     /// Estimated bytes of memory.
     pub memory: u64,
     /// The time of the last activity, in RFC 3339; absent while the queue is active.
@@ -162,4 +169,11 @@ pub enum DeliveryLimit {
     Unlimited,
     #[serde(untagged)]
     Limited(u32),
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DeadLetterQueue {
+    pub name: String,
+    pub messages: u64,
 }

@@ -23,6 +23,12 @@ pub struct Account {
     /// May read broker-wide information.
     pub can_monitor: bool,
     pub can_set_policies: bool,
+    /// The virtual hosts in which the account may set policies; `null` for all, or if the scopes
+    /// of a token decide.
+    pub policy_vhosts: Option<Vec<String>>,
+    /// False if the account may create no queue or exchange in any virtual host.
+    #[serde(default)]
+    pub can_configure: bool,
     /// The virtual host in which the grants of API keys apply.
     pub grants_vhost: String,
 }

@@ -81,3 +81,10 @@ string_enum! {
     /// Where an effective value comes from.
     SettingSource { Default, Queue, Policy, OperatorPolicy }
 }
+
+/// `POST .../queues/{name}/settings/dry-run`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SettingsDryRun {
+    pub losses: Vec<crate::policy::Loss>,
+}

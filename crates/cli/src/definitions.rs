@@ -90,7 +90,7 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
                 &mut out,
                 &PolicyDryRun {
                     losses,
-                    hidden_queues: 0,
+                    ..PolicyDryRun::default()
                 },
             )?;
         }

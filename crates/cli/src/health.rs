@@ -21,7 +21,8 @@ use crate::{
 const STOP_POLL: Duration = Duration::from_millis(250);
 
 #[derive(Args, Debug)]
-#[command(after_help = "The exit code is 0 only if the broker is healthy.")]
+#[command(after_help = "\
+The exit code is 0 only if the broker itself works; `tanda status` also checks its queues.")]
 pub(crate) struct HealthArgs {
     /// Check only that the broker is alive, without credentials; alarms and a lost quorum do not
     /// fail this check
@@ -63,7 +64,13 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
         out.document(&answer)?;
     } else {
         let uptime = durations::rough(health.uptime_ms);
-        out.line(format_args!("{status}  version {version}  up {uptime}"))?;
+        let queues = health.attention.as_ref().and_then(crate::status::summary);
+        let queues = queues
+            .map(|it| format!("  but {it}; see `tanda status`"))
+            .unwrap_or_default();
+        out.line(format_args!(
+            "{status}  version {version}  up {uptime}{queues}"
+        ))?;
         for alert in &health.alerts {
             out.line(format_args!("{} {}", alert.cause, alert.advice))?;
         }

@@ -45,6 +45,7 @@ mod send;
 mod serve;
 mod settings;
 mod signals;
+mod status;
 mod table;
 mod target;
 mod throttle;
@@ -169,6 +170,8 @@ enum Command {
     Bench(bench::BenchArgs),
     /// Run a small multi-tenant load against a broker, to watch in the web UI.
     Demo(demo::DemoArgs),
+    /// List what needs attention: stuck, failing and growing queues, and alerts.
+    Status(status::StatusArgs),
     /// Check the broker's health.
     Health(health::HealthArgs),
     /// Print a shell completion script.
@@ -238,6 +241,9 @@ fn main() -> ExitCode {
         Command::Top(args) => block_on(top::run(args, cli.target)),
         Command::Bench(args) => block_on(bench::run(args, cli.target)),
         Command::Demo(args) => block_on(demo::run(args, cli.target)),
+        Command::Status(args) => {
+            return block_on(status::run(args, cli.target)).unwrap_or_else(|it| it.report());
+        }
         Command::Health(args) => block_on(health::run(args, cli.target)),
         Command::Completions(args) => completions::run(&args),
         Command::ManPages { directory } => man_pages::run(&directory),
@@ -270,7 +276,7 @@ fn with_no_target(target: &TargetArgs, run: impl FnOnce() -> ExitCode) -> ExitCo
 }
 
 /// Client commands only wait on one connection, so one thread is enough.
-fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

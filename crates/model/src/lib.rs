@@ -20,6 +20,7 @@ pub mod copy;
 pub mod counts;
 pub mod dead_letter;
 pub mod dead_letter_cause;
+mod error_pattern;
 pub mod explanation;
 pub mod group;
 pub mod ids;
@@ -94,6 +95,7 @@ pub use content::{Content, ContentError, Form, Headers};
 pub use counts::QueueCounts;
 pub use dead_letter::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports};
 pub use dead_letter_cause::{DeadLetterCause, DeadLetterReason};
+pub use error_pattern::error_pattern;
 pub use explanation::{
     ExplanationDetails, FullKey, HeldGroup, MessageStatus, OldestLease, QueueExplanation,
     ReachedLimit,

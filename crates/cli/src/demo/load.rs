@@ -9,7 +9,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep},
 };
 
-use super::{JOBS, ORDERS, WEBHOOKS};
+use super::{JOBS, ORDERS, REPORTS, WEBHOOKS};
 use crate::{failure::Failure, http_client::HttpClient, target::Target};
 
 const TICK: Duration = Duration::from_millis(100);
@@ -19,6 +19,9 @@ const FLOOD_TICKS: u64 = 30;
 const BACKLOG_MAX: u64 = 3_000;
 const WORKERS: usize = 3;
 const JOB_TIME: Duration = Duration::from_millis(20);
+const REPORT_WORKERS: usize = 4;
+const REPORTS_BACKLOG_MAX: u64 = 90;
+const SLOW_JOB_TIME: Duration = Duration::from_secs(4);
 /// The small tenants, their weights, and the ticks between their jobs.
 const TENANTS: [(&str, u32, u64); 4] = [
     ("globex", 2, 1),
@@ -43,6 +46,10 @@ pub(super) async fn spawn(
         }
         tasks.spawn(work(subscribe));
     }
+    for _ in 0..REPORT_WORKERS {
+        let client = target.connect().await?;
+        tasks.spawn(work(client.consumer().subscribe(REPORTS).prefetch(1)));
+    }
     Ok(())
 }
 
@@ -51,18 +58,24 @@ async fn produce(client: Client) -> Result<(), Failure> {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for tick in 0.. {
         ticks.tick().await;
-        let mut is_flood = tick % PERIOD_TICKS < FLOOD_TICKS;
-        if is_flood {
-            let stats = client.admin().queue_stats(JOBS).await;
-            is_flood = stats.map_err(|error| failed(&error))?.depth < BACKLOG_MAX;
+        let mut batch = messages(tick);
+        if tick % PERIOD_TICKS < FLOOD_TICKS && depth(&client, JOBS).await? < BACKLOG_MAX {
+            batch.extend(flood(tick));
         }
-        let flood = is_flood.then(|| flood(tick)).into_iter().flatten();
-        let batch = flood.chain(messages(tick)).collect();
+        if depth(&client, REPORTS).await? < REPORTS_BACKLOG_MAX {
+            batch.extend(["globex", "hooli"].map(|it| message(REPORTS, it, "report", tick)));
+            batch.push(message(REPORTS, "initech", "report", tick).header("period", "all time"));
+        }
         for sent in client.producer().send_batch(batch).await {
             sent.map_err(|error| failed(&error))?;
         }
     }
     Ok(())
+}
+
+async fn depth(client: &Client, queue: &str) -> Result<u64, Failure> {
+    let stats = client.admin().queue_stats(queue).await;
+    Ok(stats.map_err(|error| failed(&error))?.depth)
 }
 
 fn flood(tick: u64) -> Vec<Message> {
@@ -87,10 +100,13 @@ fn messages(tick: u64) -> Vec<Message> {
     }
     let order =
         message(ORDERS, "acme", "charge", tick).header("account", format!("A-{}", tick % 7));
-    all.push(if tick.is_multiple_of(100) {
-        order.header("card", "expired")
-    } else {
-        order
+    all.push(match tick % 200 {
+        0 | 100 => order.header("fail", format!("order {tick}: the card has expired")),
+        10 => order.header(
+            "fail",
+            format!("order {tick}: the tax service returned 503"),
+        ),
+        _ => order,
     });
     all
 }
@@ -108,13 +124,14 @@ async fn work(subscribe: Subscribe) -> Result<(), Failure> {
     let mut subscription = subscribe.open().await.map_err(|error| failed(&error))?;
     while let Some(delivery) = subscription.next().await {
         let delivery = delivery.map_err(|error| Failure::subscription(&error))?;
-        sleep(JOB_TIME).await;
-        let settled = match delivery.header("card") {
-            Some(_) => {
-                delivery
-                    .nack("payment declined: the card has expired")
-                    .await
-            }
+        sleep(
+            delivery
+                .header("period")
+                .map_or(JOB_TIME, |_| SLOW_JOB_TIME),
+        )
+        .await;
+        let settled = match delivery.header("fail").map(str::to_owned) {
+            Some(error) => delivery.nack(&error).await,
             None => delivery.ack().await,
         };
         settled.map_err(|error| failed(&error))?;

@@ -1,4 +1,4 @@
-//! `tanda demo`: a small load that shows fairness, throttles, ordering and dead letters.
+//! `tanda demo`: a load that shows fairness, a slow tenant, throttles, ordering and dead letters.
 
 mod load;
 
@@ -23,14 +23,19 @@ use crate::{
 const JOBS: &str = "tanda-demo.jobs";
 const WEBHOOKS: &str = "tanda-demo.webhooks";
 const ORDERS: &str = "tanda-demo.orders";
+const REPORTS: &str = "tanda-demo.reports";
 const AUDIT: &str = "tanda-demo.audit";
 const EVENTS: &str = "tanda-demo.events";
 
 /// Each queue and what it shows.
-const QUEUES: [(&str, &str); 4] = [
+const QUEUES: [(&str, &str); 5] = [
     (
         JOBS,
         "one tenant floods the queue, and the others do not wait",
+    ),
+    (
+        REPORTS,
+        "one tenant's slow jobs occupy the workers, until you limit that tenant",
     ),
     (
         WEBHOOKS,
@@ -38,7 +43,7 @@ const QUEUES: [(&str, &str); 4] = [
     ),
     (
         ORDERS,
-        "each account's orders stay in order; a few fail and become dead letters",
+        "each account's orders stay in order; a few fail, with two different errors",
     ),
     (
         AUDIT,
@@ -91,6 +96,7 @@ async fn create_queues(client: &Client) -> Result<(), Failure> {
     let by_account = Ordering::ByKey(PropertyKey::header("account"));
     let all = [
         QueueSettings::new(JOBS),
+        QueueSettings::new(REPORTS),
         QueueSettings::new(WEBHOOKS),
         QueueSettings::new(ORDERS).ordering(by_account),
     ];
@@ -135,6 +141,7 @@ fn announce(target: &Target) -> Result<(), Failure> {
     for (name, shows) in QUEUES {
         out.line(format_args!("  {name:<21}{shows}"))?;
     }
+    out.line("After a minute or two, the overview and `tanda status` list what needs attention.")?;
     out.flush()
 }
 

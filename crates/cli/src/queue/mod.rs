@@ -2,6 +2,7 @@
 
 mod controls;
 mod create;
+mod dead_letters;
 mod declaration;
 mod declare;
 mod delete;
@@ -36,6 +37,8 @@ pub(crate) enum QueueCommand {
     Show(show::ShowArgs),
     /// Show messages without consuming or changing them.
     Peek(peek::PeekArgs),
+    /// Count the dead letters in a queue by reason and error.
+    DeadLetters(dead_letters::DeadLettersArgs),
     /// Delete a queue, its dead-letter queue and all their messages.
     Delete(delete::DeleteArgs),
     /// Remove all waiting messages from a queue; those in flight are kept.
@@ -60,6 +63,7 @@ pub(crate) async fn run(command: QueueCommand, before: TargetArgs) -> Result<(),
         QueueCommand::List(args) => list::run(args, before).await,
         QueueCommand::Show(args) => show::run(args, before).await,
         QueueCommand::Peek(args) => peek::run(args, before).await,
+        QueueCommand::DeadLetters(args) => dead_letters::run(args, before).await,
         QueueCommand::Delete(args) => delete::run(args, before).await,
         QueueCommand::Purge(args) => purge::run(args, before).await,
         QueueCommand::Remove(args) => remove::run(args, before).await,

@@ -72,6 +72,9 @@ pub(crate) struct FilterArgs {
     /// Only dead letters with this reason, like rejected, expired or max_attempts
     #[arg(long)]
     reason: Option<String>,
+    /// Only dead letters with this error, apart from its IDs and numbers
+    #[arg(long, value_name = "TEXT")]
+    error: Option<String>,
 }
 
 /// The API's name of a state. The broker checks it.
@@ -95,6 +98,8 @@ impl FilterArgs {
             header: self.header,
             contains: self.contains,
             reason: self.reason,
+            error: self.error,
+            id: None,
         }
     }
 
@@ -104,6 +109,7 @@ impl FilterArgs {
             ("fairness_key", &self.fairness_key),
             ("contains", &self.contains),
             ("reason", &self.reason),
+            ("error", &self.error),
         ];
         let single = single.into_iter();
         let single = single.filter_map(|(name, value)| Some((name, value.as_ref()?)));

@@ -50,7 +50,7 @@ pub(crate) struct RemoveArgs {
 pub(super) async fn run(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
     if args.filter == FilterArgs::default() && !args.cancel {
         let text = "this command removes matching messages, not the queue itself; select them with \
-                    --fairness-key, --state, --header, --contains or --reason";
+                    --fairness-key, --state, --header, --contains, --reason or --error";
         return Err(Failure::Usage(text.to_owned()));
     }
     let (mut target, name) = (args.target.or(before), args.name);

@@ -12,7 +12,7 @@ pub(crate) mod memory;
 mod message;
 mod pending;
 mod quotas;
-mod text;
+pub(crate) mod text;
 mod waiting;
 
 use tanda_api::explain::{Finding, Object, ObjectKind, Severity};

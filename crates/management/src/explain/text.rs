@@ -7,7 +7,7 @@ const TEXT_BYTES_MAX: usize = 1024;
 
 /// Text in double quotes, without control characters. It must not go into a finding's advice,
 /// where backticks mark a command.
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let kept = text.get(..text.floor_char_boundary(TEXT_BYTES_MAX));
     let kept = kept.unwrap_or_default();
     let more = if kept.len() < text.len() { "..." } else { "" };
@@ -17,14 +17,14 @@ pub(super) fn quoted(text: &str) -> String {
 
 /// Writes `tanda` commands for one virtual host, between backticks.
 #[derive(Clone, Copy)]
-pub(super) struct Commands<'a> {
-    pub(super) vhost: &'a str,
-    pub(super) is_default_vhost: bool,
+pub(crate) struct Commands<'a> {
+    pub(crate) vhost: &'a str,
+    pub(crate) is_default_vhost: bool,
 }
 
 impl Commands<'_> {
     /// A command about a queue. `flags` is empty or starts with a space.
-    pub(super) fn queue(self, verb: &str, arguments: &[&str], flags: &str) -> String {
+    pub(crate) fn queue(self, verb: &str, arguments: &[&str], flags: &str) -> String {
         match self.is_default_vhost {
             true => command(verb, arguments, flags),
             false => self.in_vhost(verb, arguments, flags),
@@ -46,7 +46,7 @@ impl Commands<'_> {
 }
 
 /// A flag with its value, after a space.
-pub(super) fn flag(name: &str, value: &str) -> String {
+pub(crate) fn flag(name: &str, value: &str) -> String {
     let separator = if value.starts_with('-') { '=' } else { ' ' };
     format!(" --{name}{separator}{}", shell_word(value))
 }

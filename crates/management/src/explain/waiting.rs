@@ -159,6 +159,7 @@ pub(super) fn behind(
     Finding {
         ends_at_ms: head.ends_at_ms,
         advice: head.advice,
+        message_id: group.map(|it| it.head.to_string()),
         ..finding
     }
 }

@@ -29,6 +29,7 @@ use super::{
 
 /// The functions that add each module's routes.
 const MODULES: &[fn(&mut Routes)] = &[
+    super::attention::routes,
     broker::routes,
     cluster::routes,
     connections::routes,

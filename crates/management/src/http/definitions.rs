@@ -143,8 +143,8 @@ async fn dry_run(
             .remove(&vhost.name)
             .filter(|it| !it.is_empty())
         {
-            let found = Proposal::Set(changed).losses(&client, &vhost).await?;
-            losses.extend(found.map_err(|error| bad(error.text))?);
+            let found = Proposal::Set(changed).effects(&client, &vhost).await?;
+            losses.extend(found.map_err(|error| bad(error.text))?.losses);
         }
     }
     Ok(respond(

@@ -38,3 +38,10 @@ pub(super) fn add_deliveries(stats: &mut Stats, served: &Served, top: Option<usi
     keys.truncate(top);
     keys.sort_by(by_rate);
 }
+
+/// Keeps one key, if it has a backlog or recent deliveries.
+pub(super) fn select_key(stats: &mut Stats, mut served: Served, key: &str) {
+    stats.fairness_keys.retain(|it| it.key == key);
+    served.keys.retain(|it| it.0 == key);
+    add_deliveries(stats, &served, Some(usize::MAX));
+}

@@ -7,7 +7,7 @@ use tanda_runtime::{alarms::Alarms, shard::ShardStatus, users::open_listeners_wa
 use tanda_session::fila::Authentication;
 
 use super::{
-    Answer, Api, ApiState, alerts,
+    Answer, Api, ApiState, alerts, attention,
     auth::{AuthContext, Peer},
     body::Json,
     cluster::{availability::Outage, quorum},
@@ -33,12 +33,11 @@ pub(super) async fn health(
     };
     let view = quorum::settled_view(&state.client).await;
     let snapshot = state.status().await?;
-    Ok(Json(describe(
-        &state,
-        &snapshot,
-        view.as_deref(),
-        viewer.as_ref(),
-    )))
+    let mut health = describe(&state, &snapshot, view.as_deref(), viewer.as_ref());
+    if let Some(viewer) = &viewer {
+        health.attention = attention::counts(&state, viewer).await;
+    }
+    Ok(Json(health))
 }
 
 fn describe(
@@ -106,6 +105,7 @@ fn describe(
             .or(stalled.as_ref())
             .or(snapshot.node.storage_problem.as_ref())
             .cloned(),
+        attention: None,
         uptime_ms: state.clock.uptime_ms(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
     }

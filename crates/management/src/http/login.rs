@@ -160,12 +160,24 @@ fn account(state: &ApiState, principal: &Principal) -> Account {
         Principal::Caller(_, vhost) => &**vhost,
         Principal::User { .. } => &state.config.fila_vhost,
     };
+    let can_set_policies = is_policymaker || principal.can_set_policies(Some(grants_vhost));
+    let permissions = principal.stored_user().map(|it| &it.permissions);
+    let mut patterns = permissions.into_iter().flatten().map(|it| &*it.1.configure);
     Account {
         kind,
         name: name.to_owned(),
         is_administrator: principal.is_superadmin(),
         can_monitor: principal.can_monitor(),
-        can_set_policies: is_policymaker || principal.can_set_policies(Some(grants_vhost)),
+        can_set_policies,
+        policy_vhosts: match permissions {
+            _ if !can_set_policies => Some(Vec::new()),
+            _ if principal.is_superadmin() || principal.is_token() => None,
+            Some(all) => Some(all.keys().map(ToString::to_string).collect()),
+            None => Some(vec![grants_vhost.to_owned()]),
+        },
+        can_configure: principal.can_set_scripts()
+            || principal.is_token()
+            || patterns.any(|it| !matches!(it, "" | "^$")),
         grants_vhost: grants_vhost.to_owned(),
     }
 }

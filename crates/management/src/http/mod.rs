@@ -6,6 +6,7 @@
 mod activity;
 mod alerts;
 mod api;
+mod attention;
 mod auth;
 mod backup;
 mod body;

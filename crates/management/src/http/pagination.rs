@@ -53,6 +53,11 @@ pub(super) trait Row {
 
     fn name(&self) -> &str;
 
+    /// A second name, which the filter also searches.
+    fn alias(&self) -> Option<String> {
+        None
+    }
+
     fn json(&self) -> Self::Json;
 
     /// The field at `path`, if that is cheaper than converting the row.
@@ -106,6 +111,7 @@ impl Pages {
         let selected = self.select(
             &all,
             name,
+            |_| None,
             |it, path| SortKey::at(it, path),
             |_, _| Ordering::Equal,
         )?;
@@ -115,7 +121,7 @@ impl Pages {
 
     /// Applies the options to a long list. Rows that compare equal keep their order.
     pub(super) fn rows<R: Row>(&self, all: &[R]) -> Result<Listing<R::Json>, Problem> {
-        let selected = self.select(all, R::name, sort_key, R::default_order)?;
+        let selected = self.select(all, R::name, R::alias, sort_key, R::default_order)?;
         Ok(self.convert(selected, |index| all.get(index).map(R::json)))
     }
 
@@ -124,10 +130,11 @@ impl Pages {
         &self,
         all: &'a [T],
         name: fn(&T) -> &str,
+        alias: fn(&T) -> Option<String>,
         key: impl Fn(&'a T, &str) -> SortKey<'a>,
         default_order: impl Fn(&T, &T) -> Ordering,
     ) -> Result<Page<usize>, Problem> {
-        let passed = self.filter.apply(all.iter().map(name))?;
+        let passed = self.filter.apply(all, name, alias)?;
         let filtered = passed.len();
         let (page, size) = match self.page {
             Some(page) => (page, self.size),

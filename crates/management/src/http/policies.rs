@@ -258,16 +258,24 @@ impl Policies {
         vhost: &VhostInfo,
         proposal: Proposal,
     ) -> Result<PolicyDryRun, Problem> {
-        let all = proposal.losses(&self.state.client, vhost).await?;
-        let all = all.map_err(|error| bad(error.text))?.into_iter();
+        const QUEUES_MAX: usize = 100;
+        let effects = proposal.effects(&self.state.client, vhost).await?;
+        let mut effects = effects.map_err(|error| bad(error.text))?;
         let principal = &self.auth.principal;
-        let (losses, mut hidden): (Vec<_>, _) = all.partition(|it| {
-            scan::sees_all_queues(principal) || principal.has_any_permission(&it.vhost, &it.queue)
-        });
+        let is_visible = |queue: &str| {
+            scan::sees_all_queues(principal) || principal.has_any_permission(&vhost.name, queue)
+        };
+        effects.affected.retain(|it| is_visible(&it.name));
+        let (losses, mut hidden): (Vec<_>, _) = effects
+            .losses
+            .into_iter()
+            .partition(|it| is_visible(&it.queue));
         hidden.dedup_by(|a, b| a.queue == b.queue);
         Ok(PolicyDryRun {
             losses,
             hidden_queues: hidden.len() as u64,
+            queue_count: effects.affected.len(),
+            queues: effects.affected.into_iter().take(QUEUES_MAX).collect(),
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::{
     cmp::Ordering,
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
@@ -11,7 +12,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::{
-    rabbit_queue::{DOWN, DownQueue, ListedQueue, PAUSED, Queue, QueueSettings},
+    rabbit_queue::{DOWN, DeadLetterQueue, DownQueue, ListedQueue, PAUSED, Queue, QueueSettings},
     rates::{MessageStats, SampledRate},
     topology::Listing,
 };
@@ -27,7 +28,7 @@ use super::{
     pagination::{LIST_OPTIONS, Pages, Query, Row, SortKey},
     problem::Problem,
     queue_history::{SAMPLE_OPTIONS, SampleRequest},
-    routes::Routes,
+    routes::{Parameter, Routes},
     scan::{self, QueueRow},
     users::no_vhost,
 };
@@ -36,18 +37,25 @@ use crate::{definitions::arguments_json, listing, settings::json::hide_scripts};
 /// A queue is idle once all its rates have fallen to 0.
 const IDLE_MS: u64 = 10_000;
 
+const FOLD: Parameter = (
+    "fold_dead_letters",
+    "If true, a queue has the count of its `NAME.dlq`, which is omitted while it is unused",
+);
+
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["/api/queues", "/api/queues/{vhost}"] {
         let route = routes
             .get(path, "List queues", list)
             .query(LIST_OPTIONS)
-            .query(SAMPLE_OPTIONS);
+            .query(SAMPLE_OPTIONS)
+            .query(&[FOLD]);
         route.returns::<Listing<ListedQueue>>().error_object();
     }
     let route = routes.get("/api/queues/detailed", "List queues", detailed);
     route
         .query(LIST_OPTIONS)
         .query(SAMPLE_OPTIONS)
+        .query(&[FOLD])
         .returns::<Listing<ListedQueue>>();
 }
 
@@ -58,7 +66,9 @@ async fn list(
     query: RawQuery,
 ) -> Result<Response, Problem> {
     let pages = Pages::read(query.0.as_deref())?;
-    let samples = SampleRequest::read(&Query::read(query.0.as_deref())?, &state.clock)?;
+    let query = Query::read(query.0.as_deref())?;
+    let is_folded = query.is(FOLD.0)?;
+    let samples = SampleRequest::read(&query, &state.clock)?;
     let history = Arc::clone(&state.queue_history);
     let mut vhosts = listing::vhosts(&state.client).await?;
     if let Some(Path(name)) = vhost {
@@ -69,7 +79,10 @@ async fn list(
         }
     }
     vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
-    scan::with_queues(&state, &auth.principal, vhosts, move |rows| {
+    scan::with_queues(&state, &auth.principal, vhosts, move |mut rows| {
+        if is_folded {
+            fold_dead_letters(&mut rows);
+        }
         let listing = match samples {
             Some(it) => it.list(&history, &pages, &rows)?,
             None => pages.rows(&rows)?,
@@ -78,6 +91,27 @@ async fn list(
         Ok(axum::Json(listing).into_response())
     })
     .await?
+}
+
+/// Links each queue to its `NAME.dlq`, and removes that one if it has no messages or consumers.
+fn fold_dead_letters(rows: &mut Vec<QueueRow<'_>>) {
+    let available = rows
+        .iter()
+        .filter(|it| !it.is_unavailable)
+        .map(|it| it.sample);
+    let mut unlinked: BTreeMap<_, _> = available
+        .filter_map(|it| Some(((it.vhost, it.name.strip_suffix(".dlq")?), it)))
+        .collect();
+    for row in rows.iter_mut().filter(|it| !it.is_unavailable) {
+        let sample = row.sample;
+        row.dead_letter_queue = unlinked.remove(&(sample.vhost, &*sample.name));
+    }
+    rows.retain(|row| {
+        let (it, parent) = (row.sample, row.sample.name.strip_suffix(".dlq"));
+        row.is_unavailable
+            || it.depths.messages + it.depths.consumers > 0
+            || parent.is_none_or(|name| unlinked.contains_key(&(it.vhost, name)))
+    });
 }
 
 /// Every list has all fields. A virtual host named `detailed` keeps its path.
@@ -114,6 +148,11 @@ impl QueueRow<'_> {
             members: self.replicas(false),
             online: self.replicas(true),
             state: self.state().to_owned(),
+            attention: self.attention.summary_of(it),
+            dead_letter_queue: self.dead_letter_queue.map(|it| DeadLetterQueue {
+                name: it.name.to_string(),
+                messages: it.depths.messages,
+            }),
             memory: it.memory_bytes,
             idle_since: self.idle_since().map(timestamp),
             messages: depths.messages,
@@ -281,6 +320,7 @@ impl Row for QueueRow<'_> {
             "type" => self.kind().into(),
             "node" => SortKey::Missing,
             "state" => self.state().into(),
+            "attention" => self.attention.rank_of(it).into(),
             "messages_held" => self.controls.held.into(),
             "paused_fairness_keys" => self.controls.paused_keys.into(),
             "policy" => it.policy.policy.as_deref().unwrap_or_default().into(),

@@ -70,10 +70,16 @@ pub(super) fn routes(routes: &mut Routes) {
             "Show fairness keys and throttles",
             stats,
         )
-        .query(&[(
-            "top",
-            "Returns only this many fairness keys, the busiest and the longest",
-        )]);
+        .query(&[
+            (
+                "top",
+                "Returns only this many fairness keys, the busiest and the longest",
+            ),
+            (
+                "fairness_key",
+                "Returns only this fairness key, whatever `top` is",
+            ),
+        ]);
     routes.get(
         "/api/tanda/vhosts/{vhost}/queues/{name}/explain",
         "Explain why messages wait",
@@ -191,6 +197,8 @@ impl<'a> QueueRef<'a> {
             sample: &sample,
             controls,
             viewer,
+            attention: &state.attention.snapshot(),
+            dead_letter_queue: None,
             is_unavailable,
         };
         if is_unavailable {
@@ -283,7 +291,11 @@ async fn stats(
     Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
 ) -> Answer<Stats> {
-    let top = Query::read(query.as_deref())?.number("top")?;
+    let query = Query::read(query.as_deref())?;
+    let (top, key) = (
+        query.number("top")?,
+        query.text("fairness_key").map(str::to_owned),
+    );
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "stats").await?;
     let request = admin_call::QueueStats {
         vhost: queue.vhost,
@@ -299,7 +311,10 @@ async fn stats(
     // A queue may have a million keys.
     let stats = spawn_blocking(move || {
         let mut stats = json::stats(&stats);
-        fairness::add_deliveries(&mut stats, &served, top);
+        match key {
+            Some(key) => fairness::select_key(&mut stats, served, &key),
+            None => fairness::add_deliveries(&mut stats, &served, top),
+        }
         stats
     });
     stats.await.ok().map(Json).ok_or_else(Problem::stopped)

@@ -63,9 +63,12 @@ impl Round {
         seen_at >= self.previous_started_at && seen_at.until(now) <= 3 * self.interval_ms
     }
 
-    fn next_interval_ms(&self, now: Millis) -> u64 {
+    pub(super) fn next_interval_ms(&self, state: &ApiState) -> u64 {
+        // A condition needs a few samples within the threshold.
+        let step_ms = INTERVAL_STEP_MS.min(state.attention.threshold_ms / 2);
+        let now = state.clock.now();
         let steps = self.queues.div_ceil(QUEUES_PER_STEP).max(1) as u64;
-        let planned = (steps * INTERVAL_STEP_MS).min(INTERVAL_MS_MAX);
+        let planned = (steps * step_ms).min(INTERVAL_MS_MAX);
         planned.max(self.started_at.until(now).min(INTERVAL_MS_MAX))
     }
 }
@@ -79,9 +82,10 @@ pub(super) struct Sampler {
 impl Sampler {
     pub(super) fn new(state: Arc<ApiState>) -> Self {
         let history: Arc<dyn Observer> = Arc::clone(&state.queue_history) as _;
+        let attention = Arc::clone(&state.attention) as _;
         Self {
             state,
-            observers: Arc::new([history]),
+            observers: Arc::new([history, attention]),
             round: Round::default(),
         }
     }
@@ -103,7 +107,7 @@ impl Sampler {
                 }
             }
             self.notify(|it, round| it.on_round_end(round)).await;
-            interval_ms = self.round.next_interval_ms(state.clock.now());
+            interval_ms = self.round.next_interval_ms(&state);
             let next = Millis(self.round.started_at.0 + interval_ms);
             sleep_until(state.clock.instant_of(next).into()).await;
         }

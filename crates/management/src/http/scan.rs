@@ -14,7 +14,7 @@ use tanda_engine::{
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
 pub(super) use self::groups::{QueueScan, has_directory};
-use super::{ApiState, principal::Principal, problem::Problem};
+use super::{ApiState, attention::Snapshot, principal::Principal, problem::Problem};
 
 /// Concurrent scans of each class of callers. A scan holds a sample of every queue.
 const SCANS_MAX: usize = 2;
@@ -45,6 +45,9 @@ pub(super) struct QueueRow<'a> {
     pub(super) sample: &'a QueueSample,
     pub(super) controls: ControlSummary,
     pub(super) viewer: &'a Principal,
+    pub(super) attention: &'a Snapshot,
+    /// Only in a list that folds dead-letter queues.
+    pub(super) dead_letter_queue: Option<&'a QueueSample>,
     /// The queue's group has not answered, so the sample has no counts.
     pub(super) is_unavailable: bool,
 }
@@ -75,7 +78,7 @@ pub(super) async fn with_queues<T: Send + 'static>(
         )
     };
     let (principal, (done, result)) = (principal.clone(), tokio::sync::oneshot::channel());
-    let view = scan.view;
+    let (view, attention) = (scan.view, state.attention.snapshot());
     spawn_blocking(move || {
         let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect();
         let sees_all = sees_all_queues(&principal);
@@ -93,6 +96,8 @@ pub(super) async fn with_queues<T: Send + 'static>(
                     .copied()
                     .unwrap_or_default(),
                 viewer: &principal,
+                attention: &attention,
+                dead_letter_queue: None,
                 is_unavailable,
             })
         });

@@ -33,7 +33,7 @@ use tokio::{sync::watch, task::JoinSet};
 use super::{
     ApiDeps, ApiState,
     activity::{Activity, RequestBody, ResponseBody},
-    api,
+    api, attention,
     auth::Peer,
     cookie::OverTls,
     history, peers,
@@ -97,6 +97,7 @@ impl HttpService {
         let state = Arc::new(ApiState::new(deps));
         tasks.spawn(peers::serve_peers(Arc::clone(&state)));
         tasks.spawn(history::record(Arc::clone(&state)));
+        tasks.spawn(attention::Updater(Arc::clone(&state)).run());
         tasks.spawn(Sampler::new(Arc::clone(&state)).run());
         Self {
             state,

@@ -18,9 +18,10 @@ use tanda_runtime::{
 use tokio::sync::{Mutex, watch};
 
 use super::{
-    Problem, cluster::compatibility::CompatibilityCheck, connections::ListLimit, history::History,
-    messages::Browsing, metrics::CounterHistory, queue_history::QueueHistory, scan::ScanLimiter,
-    sessions::Sessions, tenant_requests::TenantRequests,
+    Problem, attention::AttentionMonitor, cluster::compatibility::CompatibilityCheck,
+    connections::ListLimit, history::History, messages::Browsing, metrics::CounterHistory,
+    queue_history::QueueHistory, scan::ScanLimiter, sessions::Sessions,
+    tenant_requests::TenantRequests,
 };
 
 /// What the API needs from the rest of the broker.
@@ -74,6 +75,7 @@ pub(super) struct ApiState {
     pub(super) tenant_counter_history: Arc<Mutex<CounterHistory>>,
     pub(super) connection_lists: ListLimit,
     pub(super) history: History,
+    pub(super) attention: Arc<AttentionMonitor>,
     pub(super) queue_history: Arc<QueueHistory>,
 }
 
@@ -83,6 +85,10 @@ impl ApiState {
             behaviour: deps.config.compatibility.behaviour(),
             compatibility_check: CompatibilityCheck::default(),
             queue_history: Arc::new(QueueHistory::new(deps.config.memory_limit.0)),
+            attention: Arc::new(AttentionMonitor::new(
+                deps.config.attention_threshold,
+                deps.clock.now(),
+            )),
             deps,
             browsing: Browsing::default(),
             tenant_requests: TenantRequests::default(),

@@ -10,7 +10,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Form, MessageId, Millis, QueueId, Reclassify, VhostId};
+use crate::{Form, MessageId, Millis, QueueId, Reclassify, VhostId, error_pattern};
 
 family! { Browse:
     /// Reads messages and changes nothing.
@@ -67,8 +67,44 @@ pub struct Filter {
     pub headers: Vec<(String, String)>,
     /// Text in the payload.
     pub contains: Option<String>,
-    /// [`DeadLetter::reason`]
+    /// [`DeadLetter::reason`], which may be followed by [`Self::ERROR_SEPARATOR`] and a pattern.
     pub reason: Option<String>,
+}
+
+impl Filter {
+    /// The error shares a field with the reason, so that cluster version 1 can decode every filter.
+    pub const ERROR_SEPARATOR: char = '\0';
+
+    /// Also requires the [`error_pattern`] of `error`. Needs [`crate::settings::SETTINGS_VERSION`].
+    #[must_use]
+    pub fn with_error(self, error: &str) -> Self {
+        let reason = self.reason_and_error().0.unwrap_or_default();
+        let reason = Some(format!(
+            "{reason}{}{}",
+            Self::ERROR_SEPARATOR,
+            error_pattern(error)
+        ));
+        Self { reason, ..self }
+    }
+
+    /// The required reason and error pattern.
+    #[must_use]
+    pub fn reason_and_error(&self) -> (Option<&str>, Option<&str>) {
+        let field = self.reason.as_deref();
+        match field.and_then(|it| it.split_once(Self::ERROR_SEPARATOR)) {
+            Some((reason, error)) => (Some(reason).filter(|it| !it.is_empty()), Some(error)),
+            None => (field, None),
+        }
+    }
+
+    /// Whether a dead letter has the required reason and error.
+    #[must_use]
+    pub fn matches_cause(&self, cause: &DeadLetter) -> bool {
+        let (reason, error) = self.reason_and_error();
+        reason.is_none_or(|it| it == cause.reason)
+            && error
+                .is_none_or(|it| it == error_pattern(cause.error.as_deref().unwrap_or_default()))
+    }
 }
 
 /// What a message waits for; see [`crate::MessageStatus`].

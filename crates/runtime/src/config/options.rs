@@ -415,6 +415,9 @@ options! {
     metrics_queues_max: u32 = "metrics.queues_max", "500", "0" ..= "10000";
     /// Maximum fairness keys per queue with their own series in `/metrics`.
     metrics_keys_max: u32 = "metrics.keys_max", "10", "0" ..= "200";
+    /// How long a queue must be stuck or failing until `tanda status` and the web UI list it. Set
+    /// it above the time of your longest job.
+    attention_threshold: Duration = "attention.threshold", "1m", "200ms" ..= "1d";
 
     /// CPU time limit for loading a queue's script and for each call.
     script_time_limit: Duration = "script.time_limit", "10ms", "1ms" ..= "1s";

@@ -44,12 +44,11 @@ impl Matcher<'_> {
             let payload = content.payload().unwrap_or_default();
             text.is_empty() || payload.utf8_chunks().any(|it| it.valid().contains(text))
         };
-        let has_reason = |reason: &str| {
-            dead_letter_of(queues, index, content).is_some_and(|it| it.reason == reason)
-        };
+        let has_cause =
+            || dead_letter_of(queues, index, content).is_some_and(|it| self.0.matches_cause(&it));
         self.0.headers.iter().all(has_header)
             && self.0.contains.as_deref().is_none_or(has_text)
-            && self.0.reason.as_deref().is_none_or(has_reason)
+            && (self.0.reason.is_none() || has_cause())
     }
 }
 

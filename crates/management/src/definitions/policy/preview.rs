@@ -1,9 +1,10 @@
-//! Finds the queues of the running broker that a change of policies would remove messages from.
+//! Finds the queues that a change of policies or settings affects, and the messages it removes.
 
-use tanda_api::policy::Loss;
+use tanda_api::policy::{AffectedQueue, Loss};
 use tanda_engine::{
     PolicyKind, PolicyPreview, QueueInfo, QueueOrigin, TopologyError, VhostId, VhostInfo,
     manage::{monitor::SampleQueue, policy::PolicyEntry},
+    settings::QueueDefinition,
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::{
@@ -20,16 +21,22 @@ pub(crate) enum Proposal {
     Clear(PolicyKind, String),
 }
 
+/// What a proposal would do. Both lists are sorted by queue name.
+pub(crate) struct Effects {
+    pub(crate) losses: Vec<Loss>,
+    pub(crate) affected: Vec<AffectedQueue>,
+}
+
 impl Proposal {
-    /// The losses by queue name, or why the broker would refuse the change.
+    /// The effects, or why the broker would refuse the change.
     ///
     /// # Errors
     /// If the broker or one of its groups does not reply.
-    pub(crate) async fn losses(
+    pub(crate) async fn effects(
         self,
         client: &LocalClient,
         vhost: &VhostInfo,
-    ) -> Result<Result<Vec<Loss>, TopologyError>, ClientError> {
+    ) -> Result<Result<Effects, TopologyError>, ClientError> {
         let running = wait_for_turn(vhost.id).await;
         let stored = store::list(&mut client.clone(), vhost.id).await?;
         let queues = listing::queues(client, vhost.id).await?;
@@ -39,6 +46,7 @@ impl Proposal {
             mut before,
             mut after,
             queues,
+            affected,
         } = match compared {
             Ok(it) => it,
             Err(error) => return Ok(Err(error)),
@@ -49,22 +57,17 @@ impl Proposal {
             let Some(own) = settings::definition(&mut client.clone(), vhost.id, name).await? else {
                 continue;
             };
-            let sample = SampleQueue {
-                vhost: vhost.id,
-                name: name.clone(),
-            };
-            let sample = client.ask(sample).await?;
             let change = QueueChange {
                 vhost: &vhost.name,
                 queue,
-                age_ms: sample.and_then(|it| Some(it.oldest_at?.until(it.at))),
+                age_ms: oldest_age_ms(client, vhost.id, name).await?,
                 old: before.settings(name, &own),
                 new: after.settings(name, &own),
                 policies: after.applied(name, own.queue_type, own.is_dead_letter_queue),
             };
             losses.extend(change.losses());
         }
-        Ok(Ok(losses))
+        Ok(Ok(Effects { losses, affected }))
     }
 
     fn affected(
@@ -78,20 +81,37 @@ impl Proposal {
             policies.extend(entries.iter().cloned());
         }
         let mut after = PolicyPreview::new(&policies)?;
+        let mut affected = Vec::new();
         queues.retain(|it| {
             let is_automatic = it.origin == QueueOrigin::DeadLetters;
+            let [old, new] = [&mut before, &mut after]
+                .map(|preview| preview.applied(&it.name, it.queue_type(), is_automatic));
+            let kinds = [
+                (PolicyKind::Regular, [old.policy, new.policy]),
+                (
+                    PolicyKind::Operator,
+                    [old.operator_policy, new.operator_policy],
+                ),
+            ];
             // Equal definitions can differ in effect, because `apply-to` decides which keys apply.
-            let is_changed = |preview: &mut PolicyPreview| {
-                let applied = preview.applied(&it.name, it.queue_type(), is_automatic);
-                let has =
-                    |kind, name: Option<&str>| name.is_some_and(|it| self.changes((kind, it)));
-                has(PolicyKind::Regular, applied.policy.as_deref())
-                    || has(PolicyKind::Operator, applied.operator_policy.as_deref())
+            let changed = kinds
+                .into_iter()
+                .find(|(kind, names)| names.iter().flatten().any(|it| self.changes((*kind, it))));
+            let Some((_, names)) = changed else {
+                return false;
             };
-            it.counts.depth + it.counts.in_flight + it.counts.dead_letters_waiting > 0
-                && (is_changed(&mut before) || is_changed(&mut after))
+            let [policy_before, policy_after] = names.map(|it| it.as_deref().map(str::to_owned));
+            let messages = it.counts.depth + it.counts.in_flight + it.counts.dead_letters_waiting;
+            affected.push(AffectedQueue {
+                name: it.name.clone(),
+                messages,
+                policy_before,
+                policy_after,
+            });
+            messages > 0
         });
         Ok(Comparison {
+            affected,
             queues,
             before,
             after,
@@ -112,6 +132,46 @@ struct Comparison {
     after: PolicyPreview,
     /// The queues that have messages and a changed policy.
     queues: Vec<QueueInfo>,
+    affected: Vec<AffectedQueue>,
+}
+
+/// What a queue would lose if its own settings changed from `old` to `new`.
+pub(crate) async fn losses_of_settings(
+    client: &LocalClient,
+    vhost: &VhostInfo,
+    name: &str,
+    [old, new]: [&QueueDefinition; 2],
+) -> Result<Result<Vec<Loss>, TopologyError>, ClientError> {
+    let running = wait_for_turn(vhost.id).await;
+    let stored = store::list(&mut client.clone(), vhost.id).await?;
+    let queues = listing::queues(client, vhost.id).await?;
+    let Some(queue) = queues.iter().find(|it| it.name == name) else {
+        return Ok(Ok(Vec::new()));
+    };
+    let age_ms = oldest_age_ms(client, vhost.id, name).await?;
+    let compiled = spawn_blocking(move || (PolicyPreview::new(&stored), running));
+    let (policies, _running) = compiled.await.map_err(|_cancelled| ClientError::Stopped)?;
+    Ok(policies.map(|mut policies| {
+        let change = QueueChange {
+            vhost: &vhost.name,
+            queue,
+            age_ms,
+            old: policies.settings(name, old),
+            new: policies.settings(name, new),
+            policies: policies.applied(name, new.queue_type, new.is_dead_letter_queue),
+        };
+        change.losses()
+    }))
+}
+
+async fn oldest_age_ms(
+    client: &LocalClient,
+    vhost: VhostId,
+    name: &str,
+) -> Result<Option<u64>, ClientError> {
+    let name = name.to_owned();
+    let sample = client.ask(SampleQueue { vhost, name }).await?;
+    Ok(sample.and_then(|it| Some(it.oldest_at?.until(it.at))))
 }
 
 /// Matching a policy holds a list of its virtual host's queues. Each virtual host waits for one of

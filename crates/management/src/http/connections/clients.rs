@@ -13,6 +13,7 @@ use tanda_runtime::registry::Entry;
 use super::{
     list::in_background,
     names::Names,
+    row::client_name,
     selection::{Access, Owner},
 };
 use crate::http::{
@@ -29,6 +30,7 @@ const IDS_MAX: usize = 2048;
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::http) struct Client {
     pub(super) name: String,
+    pub(super) given_name: Option<String>,
     pub(super) node: String,
     pub(super) protocol: String,
     pub(super) owner: Owner,
@@ -41,6 +43,7 @@ impl Client {
         let status = entry.status();
         Self {
             name: names.name(&entry.name, entry.transport.local).into_owned(),
+            given_name: client_name(&status),
             node: names.node.clone(),
             protocol: entry.transport.protocol.to_owned(),
             owner: Owner::of(&status),
@@ -74,9 +77,22 @@ impl Clients {
 
     /// The name of a connection, if the principal may see it.
     pub(in crate::http) fn name(&self, conn: ConnId, principal: &Principal) -> Option<String> {
+        Some(self.visible(conn, principal)?.name.clone())
+    }
+
+    /// The name that the client gave its connection, if the principal may see it.
+    pub(in crate::http) fn client_name(
+        &self,
+        conn: ConnId,
+        principal: &Principal,
+    ) -> Option<String> {
+        self.visible(conn, principal)?.given_name.clone()
+    }
+
+    fn visible(&self, conn: ConnId, principal: &Principal) -> Option<&Client> {
         let client = self.0.get(&conn)?;
         let is_visible = Access::to_see(principal).includes(&client.owner, &client.vhost);
-        is_visible.then(|| client.name.clone())
+        is_visible.then_some(client)
     }
 }
 

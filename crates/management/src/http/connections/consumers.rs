@@ -51,7 +51,13 @@ pub(super) fn routes(routes: &mut Routes) {
     }
     let path = "/api/tanda/vhosts/{vhost}/queues/{name}/consumers";
     let route = routes.get(path, "List a queue's consumers", list_of_queue);
-    route.query(&[("limit", "Consumers to return, at most 1024; 100 by default")]);
+    route.query(&[
+        ("limit", "Consumers to return, at most 1024; 100 by default"),
+        (
+            "tag",
+            "Only the consumers with this tag, among the first 1024",
+        ),
+    ]);
 }
 
 /// A queue's first `max` consumers. The caller checks that the principal may see the queue.
@@ -151,15 +157,21 @@ async fn list_of_queue(
 ) -> Result<(Missing, Json<QueueConsumers>), Problem> {
     let may = auth.principal.has_any_permission(&vhost, &name);
     auth.check(may, "consumers", &name)?;
-    let limit = Query::read(query.0.as_deref())?.number("limit")?;
+    let query = Query::read(query.0.as_deref())?;
+    let (limit, tag) = (query.number("limit")?, query.text("tag"));
     let limit = limit.unwrap_or(LIMIT_DEFAULT);
     if limit > CONSUMERS_MAX {
         let text = format!("limit is {limit}, but the maximum is {CONSUMERS_MAX}");
         return Err(bad_query(text));
     }
     let vhost = find_vhost(&state, &auth, &vhost).await?;
-    let (missing, consumers) = of_queue(&state, vhost, &name, limit).await?;
-    Ok((missing, Json(consumers)))
+    let max = tag.map_or(limit, |_| CONSUMERS_MAX);
+    let (missing, mut found) = of_queue(&state, vhost, &name, max).await?;
+    found
+        .consumers
+        .retain(|it| tag.is_none_or(|tag| tag == it.consumer_tag));
+    found.consumers.truncate(limit);
+    Ok((missing, Json(found)))
 }
 
 /// If all nodes answer, a connection that none has is closing, and its consumers are omitted.
@@ -218,6 +230,7 @@ impl ConsumerRow {
             name: channel_name(&client.name, number),
             number,
             connection_name: client.name.clone(),
+            client_name: client.given_name.clone(),
             node: client.node.clone(),
             peer_host: client.peer.ip().to_string(),
             peer_port: client.peer.port(),

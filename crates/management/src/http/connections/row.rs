@@ -46,11 +46,24 @@ impl<'a> ConnectionRow<'a> {
     }
 }
 
+/// The client property `connection_name`.
+pub(super) fn client_name(status: &Snapshot) -> Option<String> {
+    let properties = arguments_json(&status.session.client_properties);
+    properties
+        .get("connection_name")?
+        .as_str()
+        .map(str::to_owned)
+}
+
 impl Row for ConnectionRow<'_> {
     type Json = Connection;
 
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn alias(&self) -> Option<String> {
+        client_name(&self.status)
     }
 
     fn json(&self) -> Connection {

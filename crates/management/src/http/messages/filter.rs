@@ -1,9 +1,13 @@
 //! Validates the filter of a peek or a job.
 
 use tanda_api::message::{Filter, State};
-use tanda_engine::manage::browse::{self, MessageState};
+use tanda_engine::{
+    MessageId,
+    manage::browse::{self, MessageState},
+    settings::SETTINGS_VERSION,
+};
 
-use crate::http::{body::bad, problem::Problem};
+use crate::http::{ApiState, body::bad, problem::Problem};
 
 /// Each header costs a pass over a message's headers.
 const HEADERS_MAX: usize = 8;
@@ -22,32 +26,68 @@ const STATES: [(State, MessageState); 10] = [
     (State::Redriving, MessageState::Redriving),
 ];
 
-pub(super) fn read(filter: Filter) -> Result<browse::Filter, Problem> {
+/// Reads all fields but the ID, which selects a position.
+pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, Problem> {
     if filter.header.len() > HEADERS_MAX {
         let count = filter.header.len();
         return Err(bad(format!(
             "the filter has {count} headers; use at most {HEADERS_MAX}"
         )));
     }
-    let texts = [&filter.fairness_key, &filter.contains, &filter.reason];
+    let texts = [
+        &filter.fairness_key,
+        &filter.contains,
+        &filter.reason,
+        &filter.error,
+    ];
     let lengths = (texts.into_iter().flatten().chain(&filter.header)).map(String::len);
     if let Some(len) = lengths.max().filter(|len| *len > TEXT_BYTES_MAX) {
         return Err(bad(format!(
             "the filter has a value of {len} bytes; use at most {TEXT_BYTES_MAX}"
         )));
     }
+    check_cause(&filter)?;
+    let has_new_field = filter.error.is_some() || filter.id.is_some();
+    if has_new_field && state.client.cluster_version() < SETTINGS_VERSION {
+        return Err(Problem::needs_finalize("selecting messages by error or ID"));
+    }
     let headers = filter.header.iter().map(|header| {
         let pair = header.split_once(':');
         let pair = pair.ok_or_else(|| bad(format!("header is {header:?}; use NAME:VALUE")));
         pair.map(|(name, value)| (name.to_owned(), value.to_owned()))
     });
-    Ok(browse::Filter {
+    let read = browse::Filter {
         state: filter.state.map(|it| engine_state(&it)).transpose()?,
         fairness_key: filter.fairness_key,
         headers: headers.collect::<Result<_, _>>()?,
         contains: filter.contains,
         reason: filter.reason,
+    };
+    Ok(match filter.error {
+        Some(error) => read.with_error(&error),
+        None => read,
     })
+}
+
+pub(super) fn id(filter: &Filter) -> Result<Option<MessageId>, Problem> {
+    let parse = |text| {
+        MessageId::parse(text).ok_or_else(|| bad(format!("id is {text:?}; use a message's UUID")))
+    };
+    filter.id.as_deref().map(parse).transpose()
+}
+
+/// A client's unset variable must not select more than one group of dead letters.
+fn check_cause(filter: &Filter) -> Result<(), Problem> {
+    match (filter.reason.as_deref(), filter.error.as_deref()) {
+        (Some(reason), _) if reason.contains(browse::Filter::ERROR_SEPARATOR) => Err(bad(format!(
+            "reason is {reason:?}; remove its NUL character"
+        ))),
+        (Some(""), Some(_)) => Err(bad("reason is empty; give it a value, or omit it")),
+        (None, Some("")) => Err(bad(
+            "error is empty; add a reason to select the dead letters without an error",
+        )),
+        _ => Ok(()),
+    }
 }
 
 fn engine_state(state: &State) -> Result<MessageState, Problem> {

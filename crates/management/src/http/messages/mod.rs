@@ -1,5 +1,6 @@
 //! Endpoints that read, remove or move the messages of a queue.
 
+mod dead_letters;
 mod filter;
 mod get;
 mod import;
@@ -21,7 +22,10 @@ use tanda_engine::{
 };
 use tokio::sync::Semaphore;
 
-pub(super) use self::jobs::{FindJob, JobKind, ListJobs};
+pub(super) use self::{
+    jobs::{FindJob, JobKind, ListJobs},
+    peek::has_expiration,
+};
 use super::{
     Api, ApiState, EmptyAnswer, auth::AuthContext, problem::Problem, routes::Routes, vhosts,
 };
@@ -40,6 +44,13 @@ pub(super) fn routes(routes: &mut Routes) {
         routes
             .get(&format!("{queue}/messages"), "Peek at messages", peek::peek)
             .query(peek::PARAMETERS);
+        routes
+            .get(
+                &format!("{queue}/dead-letters"),
+                "Count dead letters by error",
+                dead_letters::groups,
+            )
+            .query(dead_letters::PARAMETERS);
         import::routes(routes, queue);
         redrive::routes(routes, queue);
         removal::routes(routes, queue);

@@ -36,6 +36,10 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     ),
     ("contains", "Only messages with this text in the payload"),
     ("reason", "Only dead letters with this reason"),
+    (
+        "error",
+        "Only dead letters with this error, apart from its IDs and numbers",
+    ),
     PAYLOAD_BYTES,
     ENCODING,
 ];
@@ -68,7 +72,7 @@ pub(super) async fn peek(
         name: queue.name.clone(),
         from: options.from,
         limit: options.limit,
-        filter: filter::read(options.filter)?,
+        filter: filter::read(&state, options.filter)?,
         payload_bytes_max: options.payload_bytes,
     };
     let page = browse(&state, request).await?;
@@ -91,10 +95,7 @@ impl Options {
         };
         for (name, value) in query {
             match name.as_str() {
-                "cursor" => {
-                    let invalid = |_| bad(format!("cursor is {value:?}; use a next_cursor"));
-                    it.from = value.parse().map_err(invalid)?;
-                }
+                "cursor" => it.from = cursor(&value)?,
                 "limit" => it.limit = number(&name, &value, 1..=1000)?,
                 "payload_bytes" => it.payload_bytes = payload_bytes(&value)?,
                 "encoding" => it.encoding = view::encoding(&value)?,
@@ -103,6 +104,7 @@ impl Options {
                 "header" => it.filter.header.push(value),
                 "contains" => it.filter.contains = Some(value),
                 "reason" => it.filter.reason = Some(value),
+                "error" => it.filter.error = Some(value),
                 _ => return Err(unknown_parameter(&name, PARAMETERS)),
             }
         }
@@ -116,6 +118,11 @@ pub(super) fn unknown_parameter(name: &str, known: &[Parameter]) -> Problem {
         "{name:?} is not a parameter; use {}",
         known.join(", ")
     ))
+}
+
+pub(super) fn cursor(text: &str) -> Result<u64, Problem> {
+    let invalid = |_| bad(format!("cursor is {text:?}; use a next_cursor"));
+    text.parse().map_err(invalid)
 }
 
 pub(super) fn payload_bytes(text: &str) -> Result<usize, Problem> {
@@ -166,6 +173,14 @@ pub(super) fn message(it: Peeked, encoding: &Encoding) -> Message {
             queue: it.queue,
         }),
     }
+}
+
+/// Whether the message has a TTL of its own.
+pub(in crate::http) fn has_expiration(it: &Peeked) -> bool {
+    let content = Content::new(it.form, it.content.as_deref().unwrap_or_default());
+    properties_and_headers(content, it)
+        .0
+        .contains_key("expiration")
 }
 
 fn properties_and_headers(

@@ -54,10 +54,12 @@ async fn start(
     }
     no_query(query)?;
     let start: StartRemoval = jobs::read(JobKind::Removal, &body)?;
-    let filter = filter::read(start.filter)?;
+    let only = filter::id(&start.filter)?;
+    let filter = filter::read(&state, start.filter)?;
     check_selective(&body, &filter)?;
     check_ordering(&state, &queue, &filter).await?;
     let plan = Plan {
+        only,
         audit_object: audit_object(&queue, start.count, &filter),
         steps: RemovalSteps {
             filter,
@@ -81,9 +83,9 @@ fn check_selective(body: &Bytes, filter: &Filter) -> Result<(), Problem> {
             "the filter's {name} is null; give it a value, or omit it"
         )));
     }
-    if *filter == Filter::default() {
+    if *filter == Filter::default() && !fields.is_some_and(|it| it.contains_key("id")) {
         return Err(bad(
-            "the filter is empty; set state, fairness_key, header, contains or reason",
+            "the filter is empty; set state, fairness_key, header, contains, reason, error or id",
         ));
     }
     if filter.contains.as_deref() == Some("") {
@@ -132,7 +134,7 @@ async fn check_ordering(
     )))
 }
 
-/// Omits the values of headers and the payload's text, which may be secrets.
+/// Omits the values of headers, the error and the payload's text, which may be secrets.
 fn audit_object(queue: &ReadableQueue, count: Option<u64>, filter: &Filter) -> String {
     let mut parts = vec![queue.audit_name()];
     parts.extend(count.map(|it| format!("count {it}")));
@@ -142,7 +144,9 @@ fn audit_object(queue: &ReadableQueue, count: Option<u64>, filter: &Filter) -> S
             .map(|it| format!("state {}", filter::api_state(it))),
     );
     parts.extend(filter.contains.as_ref().map(|_| "payload text".to_owned()));
-    parts.extend(filter.reason.as_ref().map(|it| format!("reason {it}")));
+    let (reason, error) = filter.reason_and_error();
+    parts.extend(reason.map(|it| format!("reason {it}")));
+    parts.extend(error.map(|_| "error text".to_owned()));
     parts.extend(filter.headers.iter().map(|it| format!("header {}", it.0)));
     parts.extend(
         filter

@@ -48,23 +48,27 @@ impl Filter {
         Ok(Self::Matches(Box::new(expression)))
     }
 
-    /// The indexes of the names that pass.
-    pub(super) fn apply<'a>(
+    /// The indexes of the items whose name or alias passes.
+    pub(super) fn apply<T>(
         &self,
-        names: impl Iterator<Item = &'a str>,
+        all: &[T],
+        name: fn(&T) -> &str,
+        alias: fn(&T) -> Option<String>,
     ) -> Result<Vec<usize>, Problem> {
         let started = Instant::now();
         let mut passed = Vec::new();
-        for (index, name) in names.enumerate() {
-            let passes = match self {
-                Self::All => true,
-                Self::Contains(part) => name.to_lowercase().contains(part),
+        for (index, item) in all.iter().enumerate() {
+            let matches = |name: &str| match self {
+                Self::All => Ok(true),
+                Self::Contains(part) => Ok(name.to_lowercase().contains(part)),
                 Self::Matches(expression) => {
                     let is_in_time = index % 64 != 0 || started.elapsed() < TIME_MAX;
                     let outcome = expression.is_match(name).ok().filter(|_| is_in_time);
-                    outcome.ok_or_else(|| too_slow(expression))?
+                    outcome.ok_or_else(|| too_slow(expression))
                 }
             };
+            let passes =
+                matches(name(item))? || alias(item).map_or(Ok(false), |it| matches(&it))?;
             passed.extend(passes.then_some(index));
         }
         Ok(passed)

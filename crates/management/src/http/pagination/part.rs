@@ -46,7 +46,9 @@ impl Part {
         let earlier = pages.page.map_or(0, |it| pages.size.saturating_mul(it - 1));
         pages.page = pages.page.map(|_| 1);
         pages.size = pages.size.saturating_add(earlier);
-        let selected = pages.select(rows, R::name, sort_key, |a, b| rank(a).cmp(&rank(b)))?;
+        let selected = pages.select(rows, R::name, R::alias, sort_key, |a, b| {
+            rank(a).cmp(&rank(b))
+        })?;
         let encode = |row: &R| match &pages.columns {
             Some(columns) => to_raw_value(&columns.of(&row.json())).ok(),
             None => to_raw_value(&json!(row.json())).ok(),
@@ -92,7 +94,7 @@ impl Part {
             total_count,
             filtered_count,
             page_count: filtered_count.div_ceil(pages.size),
-            ..pages.select(&items, |_| "", |it, _| it.key.clone(), by_rank)?
+            ..pages.select(&items, |_| "", |_| None, |it, _| it.key.clone(), by_rank)?
         };
         Ok(pages.listing(page, |index| items.get_mut(index)?.json.take()))
     }

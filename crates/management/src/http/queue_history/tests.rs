@@ -191,6 +191,8 @@ fn only_the_samples_of_a_page_count_against_the_limit_of_a_list() {
         sample: &sample,
         controls: Default::default(),
         viewer: &Principal::Caller(Caller::Anyone, "/".into()),
+        attention: &Default::default(),
+        dead_letter_queue: None,
         is_unavailable: false,
     };
     let is_listed = |more: &str| {

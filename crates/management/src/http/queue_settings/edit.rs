@@ -1,8 +1,9 @@
 //! Authorizes and applies one request that creates or changes a queue.
 
 use axum::http::StatusCode;
+use tanda_api::policy::Loss;
 use tanda_engine::{
-    CreateQueueError, Subject, UpdateQueueError, VhostId, admin_call,
+    CreateQueueError, Subject, UpdateQueueError, VhostId, VhostInfo, admin_call,
     manage::settings::{ChangeSettings, DefineQueue},
     settings::{
         Changes, QueueDefinition, QueueType, SETTINGS_VERSION, Setting, SettingValue, Values,
@@ -12,7 +13,7 @@ use tanda_session::{Permits, login::Permission};
 use tanda_wire::amqp::{Table, Value};
 
 use crate::{
-    definitions::Refusal,
+    definitions::{Refusal, policy::preview},
     http::{ApiState, auth::AuthContext, body::bad, problem::Problem, routing::scope::Scope},
     settings,
 };
@@ -77,11 +78,7 @@ impl<'a> Edit<'a> {
     }
 
     pub(super) async fn change(self, mut changes: Changes) -> Result<(), Problem> {
-        let current = self.definition(self.name).await?;
-        let current = current.ok_or_else(|| Problem::queue_not_found(self.name))?;
-        complete_route(&mut changes, &current);
-        let target = self.name_dead_letter_queue(&mut changes, &current)?;
-        self.authorize_changes(&changes)?;
+        let (current, target) = self.prepare(&mut changes).await?;
         let created = match target {
             Some(name) => self
                 .ensure_target(&name, &current, &changes)
@@ -119,6 +116,54 @@ impl<'a> Edit<'a> {
         })
     }
 
+    pub(super) async fn dry_run(
+        self,
+        vhost: String,
+        mut changes: Changes,
+    ) -> Result<Vec<Loss>, Problem> {
+        let (current, _) = self.prepare(&mut changes).await?;
+        let changed = self.check(&current, &changes).await?;
+        let (client, vhost) = (
+            &self.state.client,
+            VhostInfo {
+                id: self.vhost,
+                name: vhost,
+            },
+        );
+        let losses = preview::losses_of_settings(client, &vhost, self.name, [&current, &changed]);
+        losses.await?.map_err(|error| bad(error.text))
+    }
+
+    /// Completes and authorizes the changes. Returns the current settings, and the dead-letter
+    /// queue that must exist.
+    async fn prepare(
+        &self,
+        changes: &mut Changes,
+    ) -> Result<(QueueDefinition, Option<String>), Problem> {
+        let current = self.definition(self.name).await?;
+        let current = current.ok_or_else(|| Problem::queue_not_found(self.name))?;
+        complete_route(changes, &current);
+        let target = self.name_dead_letter_queue(changes, &current)?;
+        self.authorize_changes(changes)?;
+        Ok((current, target))
+    }
+
+    /// The settings after valid changes.
+    async fn check(
+        &self,
+        current: &QueueDefinition,
+        changes: &Changes,
+    ) -> Result<QueueDefinition, Problem> {
+        let changed = current
+            .changed(changes, &self.state.queue_defaults())
+            .map_err(|it| bad(it.problem))?;
+        let client = &mut self.state.client.clone();
+        settings::check_scripts(client, self.vhost, &changes.values())
+            .await?
+            .map_err(bad)?;
+        Ok(changed)
+    }
+
     /// Only a new queue can get an automatic dead-letter queue. For another, `true` stands for an
     /// ordinary queue of the same name, which this returns.
     fn name_dead_letter_queue(
@@ -147,13 +192,7 @@ impl<'a> Edit<'a> {
             return Ok(false);
         }
         self.authorize(|it| it.authorize(Permission::Configure, "queue", name))?;
-        current
-            .changed(changes, &self.state.queue_defaults())
-            .map_err(|it| bad(it.problem))?;
-        let client = &mut self.state.client.clone();
-        settings::check_scripts(client, self.vhost, &changes.values())
-            .await?
-            .map_err(bad)?;
+        self.check(current, changes).await?;
         let mut values = Values::default();
         values.set(Setting::QueueType, Some(QueueType::Classic.name().into()));
         let is_new = self.define(name, values).await?;

@@ -6,7 +6,7 @@ mod view;
 use axum::{body::Bytes, extract::Path, http::StatusCode};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use tanda_api::settings::{SettingTable, Settings};
+use tanda_api::settings::{SettingTable, Settings, SettingsDryRun};
 
 use super::{
     Answer, Api,
@@ -51,6 +51,13 @@ pub(super) fn routes(routes: &mut Routes) {
             .body::<Map<String, Value>>();
         routes
             .patch(path, "Change a queue's settings", change)
+            .body::<Map<String, Value>>();
+        routes
+            .post(
+                &format!("{path}/dry-run"),
+                "Show the messages that a change of settings would remove",
+                dry_run,
+            )
             .body::<Map<String, Value>>();
     }
 }
@@ -100,6 +107,20 @@ async fn change(
     view::of_queue(&state, vhost, name)
         .await
         .map_err(after_edit)
+}
+
+async fn dry_run(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    body: Bytes,
+) -> Answer<SettingsDryRun> {
+    let (vhost, name) = path.resolve(&auth);
+    let edit = Edit::begin(&state, auth, "CheckQueue", &vhost, &name).await?;
+    let losses = edit
+        .dry_run(vhost, json::changes(object(&body)?).map_err(bad)?)
+        .await?;
+    Ok(Json(SettingsDryRun { losses }))
 }
 
 /// The code `no_leader` would tell the client that its request had no effect.

@@ -11,7 +11,7 @@ use axum::{body::Bytes, extract::Path, http::StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use tanda_api::redrive::{Job, State};
-use tanda_engine::manage::browse::OpenRedrive;
+use tanda_engine::{MessageId, manage::browse::OpenRedrive};
 
 use self::{calls::Action, runner::Runner};
 pub(in crate::http) use self::{
@@ -22,7 +22,7 @@ pub(super) use self::{
     runner::{Steps, Window},
     table::Jobs,
 };
-use super::{IdPath, QueuePath, ReadableQueue};
+use super::{IdPath, QueuePath, ReadableQueue, single};
 use crate::http::{
     Answer, Api, ApiState,
     auth::AuthContext,
@@ -37,6 +37,8 @@ pub(super) type Started<T> = Result<(StatusCode, (Missing, Json<T>)), Problem>;
 /// A job that has not started.
 pub(super) struct Plan<S> {
     pub(super) steps: S,
+    /// Restricts the job to one message.
+    pub(super) only: Option<MessageId>,
     pub(super) count: Option<u64>,
     pub(super) rate: Option<u32>,
     pub(super) dry_run: bool,
@@ -59,25 +61,32 @@ impl<S: Steps> Plan<S> {
         };
         let source = state.client.ask(request).await?;
         let source = source.map_err(|error| queue.problem(error))?;
+        let (mut positions, mut total) = (0..source.end, source.messages);
+        let mut audit_object = self.audit_object;
+        if let Some(id) = self.only {
+            let position = single::position(&state, &queue, id).await?;
+            (positions, total) = (position..position + 1, 1);
+            audit_object.push_str(&format!(", message {id}"));
+        }
         let job = Job {
             queue: queue.name.clone(),
             node: cluster::own_name(&state),
             state: State::Running,
             dry_run: self.dry_run,
-            total: source.messages,
+            total,
             started_at_ms: state.clock.wall_now().0,
             ..Job::default()
         };
         let (entry, missing) = calls::register(&state, S::KIND, queue.vhost, job).await?;
         if !self.dry_run {
-            auth.audit_success(&S::KIND.to_string(), &self.audit_object);
+            auth.audit_success(&S::KIND.to_string(), &audit_object);
         }
         let job = entry.job();
         let runner = Runner {
             steps: self.steps,
             remaining: Window {
                 queue: source.queue,
-                positions: 0..source.end,
+                positions,
                 count: self.count.unwrap_or(u64::MAX),
             },
             rate: self.rate.filter(|_| !self.dry_run),
@@ -97,6 +106,14 @@ pub(super) fn read<T: DeserializeOwned>(kind: JobKind, body: &Bytes) -> Result<T
     let fields: Map<String, Value> = object(body)?;
     if fields.get("filter").is_some_and(|it| !it.is_object()) {
         return Err(bad("\"filter\" must be an object"));
+    }
+    // Redrives have always read the other fields' `null` as absent.
+    let is_null =
+        |name: &&str| fields.get("filter").and_then(|it| it.get(name)) == Some(&Value::Null);
+    if let Some(name) = ["id", "error"].into_iter().find(is_null) {
+        return Err(bad(format!(
+            "the filter's {name} is null; give it a value, or omit it"
+        )));
     }
     serde_json::from_value(fields.into())
         .map_err(|error| bad(format!("cannot read the {kind} request: {error}")))

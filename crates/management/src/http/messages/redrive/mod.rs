@@ -53,9 +53,10 @@ async fn start(
         auth.require_on_queue(Permission::Produce, &queue.vhost_name, to, "redrive")?;
     }
     let plan = Plan {
+        only: filter::id(&start.filter)?,
         steps: RedriveSteps {
             vhost: queue.vhost_name.clone(),
-            filter: filter::read(start.filter)?,
+            filter: filter::read(&state, start.filter)?,
             to: start.to,
             reclassify: reclassify(start.reclassify)?,
             destinations: BTreeSet::new(),

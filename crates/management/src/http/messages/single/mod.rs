@@ -12,12 +12,15 @@ use axum::{
 };
 use tanda_api::message::{MessageDetails, MessageEvent, MessageHistory};
 use tanda_engine::{
-    Permission,
+    MessageId, Permission,
     manage::messages::{Action, EventKind, HistoryEvent, MessageReport},
     settings::SETTINGS_VERSION,
 };
 
-use self::{lookup::Lookup, options::Options};
+use self::{
+    lookup::Lookup,
+    options::{Identifier, Options},
+};
 use super::{IdPath, QueuePath, ReadableQueue, peek};
 use crate::http::{
     Api, ApiState, auth::AuthContext, body::Json, connections::Clients, peers::Missing,
@@ -235,4 +238,23 @@ impl<'a> MessageRequest<'a> {
             reason,
         }
     }
+}
+
+/// The position of a message that must be in `queue`.
+pub(super) async fn position(
+    state: &ApiState,
+    queue: &ReadableQueue,
+    id: MessageId,
+) -> Result<u64, Problem> {
+    let show = Action::Show {
+        payload_bytes_max: 0,
+    };
+    let report = Lookup::new(state, Identifier::Id(id))
+        .run(queue, show)
+        .await?;
+    let missing = || Problem::not_found(format!("the queue {:?} has no message {id}", queue.name));
+    Ok(report
+        .and_then(|it| it.message)
+        .ok_or_else(missing)?
+        .position)
 }

@@ -1,0 +1,102 @@
+//! The queues that need an operator.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::controls::Pause;
+
+/// `GET /api/tanda/attention`. It covers the queues that the caller may see.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Attention {
+    pub status: AttentionStatus,
+    pub counts: AttentionCounts,
+    /// One for each queue, worst first.
+    pub items: Vec<AttentionItem>,
+    /// Items that `limit` left out.
+    pub omitted: u64,
+    /// Why the list may be incomplete or out of date.
+    pub warnings: Vec<String>,
+    /// When the last pass over all queues started.
+    pub sampled_at_ms: Option<u64>,
+    /// The option `attention.threshold`.
+    pub threshold_ms: u64,
+}
+
+string_enum! {
+    /// `unknown`: the list is empty, but has warnings.
+    AttentionStatus { Ok, Attention, Unknown }
+}
+
+string_enum! { AttentionState { Unavailable, Stuck, Failing, Growing } }
+
+/// The number of queues in each state.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AttentionCounts {
+    pub unavailable: u64,
+    pub stuck: u64,
+    pub failing: u64,
+    pub growing: u64,
+}
+
+impl AttentionCounts {
+    #[must_use]
+    pub const fn total(&self) -> u64 {
+        self.unavailable + self.stuck + self.failing + self.growing
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AttentionItem {
+    pub vhost: String,
+    pub queue: String,
+    #[serde(flatten)]
+    pub summary: AttentionSummary,
+    pub cause: String,
+    /// Commands are between backticks.
+    pub advice: String,
+    /// All messages of the queue; 0 if it is unavailable.
+    pub messages: u64,
+    pub subject: AttentionSubject,
+}
+
+/// What a list of queues shows of an item.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AttentionSummary {
+    pub state: AttentionState,
+    /// A stable, machine-readable code of the cause.
+    pub code: String,
+    /// The condition has held at least since this Unix time.
+    pub since_ms: u64,
+}
+
+/// What a remedy acts on, as far as the broker knows it and the caller may see it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AttentionSubject {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fairness_key: Option<String>,
+    /// The consumer's tag.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumer: Option<String>,
+    /// The `name` of the consumer's connection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connection: Option<String>,
+    /// The `user_provided_name` of that connection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause: Option<Pause>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_queue: Option<String>,
+    /// The queue that a recent dead letter came from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_queue: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub throttle: Option<String>,
+}

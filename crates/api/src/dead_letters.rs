@@ -1,0 +1,64 @@
+//! Dead letters, grouped by reason and error.
+
+use std::cmp::Reverse;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+const GROUPS_MAX: usize = 100;
+const QUEUES_MAX: usize = 5;
+
+/// `GET .../queues/{name}/dead-letters`: the groups in one part of a queue.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DeadLetterGroups {
+    /// At most 100, largest first.
+    pub groups: Vec<DeadLetterGroup>,
+    pub examined: u64,
+    /// Messages of further groups, and those that are unreadable or are not dead letters.
+    pub ungrouped: u64,
+    /// The `cursor` of the next part, whose counts add to these; `null` at the end of the queue.
+    pub next_cursor: Option<String>,
+}
+
+/// A filter with this `reason` and `error` selects exactly this group.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DeadLetterGroup {
+    pub reason: String,
+    /// The last error, with `*` for IDs and numbers; empty for dead letters without an error.
+    pub error: String,
+    pub count: u64,
+    /// The group's first message.
+    pub example_id: String,
+    /// That message's error.
+    pub example_error: Option<String>,
+    /// Up to five of the queues that the messages came from.
+    pub queues: Vec<String>,
+    pub oldest_enqueued_at_ms: u64,
+}
+
+impl DeadLetterGroups {
+    /// Sorts the groups, and counts the smallest as ungrouped if there are too many.
+    pub fn keep_largest(&mut self) {
+        self.groups.sort_by_key(|it| Reverse(it.count));
+        self.groups.truncate(GROUPS_MAX);
+        let grouped = self.groups.iter().map(|it| it.count).sum();
+        self.ungrouped = self.examined.saturating_sub(grouped);
+    }
+
+    /// Adds later messages to their group.
+    pub fn add(&mut self, new: DeadLetterGroup) {
+        let mut groups = self.groups.iter_mut();
+        let Some(group) = groups.find(|it| it.error == new.error && it.reason == new.reason) else {
+            return self.groups.push(new);
+        };
+        group.count += new.count;
+        group.oldest_enqueued_at_ms = group.oldest_enqueued_at_ms.min(new.oldest_enqueued_at_ms);
+        for queue in new.queues {
+            if group.queues.len() < QUEUES_MAX && !group.queues.contains(&queue) {
+                group.queues.push(queue);
+            }
+        }
+    }
+}
