@@ -116,7 +116,7 @@ def test_a_full_queue_stops_and_loses_nothing(migration: Migration, limit: str) 
     target.api("DELETE", f"policies/{vhost}/p")
     migration.finish()
     assert migration.bodies(target, "jobs") == numbered(9)
-    assert vhost not in str(target.api("GET", "global-parameters"))
+    assert f"migrate:{vhost}" not in str(target.api("GET", "global-parameters"))
 
 
 def test_a_slow_consumer_and_an_interrupt_cause_no_requeue(migration: Migration) -> None:

@@ -30,6 +30,16 @@ impl Output {
     }
 }
 
+impl Output<io::Stderr> {
+    /// For text that accompanies JSON output.
+    pub(crate) fn stderr() -> Self {
+        Self {
+            out: BufWriter::new(io::stderr()),
+            is_terminal: io::stderr().is_terminal(),
+        }
+    }
+}
+
 impl<W: Write> Output<W> {
     /// Prints one line, escaping any line breaks in it.
     pub(crate) fn line(&mut self, text: impl fmt::Display) -> Result<(), Failure> {

@@ -294,7 +294,6 @@ impl HttpClient {
         let body = request_body.map_or_else(Bytes::new, |request_body| {
             Bytes::from(request_body.to_string())
         });
-        request = request.header(tanda_api::NATIVE_HEADER, "1");
         if request_body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
@@ -323,7 +322,9 @@ impl HttpClient {
     }
 
     fn with_headers(&self, request: request::Builder) -> Result<request::Builder, TransportError> {
-        let mut request = request.header(header::HOST, &self.address.authority);
+        let mut request = request
+            .header(header::HOST, &self.address.authority)
+            .header(tanda_api::NATIVE_HEADER, "1");
         if let Some(credentials) = &self.credentials {
             let value = HeaderValue::from_bytes(&authorization(credentials));
             let mut value = value.map_err(TransportError::http)?;

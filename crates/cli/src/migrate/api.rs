@@ -168,6 +168,11 @@ impl Queue {
         }
     }
 
+    /// Whether a restart or a consumer's end deletes `other`, but not this queue.
+    pub(super) const fn outlives(&self, other: &Self) -> bool {
+        self.durable && !other.durable || !self.auto_delete && other.auto_delete
+    }
+
     pub(super) fn has_consumers(&self) -> bool {
         self.consumers.is_some_and(|it| it > 0)
     }

@@ -2,12 +2,15 @@
 
 use bytes::{BufMut, Bytes};
 use tanda_api::import::MessageSize;
-use tanda_wire::amqp::{ContentHeader, ShortStr};
+use tanda_wire::amqp::{
+    ContentHeader, Properties, Property, PropertyKind, ShortStr, Table, TableWriter,
+};
 
 use super::{error::Error, source::connection::invalid};
 
 /// Below the request size that proxies allow by default. One message may exceed it.
 const BYTES_MAX: usize = 512 << 10;
+const COUNT_HEADERS: [&[u8]; 2] = [b"x-delivery-count", b"x-acquired-count"];
 
 pub(super) struct Batch {
     pub(super) data: Bytes,
@@ -56,13 +59,21 @@ impl BatchBuilder {
         Ok(())
     }
 
-    pub(super) fn on_header(&mut self, payload: &[u8]) -> Result<MessageSize, Error> {
+    pub(super) fn on_header(
+        &mut self,
+        payload: &[u8],
+        has_count_headers: bool,
+    ) -> Result<MessageSize, Error> {
         let Expected::Header = self.expected else {
             return Err(invalid("a content header has no method"));
         };
         let header = ContentHeader::decode(payload).map_err(invalid)?;
-        self.data.put_uint(header.properties.raw().len() as u64, 4);
-        self.data.extend_from_slice(header.properties.raw());
+        let edited = has_count_headers
+            .then(|| without_count_headers(header.properties))
+            .flatten();
+        let properties = edited.as_deref().unwrap_or_else(|| header.properties.raw());
+        self.data.put_uint(properties.len() as u64, 4);
+        self.data.extend_from_slice(properties);
         self.data
             .put_u32(header.body_size.try_into().map_err(invalid)?);
         let size = MessageSize {
@@ -102,6 +113,24 @@ impl BatchBuilder {
     const fn arrived_bytes(&self) -> u64 {
         (self.data.len() - self.complete_bytes) as u64
     }
+}
+
+/// `None` if nothing is to be removed.
+fn without_count_headers(properties: Properties<'_>) -> Option<Vec<u8>> {
+    let headers = properties.headers()?;
+    headers
+        .iter()
+        .flatten()
+        .find(|it| COUNT_HEADERS.contains(&it.key.as_bytes()))?;
+    let (mut kept, mut edited) = (Vec::new(), Vec::new());
+    TableWriter::new(&mut kept)
+        .copy_without(headers, &COUNT_HEADERS)
+        .ok()?;
+    match kept.is_empty() {
+        true => properties.without(&mut edited, PropertyKind::Headers),
+        false => properties.with(&mut edited, Property::Headers(Table::new(&kept).ok()?)),
+    }
+    Some(edited)
 }
 
 impl Batch {

@@ -14,6 +14,9 @@ pub(super) enum Error {
     /// Tanda refuses a message of this size, which returns to the source.
     #[error("{0}")]
     Refused(String, MessageSize),
+    /// The source's consumer timeout would requeue the stored messages too.
+    #[error("Tanda frees room too slowly for the unacknowledged messages")]
+    Congested,
     /// The operator has to act.
     #[error("{0}")]
     Permanent(String),

@@ -93,9 +93,11 @@ impl Migration {
         let on_tanda = context.retries.run(|| context.tanda.queues()).await?;
         self.progress.retain(|id, it| {
             if !at_source.contains_key(id) {
+                it.deleted.update(|count| count + it.remaining());
                 it.set_remaining(0);
             }
-            at_source.contains_key(id) || it.moved.get() > 0 || it.is_scheduled.get()
+            let is_reported = it.moved.get() > 0 || it.deleted.get() > 0;
+            at_source.contains_key(id) || is_reported || it.is_scheduled.get()
         });
         for queue in at_source.into_values().filter(|it| it.obstacle().is_none()) {
             let progress = self.progress.entry(queue.id.clone()).or_default();
@@ -113,6 +115,7 @@ impl Migration {
             self.queued.extend(is_due.then(|| Transfer {
                 context: Rc::clone(context),
                 progress: Rc::clone(progress),
+                is_target_temporary: on_tanda.get(&queue.id).is_some_and(|it| queue.outlives(it)),
                 queue,
                 has_target_consumers,
             }));

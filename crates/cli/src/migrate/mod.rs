@@ -28,7 +28,7 @@ use tokio::task::LocalSet;
 use self::{
     api::Api,
     migration::Migration,
-    plan::Plan,
+    plan::{Plan, PlanArgs},
     refusals::Refusals,
     retry::Retries,
     source::{Source, SourceArgs},
@@ -59,9 +59,11 @@ pub(crate) struct MigrateArgs {
     #[arg(long, value_name = "DURATION", default_value = "5min")]
     #[arg(value_parser = tanda_text::parse_duration)]
     timeout: Duration,
-    /// Read a stopped queue again, although Tanda would still refuse the message that stopped it
+    /// Read a stopped queue again. A refusal counts against its first message's delivery limit
     #[arg(long)]
     retry: bool,
+    #[command(flatten)]
+    plan: PlanArgs,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -76,19 +78,23 @@ pub(crate) async fn run(args: MigrateArgs, before: TargetArgs) -> Result<(), Fai
     let tanda = Rc::new(Api::of_target(http.clone(), vhost.clone()));
     let overview = tanda.read("/api/overview").await?;
     let source = Source::open(address, Rc::clone(&tanda), vhost).await?;
-    let mut plan = Plan::prepare(&source, &tanda, &overview, http).await?;
+    let plan = Plan::prepare(args.plan, &source, &tanda, &overview, http).await?;
     let mut out = Output::new();
     if !is_json {
         plan.report.print(&mut out)?;
+    } else if !args.dry_run {
+        plan.report.print(&mut Output::stderr())?;
     }
+    let report = json!(plan.report);
     if args.dry_run {
         let sentence = "dry run: nothing was changed";
-        return crate::output::done(is_json, &json!(plan.report), sentence);
+        return crate::output::done(is_json, &report, sentence);
     }
+    plan.check_compatibility()?;
     let question = "Import the definitions, and move messages out of the source?";
     args.confirm.ask("migrate", question)?;
-    plan.import().await?;
     let context = Rc::new(Context {
+        refused_definitions: plan.import(&tanda).await?,
         refusals: Refusals::load(Rc::clone(&tanda), args.retry).await?,
         retries: Retries::new(args.timeout),
         source,
@@ -98,12 +104,16 @@ pub(crate) async fn run(args: MigrateArgs, before: TargetArgs) -> Result<(), Fai
     });
     let summary = Box::pin(LocalSet::new().run_until(move_messages(&context))).await?;
     if is_json {
-        out.document(&json!({"report": plan.report, "queues": summary.queues}))?;
+        out.document(&json!({"report": report, "queues": summary.queues}))?;
     } else {
         summary.print(&mut out)?;
     }
     out.flush()?;
-    summary.result()
+    summary.result()?;
+    if args.finish {
+        context.refused_definitions.result()?;
+    }
+    Ok(())
 }
 
 async fn move_messages(context: &Rc<Context>) -> Result<Summary, Failure> {

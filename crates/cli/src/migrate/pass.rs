@@ -42,6 +42,8 @@ pub(super) struct PassLimits {
     /// From 1 to `messages`.
     pub(super) window: u64,
     pub(super) body_bytes_max: u64,
+    /// The source adds its delivery count to the headers.
+    pub(super) has_count_headers: bool,
     pub(super) deadline: Option<Instant>,
 }
 
@@ -187,7 +189,9 @@ impl<'a> Pass<'a> {
             match kind {
                 FrameType::Method => self.on_method(method(&payload)?)?,
                 FrameType::Header => {
-                    let size = self.batch.on_header(&payload)?;
+                    let size = self
+                        .batch
+                        .on_header(&payload, self.limits.has_count_headers)?;
                     self.oversized = check_size(size, self.limits.body_bytes_max).err();
                 }
                 FrameType::Body => self.batch.on_body(&payload)?,
@@ -239,7 +243,8 @@ impl<'a> Pass<'a> {
             ..
         } = self.limits;
         let is_exact = reading == Reading::ConsumeExactly;
-        if self.sink.retries.is_stopping() || deadline.is_some_and(|it| it <= Instant::now()) {
+        let is_late = deadline.is_some_and(|it| it <= Instant::now());
+        if is_late || self.sink.retries.is_stopping() || self.sink.full_since.get().is_some() {
             let granted = if is_exact {
                 self.acknowledged + window
             } else {

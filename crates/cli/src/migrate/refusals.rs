@@ -1,4 +1,4 @@
-//! Remembers the size of the message that stopped a queue, in a global parameter of the target.
+//! Remembers the message that stopped a queue, in a global parameter of the target.
 //!
 //! A repeated command can then tell that Tanda still refuses the message without receiving it
 //! again, which would count against the delivery limit of every message in the window.
@@ -26,11 +26,13 @@ pub(super) struct Refusals {
     is_ignored: bool,
 }
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Refusal {
     pub(super) size: MessageSize,
     /// The messages that remained at the source. With fewer, the refused one has probably left.
     pub(super) remaining: u64,
+    /// A cause that a check of the size does not find.
+    pub(super) other_cause: Option<String>,
 }
 
 impl Refusals {
@@ -47,10 +49,27 @@ impl Refusals {
         })
     }
 
-    /// The size of the first of a queue's `ready` messages, if Tanda has refused it before.
-    pub(super) fn next_size(&self, queue: &QueueName, ready: u64) -> Option<MessageSize> {
-        let found = *self.by_name.borrow().get(&name(queue))?;
-        (ready >= found.remaining && !self.is_ignored).then_some(found.size)
+    pub(super) fn contains(&self, queue: &QueueName) -> bool {
+        self.by_name.borrow().contains_key(&name(queue))
+    }
+
+    /// The size of the first of a queue's `ready` messages, if Tanda has refused it before. Fails
+    /// if only another delivery could show whether Tanda still does.
+    pub(super) fn next_size(
+        &self,
+        queue: &QueueName,
+        ready: u64,
+    ) -> Result<Option<MessageSize>, Error> {
+        let found = self.by_name.borrow().get(&name(queue)).cloned();
+        match found.filter(|it| ready >= it.remaining && !self.is_ignored) {
+            Some(Refusal {
+                other_cause: Some(cause),
+                ..
+            }) => Err(Error::Permanent(format!(
+                "{cause}. An earlier run found this; remove the cause, and pass --retry"
+            ))),
+            found => Ok(found.map(|it| it.size)),
+        }
     }
 
     pub(super) async fn record(&self, queue: &QueueName, refusal: Refusal) {

@@ -14,7 +14,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 const NOTE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Retries {
-    timeout: Duration,
+    pub(super) timeout: Duration,
     is_stopping: Cell<bool>,
     noted_at: Cell<Option<Instant>>,
 }

@@ -20,8 +20,10 @@ use crate::http_client::queue_path;
 /// How long a full queue's consumers get to free some room.
 const FULL_TIMEOUT: Duration = Duration::from_secs(30);
 const FULL_PAUSE: Duration = Duration::from_millis(100);
-/// Requests of one batch without a response. Tanda may have stored each of them.
-const ATTEMPTS_MAX: usize = 5;
+/// How long a pass may continue after the queue was full. RabbitMQ's consumer timeout is 30 min.
+const CONGESTION_TIMEOUT: Duration = Duration::from_mins(5);
+/// Requests of one batch without a response. Each may duplicate half a window.
+const ATTEMPTS_MAX: usize = 2;
 
 pub(super) struct Sink<'a> {
     pub(super) tanda: &'a Api,
@@ -30,11 +32,13 @@ pub(super) struct Sink<'a> {
     pub(super) has_consumers: bool,
     /// Counts the messages that Tanda has confirmed.
     pub(super) moved: &'a Cell<u64>,
+    /// When Tanda first refused a message of this pass.
+    pub(super) full_since: Cell<Option<Instant>>,
 }
 
 impl Sink<'_> {
-    /// Waits until the queue is available and has room for a message of this size.
-    pub(super) async fn wait_for_room(&self, size: MessageSize) -> Result<Imported, Error> {
+    /// Asks whether the queue has room for this size.
+    async fn check(&self, size: MessageSize) -> Result<Imported, Error> {
         let MessageSize {
             body_bytes,
             total_bytes,
@@ -43,10 +47,42 @@ impl Sink<'_> {
             "{}?body_bytes={body_bytes}&total_bytes={total_bytes}",
             self.path()
         );
+        self.retries
+            .run(|| self.tanda.read(&path))
+            .await
+            .map_err(explain)
+    }
+
+    pub(super) async fn accepts(&self, size: MessageSize) -> bool {
+        let answer = self.check(size).await;
+        answer.is_ok_and(|it| it.refusal.is_none() && size.body_bytes <= it.max_message_bytes)
+    }
+
+    /// Halves a number of messages until they fit the limits and quotas on bytes, down to 1.
+    pub(super) async fn fitting(
+        &self,
+        mut messages: u64,
+        average_bytes: u64,
+    ) -> Result<u64, Error> {
+        while messages > 1 {
+            let bytes = messages.saturating_mul(average_bytes);
+            let size = MessageSize {
+                body_bytes: bytes,
+                total_bytes: bytes,
+            };
+            if self.check(size).await?.refusal.is_none() {
+                break;
+            }
+            messages /= 2;
+        }
+        Ok(messages)
+    }
+
+    /// Waits until the queue is available and has room for a message of this size.
+    pub(super) async fn wait_for_room(&self, size: MessageSize) -> Result<Imported, Error> {
         let start = Instant::now();
         loop {
-            let answer = self.retries.run(|| self.tanda.read(&path)).await;
-            let answer: Imported = answer.map_err(explain)?;
+            let answer = self.check(size).await?;
             check_size(size, answer.max_message_bytes)?;
             if answer.refusal.is_none() {
                 return Ok(answer);
@@ -73,10 +109,23 @@ impl Sink<'_> {
                 progress_at = Instant::now();
             }
             match answer {
-                Ok(answer) => self.pause_if_full(&answer, next, progress_at).await?,
+                Ok(answer) => {
+                    self.pause_if_full(&answer, next, progress_at).await?;
+                    let since = self.full_since.get().unwrap_or_else(Instant::now);
+                    self.full_since.set(Some(since));
+                    // Without progress, `FULL_TIMEOUT` stops the queue and records the refusal.
+                    if stored > 0 && since.elapsed() >= CONGESTION_TIMEOUT.min(self.retries.timeout)
+                    {
+                        return Err(Error::Congested);
+                    }
+                }
                 Err(Error::Unavailable(cause)) if attempts < ATTEMPTS_MAX => {
                     attempts += 1;
                     self.retries.pause(&cause).await;
+                }
+                // A proxy may fail this batch in every run.
+                Err(Error::Unavailable(text) | Error::Permanent(text)) => {
+                    return Err(Error::Refused(text, next));
                 }
                 Err(error) => return Err(explain(error)),
             }
@@ -131,7 +180,8 @@ fn explain(error: Error) -> Error {
             "the queue does not exist on Tanda; create it, or consume its messages at the source"
                 .to_owned(),
         ),
-        Error::Unavailable(text) => Error::Permanent(text),
-        Error::Refused(..) | Error::Permanent(_) => error,
+        Error::Unavailable(_) | Error::Refused(..) | Error::Congested | Error::Permanent(_) => {
+            error
+        }
     }
 }

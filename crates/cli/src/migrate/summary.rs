@@ -7,10 +7,10 @@ use tanda_text::{counted, grouped};
 use tokio::time::sleep;
 
 use super::{
-    api::{Queue, QueueName},
+    api::{Queue, QueueName, Queues},
     error::Error,
     migration::Progress,
-    transfer::Context,
+    transfer::{Context, QueueProgress},
 };
 use crate::{failure::Failure, note::note, output::Output, table::Table};
 
@@ -32,6 +32,8 @@ pub(super) struct Row {
     /// `None` if the source does not tell.
     at_source: Option<u64>,
     on_tanda: Option<u64>,
+    /// The last count of a queue that the source deleted during this run.
+    deleted_at_source: u64,
     has_consumers_at_source: bool,
     /// Why the queue stopped, or has messages left after `--finish`.
     error: Option<String>,
@@ -47,13 +49,9 @@ impl Summary {
             let is_recent = start.elapsed() >= STATISTICS_AGE;
             let at_source = retries.run(|| source.api.queues()).await?;
             let on_tanda = retries.run(|| context.tanda.queues()).await?;
-            let row = |id: &QueueName| Row {
-                id: id.clone(),
-                moved: progress.get(id).map_or(0, |it| it.moved.get()),
-                at_source: Some(0),
-                on_tanda: on_tanda.get(id).and_then(|it| it.messages),
-                has_consumers_at_source: false,
-                error: progress.get(id).and_then(|it| it.error.get().cloned()),
+            let row = |id: &QueueName| {
+                let progress = progress.get(id).cloned().unwrap_or_default();
+                Row::new(id, &progress, &at_source, &on_tanda)
             };
             let deleted = progress.keys().filter(|it| !at_source.contains_key(it));
             let (mut queues, mut is_settled) = (deleted.map(row).collect::<Vec<_>>(), true);
@@ -91,6 +89,12 @@ impl Summary {
         }
         out.table(&table)?;
         for it in &self.queues {
+            if it.deleted_at_source > 0 {
+                let (id, count) = (&it.id, counted(it.deleted_at_source, "message"));
+                out.line(format_args!(
+                    "{id}: the source deleted the queue, which last had {count}"
+                ))?;
+            }
             if let Some(remark) = it.remark(self.is_finishing) {
                 out.line(format_args!("{}: {remark}", it.id))?;
             }
@@ -113,6 +117,32 @@ impl Summary {
 }
 
 impl Row {
+    fn new(
+        id: &QueueName,
+        progress: &QueueProgress,
+        at_source: &Queues,
+        on_tanda: &Queues,
+    ) -> Self {
+        let moved = progress.moved.get();
+        let loss = (moved > 0 && !on_tanda.contains_key(id)).then(|| {
+            format!(
+                "the queue has expired or was deleted on Tanda after {} moved; check whether \
+                 consumers received them",
+                counted(moved, "message")
+            )
+        });
+        let last_count = (!at_source.contains_key(id)).then(|| progress.remaining());
+        Self {
+            id: id.clone(),
+            moved,
+            at_source: Some(0),
+            on_tanda: on_tanda.get(id).and_then(|it| it.messages),
+            deleted_at_source: progress.deleted.get() + last_count.unwrap_or(0),
+            has_consumers_at_source: false,
+            error: loss.or_else(|| progress.error.get().cloned()),
+        }
+    }
+
     /// Returns whether the statistics agree with the queue's current count.
     async fn count(&mut self, context: &Context, queue: &Queue) -> bool {
         (self.at_source, self.has_consumers_at_source) = (queue.messages, queue.has_consumers());

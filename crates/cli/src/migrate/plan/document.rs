@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::report::{Report, finding};
+use super::{
+    history::{self, History},
+    report::{Report, finding},
+};
 use crate::{
     failure::Failure,
     migrate::{
@@ -66,7 +69,9 @@ impl Document {
             "parameters" => COMPONENTS.contains(&text(it, "component")),
             "global_parameters" => {
                 let name = text(it, "name");
-                name != "internal_cluster_id" && !name.starts_with(refusals::PREFIX)
+                name != "internal_cluster_id"
+                    && !name.starts_with(refusals::PREFIX)
+                    && !name.starts_with(history::PREFIX)
             }
             "queues" => is_wanted(name_in(it, "name")),
             "bindings" if text(it, "destination_type") == "queue" => {
@@ -111,6 +116,70 @@ impl Document {
         report.differs.extend(finding(text, different));
     }
 
+    /// Keeps all queues, so that Tanda compares them with its own, and the routes to new ones.
+    pub(super) fn omit_imported(
+        &mut self,
+        history: &History,
+        target: &Self,
+        on_tanda: &Queues,
+        report: &mut Report,
+    ) {
+        let binds_new_queue = |it: &Value| {
+            text(it, "destination_type") == "queue"
+                && !on_tanda.contains_key(&name_in(it, "destination"))
+        };
+        let bindings = list(&self.0, "bindings")
+            .iter()
+            .filter(|it| binds_new_queue(it));
+        let exchanges: BTreeSet<_> = bindings.map(|it| name_in(it, "source")).collect();
+        let existing: BTreeSet<_> = target
+            .entries()
+            .map(|(name, it)| report_label(name, it))
+            .collect();
+        let mut missing = Vec::new();
+        self.retain(|name, it| {
+            let is_needed = match name {
+                "bindings" => binds_new_queue(it),
+                "exchanges" => exchanges.contains(&name_in(it, "name")),
+                _ => name == "queues",
+            };
+            let is_kept = is_needed || !history.covers(name, it);
+            if !is_kept {
+                missing.extend(Some(report_label(name, it)).filter(|it| !existing.contains(it)));
+            }
+            is_kept
+        });
+        let text = "deleted on Tanda or new at the source since the import; --reimport adds them";
+        report.differs.extend(finding(text, missing));
+    }
+
+    /// Users of the same name on both brokers may be different people.
+    pub(super) fn report_grants(&self, users: &BTreeSet<String>, report: &mut Report) {
+        let grants = list(&self.0, "permissions").iter();
+        let grants = grants.filter(|it| users.contains(text(it, "user")));
+        report.differs.extend(finding(
+            "Tanda's own users gain the permissions of the source's users of the same name",
+            grants.map(|it| label("user", it)),
+        ));
+    }
+
+    pub(super) fn names(&self, name: &str) -> BTreeSet<String> {
+        list(&self.0, name)
+            .iter()
+            .map(|it| text(it, "name").to_owned())
+            .collect()
+    }
+
+    /// All entries, each with the name of its list.
+    pub(super) fn entries(&self) -> impl Iterator<Item = (&str, &Value)> {
+        let names = self
+            .0
+            .as_object()
+            .into_iter()
+            .flat_map(serde_json::Map::keys);
+        names.flat_map(|name| list(&self.0, name).iter().map(|it| (name.as_str(), it)))
+    }
+
     /// Filters the entries of all lists.
     fn retain(&mut self, mut keep: impl FnMut(&str, &Value) -> bool) {
         for (name, value) in self.0.as_object_mut().into_iter().flatten() {
@@ -135,6 +204,21 @@ pub(super) fn name_in(entry: &Value, key: &str) -> QueueName {
     }
 }
 
+/// The text with which the broker's import report starts a line about this entry.
+pub(super) fn report_label(list: &str, entry: &Value) -> String {
+    let destination = format!("to {} ", text(entry, "destination_type"));
+    let parts = [
+        ("", "name"),
+        ("of user ", "user"),
+        ("for exchange ", "exchange"),
+        ("from ", "source"),
+        (&destination, "destination"),
+        ("with key ", "routing_key"),
+        ("in virtual host ", "vhost"),
+    ];
+    describe(list, entry, &parts)
+}
+
 /// Identifies an entry of [`REPLACED`].
 fn label(kind: &str, entry: &Value) -> String {
     let parts = [
@@ -143,13 +227,14 @@ fn label(kind: &str, entry: &Value) -> String {
         ("on ", "exchange"),
         ("in ", "vhost"),
     ];
+    let is_limits = text(entry, "component") == "vhost-limits";
+    describe(if is_limits { "quota" } else { kind }, entry, &parts)
+}
+
+/// `kind`, then each field that the entry has, after its words.
+fn describe(kind: &str, entry: &Value, parts: &[(&str, &str)]) -> String {
     let parts = parts
         .iter()
-        .filter_map(|(word, key)| Some(format!(" {word}{}", entry.get(key)?)));
-    let is_limits = text(entry, "component") == "vhost-limits";
-    format!(
-        "{}{}",
-        if is_limits { "quota" } else { kind },
-        parts.collect::<String>()
-    )
+        .filter_map(|(words, key)| Some(format!(" {words}{}", entry.get(key)?)));
+    format!("{kind}{}", parts.collect::<String>())
 }

@@ -1,6 +1,6 @@
 //! What works, what behaves differently and what cannot move.
 
-use std::fmt;
+use std::{fmt, io::Write};
 
 use serde::Serialize;
 use serde_json::Value;
@@ -72,7 +72,20 @@ impl Report {
             .extend(import.losses.into_iter().flatten().map(|it| it.description));
     }
 
-    pub(in crate::migrate) fn print(&self, out: &mut Output) -> Result<(), Failure> {
+    /// Fails if new queues would keep other settings than the source's.
+    pub(super) fn check_compatibility(&self) -> Result<(), Failure> {
+        let (wanted, actual) = (&self.compatibility, &self.target_compatibility);
+        // The other values create equal queues.
+        if (wanted == "rabbitmq-4.3") == (actual == "rabbitmq-4.3") {
+            return Ok(());
+        }
+        Err(Failure::Refused(format!(
+            "with compatibility = {actual:?}, new queues would keep other priorities and delivery \
+             limits than at the source; set {wanted:?} on Tanda, or pass --ignore compatibility"
+        )))
+    }
+
+    pub(in crate::migrate) fn print(&self, out: &mut Output<impl Write>) -> Result<(), Failure> {
         out.line(format_args!("from {} to {}", self.source, self.target))?;
         for (heading, findings) in [
             ("Works:", &self.works),
