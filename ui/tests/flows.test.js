@@ -169,7 +169,7 @@ test("a dry run moves nothing, and the redrive moves what it reported", async ()
   await ui.button("Dry run").click();
   await page.getByText("2 messages would move").waitFor();
   assert.equal(await depth("work"), 0);
-  await ui.act("Redrive");
+  await ui.act("Start redrive");
   await page.locator("article", { hasText: "2 messages moved" }).getByText("done").waitFor();
   assert.deepEqual([await depth("work"), await depth("dead")], [2, 1]);
 });
@@ -187,10 +187,10 @@ async function redriveOne(queue, destination = "") {
   await ui.heading(queue);
   await page.getByLabel("Destination").fill(destination);
   await ui.button("Dry run").click();
-  await ui.button("Redrive").waitFor();
+  await ui.button("Start redrive").waitFor();
   const latest = page.locator("article").first();
   await latest.getByText("1 message would move").waitFor();
-  await ui.act("Redrive");
+  await ui.act("Start redrive");
   await latest.filter({ hasText: "1 message moved" }).getByText("done").waitFor();
 }
 
@@ -232,7 +232,7 @@ test("a queue without dead letters offers none of its messages", async () => {
   await page.getByLabel("Destination").fill("spare");
   await ui.button("Dry run").click();
   await page.getByRole("alert").getByText("may hold live messages").waitFor();
-  assert.equal(await ui.button("Redrive").count(), 0);
+  assert.equal(await ui.button("Start redrive").count(), 0);
 });
 
 test("the route tester follows a binding that is added and removed", async () => {
@@ -246,19 +246,6 @@ test("the route tester follows a binding that is added and removed", async () =>
   await ui.act("Unbind");
   await ui.button("Test route").click();
   await tester.getByText("would match no binding").waitFor();
-});
-
-test("a policy is checked, saved and shown on its queue", async () => {
-  await ui.link("Policies").click();
-  await ui.button("Add policy").click();
-  await ui.fill({ Name: "fair", Pattern: "^work$", Definition: '{"max-length": "many"}' });
-  await ui.button("Save").click();
-  await page.getByRole("alert").getByText("max-length").waitFor();
-  await ui.fill({ Definition: '{"fairness-key": "tenant"}' });
-  await ui.button("Save").click();
-  await ui.region("Policies").getByText("fairness-key: tenant").waitFor();
-  await ui.go("queues", "/", "work", "settings");
-  await page.getByRole("row", { name: /^fairness-key.*tenant policy fair/ }).waitFor();
 });
 
 test("a queue is created with settings, and an edit sends only the changes", async () => {
@@ -279,6 +266,7 @@ test("a queue is created with settings, and an edit sends only the changes", asy
   await ui.region("Limits").getByRole("button", { name: "Edit" }).click();
   await ui.fill({ "max-length": "", "max-length-bytes": "1KiB", "ttl-header": "7" });
   const request = page.waitForRequest((it) => it.method() === "PATCH");
+  await ui.button("Preview").click();
   await ui.button("Save").click();
   const expected = { "max-length": null, "max-length-bytes": 1024, "ttl-header": "7" };
   assert.deepEqual((await request).postDataJSON(), expected);

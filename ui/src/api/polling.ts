@@ -20,7 +20,7 @@ export interface Resource<T> {
 }
 
 const RETRY_MS = 2000;
-const generation = createStore(0);
+export const generation = createStore(0);
 
 /** The `partial` of each polled resource on the page. */
 export const partialReasons = createStore(new Map<symbol, string>());

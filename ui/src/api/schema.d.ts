@@ -2314,6 +2314,7 @@ export interface paths {
             parameters: {
                 query?: {
                     columns?: string;
+                    fold_dead_letters?: string;
                     lengths_age?: string;
                     lengths_incr?: string;
                     msg_rates_age?: string;
@@ -2368,6 +2369,7 @@ export interface paths {
             parameters: {
                 query?: {
                     columns?: string;
+                    fold_dead_letters?: string;
                     lengths_age?: string;
                     lengths_incr?: string;
                     msg_rates_age?: string;
@@ -4286,6 +4288,304 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/vhosts/{vhost}/operator-policies/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PolicyStatus"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/operator-policies/{name}/dry-run/clear": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PolicyDryRun"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/operator-policies/{name}/dry-run/set": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        "apply-to"?: string;
+                        definition?: {
+                            [key: string]: unknown;
+                        };
+                        name?: string;
+                        pattern?: string;
+                        priority?: number;
+                        "queue-types"?: string[] | null;
+                        vhost?: string | null;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PolicyDryRun"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/policies/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PolicyStatus"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/policies/{name}/dry-run/clear": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PolicyDryRun"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/policies/{name}/dry-run/set": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        "apply-to"?: string;
+                        definition?: {
+                            [key: string]: unknown;
+                        };
+                        name?: string;
+                        pattern?: string;
+                        priority?: number;
+                        "queue-types"?: string[] | null;
+                        vhost?: string | null;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PolicyDryRun"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/vhosts/{vhost}/queues/{name}": {
         parameters: {
             query?: never;
@@ -4342,6 +4642,7 @@ export interface paths {
             parameters: {
                 query?: {
                     limit?: string;
+                    tag?: string;
                 };
                 header?: never;
                 path: {
@@ -4359,6 +4660,53 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["QueueConsumers"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/dead-letters": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    cursor?: string;
+                };
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["DeadLetterGroups"];
                     };
                 };
                 default: {
@@ -4438,6 +4786,7 @@ export interface paths {
                     contains?: string;
                     cursor?: string;
                     encoding?: string;
+                    error?: string;
                     fairness_key?: string;
                     header?: string;
                     limit?: string;
@@ -4474,6 +4823,142 @@ export interface paths {
         };
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    by?: string;
+                    encoding?: string;
+                    payload_bytes?: string;
+                };
+                header?: never;
+                path: {
+                    id: string;
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        "x-tanda-partial"?: string;
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["MessageDetails"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete: {
+            parameters: {
+                query?: {
+                    by?: string;
+                    force?: string;
+                };
+                header?: never;
+                path: {
+                    id: string;
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        "x-tanda-partial"?: string;
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["MessageDetails"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}/release": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: {
+                    by?: string;
+                    encoding?: string;
+                    payload_bytes?: string;
+                };
+                header?: never;
+                path: {
+                    id: string;
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        "x-tanda-partial"?: string;
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["MessageDetails"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
         delete?: never;
         options?: never;
         head?: never;
@@ -4536,8 +5021,10 @@ export interface paths {
                         dry_run?: boolean;
                         filter?: {
                             contains?: string | null;
+                            error?: string | null;
                             fairness_key?: string | null;
                             header?: string[];
+                            id?: string | null;
                             reason?: string | null;
                             state?: (("ready" | "delayed" | "throttled" | "behind" | "leased" | "parked" | "stopped" | "deciding" | "dead_lettering" | "redriving") | string) | null;
                         };
@@ -4632,6 +5119,175 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["Job"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/removals": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        "x-tanda-partial"?: string;
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RemovalList"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        count?: number | null;
+                        dry_run?: boolean;
+                        filter?: {
+                            contains?: string | null;
+                            error?: string | null;
+                            fairness_key?: string | null;
+                            header?: string[];
+                            id?: string | null;
+                            reason?: string | null;
+                            state?: (("ready" | "delayed" | "throttled" | "behind" | "leased" | "parked" | "stopped" | "deciding" | "dead_lettering" | "redriving") | string) | null;
+                        };
+                        rate?: number | null;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        "x-tanda-partial"?: string;
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Removal"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/removals/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    id: string;
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Removal"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    id: string;
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Removal"];
                     };
                 };
                 default: {
@@ -4764,6 +5420,57 @@ export interface paths {
         };
         trace?: never;
     };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/settings/dry-run": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        [key: string]: unknown;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["SettingsDryRun"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/vhosts/{vhost}/queues/{name}/stats": {
         parameters: {
             query?: never;
@@ -4774,6 +5481,7 @@ export interface paths {
         get: {
             parameters: {
                 query?: {
+                    fairness_key?: string;
                     top?: string;
                 };
                 header?: never;
@@ -5325,15 +6033,23 @@ export interface components {
             write: boolean;
         };
         Account: {
+            can_configure: boolean;
             can_monitor: boolean;
             can_set_policies: boolean;
             grants_vhost: string;
             is_administrator: boolean;
             kind: components["schemas"]["AccountKind"];
             name: string;
+            policy_vhosts: string[] | null;
         };
         AccountKind: ("anonymous" | "user" | "key") | string;
         ActivityStatus: ("up" | "single_active" | "waiting") | string;
+        AffectedQueue: {
+            messages: number;
+            name: string;
+            policy_after: string | null;
+            policy_before: string | null;
+        };
         Alert: {
             advice: string;
             cause: string;
@@ -5349,6 +6065,18 @@ export interface components {
             key_id: string;
             name: string;
             vhost?: string | null;
+        };
+        AttentionCounts: {
+            failing: number;
+            growing: number;
+            stuck: number;
+            unavailable: number;
+        };
+        AttentionState: ("unavailable" | "stuck" | "failing" | "growing") | string;
+        AttentionSummary: {
+            code: string;
+            since_ms: number;
+            state: components["schemas"]["AttentionState"];
         };
         Backoff: ("none" | "fixed" | "exponential") | string;
         Binding: {
@@ -5388,6 +6116,7 @@ export interface components {
             vhost: string;
         };
         ChannelDetails: {
+            client_name?: string | null;
             connection_name: string;
             name: string;
             node: string;
@@ -5546,9 +6275,28 @@ export interface components {
             queue: string;
             reason: string;
         };
+        DeadLetterGroup: {
+            count: number;
+            error: string;
+            example_error: string | null;
+            example_id: string;
+            oldest_enqueued_at_ms: number;
+            queues: string[];
+            reason: string;
+        };
+        DeadLetterGroups: {
+            examined: number;
+            groups: components["schemas"]["DeadLetterGroup"][];
+            next_cursor: string | null;
+            ungrouped: number;
+        };
         DeadLetterProblem: {
             code: string;
             hint: string;
+        };
+        DeadLetterQueue: {
+            messages: number;
+            name: string;
         };
         DeliveryDurability: ("committed" | "fast") | string;
         DeliveryJournal: {
@@ -5698,6 +6446,7 @@ export interface components {
             code: string;
             ends: string;
             ends_at_ms: number | null;
+            message_id?: string | null;
             object: components["schemas"]["Object"] | null;
             severity: components["schemas"]["Severity"];
         };
@@ -5719,6 +6468,7 @@ export interface components {
         Health: {
             alarms: string[];
             alerts: components["schemas"]["Alert"][];
+            attention?: components["schemas"]["AttentionCounts"] | null;
             cause: string | null;
             ready: boolean;
             status: components["schemas"]["Status"];
@@ -5928,6 +6678,26 @@ export interface components {
             truncated: boolean;
             unreadable: boolean;
             weight: number;
+        };
+        MessageDetails: {
+            history: components["schemas"]["MessageHistory"];
+            id: string;
+            message: components["schemas"]["Message"] | null;
+            queue: string;
+        };
+        MessageEvent: {
+            at_ms: number;
+            attempt: number;
+            connection: string | null;
+            consumer: string | null;
+            error: string | null;
+            event: string;
+            reason: string | null;
+        };
+        MessageHistory: {
+            events: components["schemas"]["MessageEvent"][];
+            omitted: number;
+            since_ms: number | null;
         };
         MessageStats: {
             ack?: number | null;
@@ -6216,6 +6986,18 @@ export interface components {
             "queue-types"?: string[] | null;
             vhost?: string | null;
         };
+        PolicyDryRun: {
+            hidden_queues: number;
+            losses: components["schemas"]["Loss"][];
+            queue_count: number;
+            queues: components["schemas"]["AffectedQueue"][];
+        };
+        PolicyStatus: {
+            exchanges: components["schemas"]["Target"][];
+            policy: components["schemas"]["Policy"];
+            queues: components["schemas"]["Target"][];
+            without_effect: string[];
+        };
         Published: {
             routed: boolean;
         };
@@ -6236,11 +7018,13 @@ export interface components {
         };
         Queue2: {
             arguments: unknown;
+            attention?: components["schemas"]["AttentionSummary"] | null;
             auto_delete: boolean;
             consumer_capacity: number;
             consumer_details?: components["schemas"]["Consumer"][] | null;
             consumer_utilisation: number;
             consumers: number;
+            dead_letter_queue?: components["schemas"]["DeadLetterQueue"] | null;
             delivery_limit?: components["schemas"]["DeliveryLimit"] | null;
             durable: boolean;
             effective_policy_definition: unknown;
@@ -6344,6 +7128,26 @@ export interface components {
             oldest_kept_segment: number | null;
             pinned_bytes: number;
         };
+        Removal: {
+            dry_run: boolean;
+            ended_at_ms: number | null;
+            error: string | null;
+            examined: number;
+            id: string;
+            matched: number;
+            node: string;
+            queue: string;
+            removed: number;
+            skipped: number;
+            skipped_reasons: components["schemas"]["Skipped"][];
+            started_at_ms: number;
+            state: components["schemas"]["State2"];
+            total: number;
+        };
+        RemovalList: {
+            missing_nodes?: components["schemas"]["MissingNode"][];
+            removals: components["schemas"]["Removal"][];
+        };
         Replica: {
             catching_up: boolean;
             lag_entries: number;
@@ -6424,6 +7228,9 @@ export interface components {
             };
             vhost: string;
         };
+        SettingsDryRun: {
+            losses: components["schemas"]["Loss"][];
+        };
         SettingSource: ("default" | "queue" | "policy" | "operator_policy") | string;
         SettingSpec: {
             accepts: string;
@@ -6496,6 +7303,11 @@ export interface components {
             too_large: boolean;
         };
         SubjectKind: ("vhost" | "user" | "key") | string;
+        Target: {
+            name: string;
+            pending: string[];
+            without_effect: string[];
+        };
         Throttle: {
             declaring_subscribers: number;
             key: components["schemas"]["KeyPart"][];

@@ -1,5 +1,6 @@
 // The bindings of a queue or an exchange.
 
+import { useMay } from "../api/access";
 import { type Schemas, send } from "../api/client";
 import { Action } from "../components/dialog";
 import { Input, Select, TextArea } from "../components/fields";
@@ -74,6 +75,9 @@ export function Bind(props: { vhost: string; source?: string; queue?: string }) 
 
 function Unbind({ vhost, binding }: { vhost: string; binding: Binding }) {
   const { source, destination, destination_type, properties_key } = binding;
+  const mayRead = useMay("read", vhost, [source]);
+  const mayWrite = useMay("write", vhost, [destination]);
+  if (!mayRead || !mayWrite) return null;
   const run = async () => {
     const path =
       destination_type === "exchange"
@@ -92,7 +96,7 @@ function Unbind({ vhost, binding }: { vhost: string; binding: Binding }) {
     <Action label="Unbind" title="Remove this binding?" run={run} danger>
       <p>
         <strong>{source}</strong> will stop routing messages to <strong>{destination}</strong> by
-        the key “{binding.routing_key}”.
+        the key “{binding.routing_key}”. No queue loses a stored message.
       </p>
     </Action>
   );

@@ -7,7 +7,6 @@ import type { IconName } from "../components/Icon";
 import { Empty } from "../components/status";
 import { ApiKeys } from "../pages/admin/ApiKeys";
 import { Definitions } from "../pages/admin/Definitions";
-import { Policies } from "../pages/admin/Policies";
 import { QuotaPage } from "../pages/admin/Quota";
 import { User } from "../pages/admin/User";
 import { Users } from "../pages/admin/Users";
@@ -18,6 +17,8 @@ import { Connections } from "../pages/Connections";
 import { Exchange } from "../pages/exchange/Exchange";
 import { Exchanges } from "../pages/exchange/Exchanges";
 import { Overview } from "../pages/Overview";
+import { Policies } from "../pages/policy/Policies";
+import { PolicyPage } from "../pages/policy/PolicyPage";
 import { queuePage } from "../pages/queue/routes";
 import { StoredKey } from "../pages/StoredKey";
 import { StoredKeys } from "../pages/StoredKeys";
@@ -86,7 +87,12 @@ const SECTIONS: Section[] = [
     icon: "policy",
     group: ADMIN.group,
     needs: "can_set_policies",
-    page: () => <Policies />,
+    page: (vhost, name, kind) =>
+      name ? (
+        <PolicyPage key={kind} {...{ vhost, name }} isOperator={kind === "operator"} />
+      ) : (
+        <Policies />
+      ),
   },
   {
     path: "users",

@@ -8,6 +8,7 @@ import { Card, Page } from "../../components/layout";
 import { Failure, Notice } from "../../components/status";
 import * as format from "../../format";
 import { scope } from "../../state/preferences";
+import { Losses } from "../Losses";
 import { scoped } from "../scope";
 
 type Report = Schemas["ImportReport"];
@@ -99,6 +100,7 @@ function Import() {
               primary
             >
               <p>Users, permissions and policies in the file replace those of the same name.</p>
+              <Losses losses={result.report.losses ?? []} />
             </Action>
           )}
         </div>
@@ -116,11 +118,7 @@ function Outcome({ report, isDryRun }: { report: Report; isDryRun: boolean }) {
       <Notice tone={isDryRun ? "info" : "ok"} title={isDryRun ? "Would be imported" : "Imported"}>
         <p>{list.join(", ") || "Nothing"}</p>
       </Notice>
-      {report.losses && report.losses.length > 0 && (
-        <Notice tone="critical" title="Messages would be lost">
-          {lines(report.losses.map((it) => it.description))}
-        </Notice>
-      )}
+      {isDryRun && <Losses losses={report.losses ?? []} />}
       {report.refused.length > 0 && (
         <Notice tone="critical" title="Refused">
           {lines(report.refused)}

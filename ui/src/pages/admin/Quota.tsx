@@ -95,7 +95,7 @@ function Edit({ kind, name: owner, limits }: Subject & { limits: Limit[] }) {
   return (
     <Action label="Set limits" submit="Save" title={`Quota of ${owner}`} run={run}>
       <p class="muted">
-        An empty field means no limit, and 0 allows nothing.
+        An empty field means no limit, and 0 allows nothing. A lower limit removes no message.
         {kind !== "vhost" &&
           " Queues and stored bytes count for the account that created the queue."}
       </p>

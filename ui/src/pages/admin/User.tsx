@@ -124,7 +124,10 @@ function Delete({ name }: { name: string }) {
   };
   return (
     <Action label="Delete" title={`Delete ${name}?`} run={run} danger>
-      <p>The user's connections and sessions end at once.</p>
+      <p>
+        The user's connections and sessions end at once. Only the exclusive and auto-delete queues
+        of those connections can lose messages.
+      </p>
     </Action>
   );
 }

@@ -5,8 +5,11 @@ import { Input, Select } from "../../components/fields";
 import type { Values } from "../../components/form";
 import { Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
-import { Empty } from "../../components/status";
-import { Link } from "../../components/values";
+import { type Plan, PlannedAction } from "../../components/PlannedAction";
+import { Empty, Notice } from "../../components/status";
+import { Count, Link } from "../../components/values";
+import * as format from "../../format";
+import { account } from "../../state/session";
 import { Tags } from "./Users";
 
 export function Vhosts() {
@@ -19,7 +22,8 @@ export function Vhosts() {
         rowKey={(it) => it.name}
         columns={[
           { label: "Name", sort: "name", cell: (it) => <Link to={["vhosts", it.name]} /> },
-          { label: "Description", cell: (it) => <p>{it.description}</p> },
+          { label: "Description", minor: true, cell: (it) => <p>{it.description}</p> },
+          { label: "Messages", numeric: true, cell: (it) => <Count value={it.messages} /> },
           { label: "Tags", minor: true, cell: (it) => <Tags tags={it.tags} /> },
           { label: "Default queue type", minor: true, cell: (it) => it.default_queue_type },
           {
@@ -36,6 +40,12 @@ export function Vhosts() {
       />
     </Page>
   );
+}
+
+function Uncounted({ vhost }: { vhost: VhostInfo }) {
+  if (!vhost.unavailable_queues) return null;
+  const queues = format.plural(vhost.unavailable_queues, "unavailable queue");
+  return <Notice tone="warning" title={`The messages of ${queues} are not counted.`} />;
 }
 
 function Edit({ vhost }: { vhost?: VhostInfo }) {
@@ -73,18 +83,28 @@ function Edit({ vhost }: { vhost?: VhostInfo }) {
 }
 
 function Delete({ name }: { name: string }) {
+  // The broker keeps the default virtual host, and the one that Fila serves.
+  if (name === "/" || name === account().grants_vhost) return null;
   const run = async (values: Values) => {
     if (values.text("name") !== name) throw new Error(`Type “${name}” to confirm.`);
     await send("delete", "/api/vhosts/{name}", { name });
     return "The virtual host was deleted.";
   };
-  return (
-    <Action label="Delete" title={`Delete ${name}?`} run={run} danger>
-      <p>
-        Deleting a virtual host removes all its queues, messages, exchanges, policies and stored
-        keys, revokes the API keys bound to it, and closes its connections. You cannot undo this.
-      </p>
-      <Input name="name" label="Type its name to confirm" required />
-    </Action>
-  );
+  const plan = async (): Promise<Plan> => {
+    const vhost = await send("get", "/api/vhosts/{name}", { name });
+    const effects = (
+      <>
+        <p>
+          Deleting the virtual host removes{" "}
+          <strong>{format.plural(vhost.messages, "message")}</strong>, including dead letters, and
+          all its queues, exchanges, policies and stored keys. The broker revokes the API keys bound
+          to it, and closes its connections. You cannot undo this.
+        </p>
+        <Uncounted vhost={vhost} />
+        <Input name="name" label="Type its name to confirm" required />
+      </>
+    );
+    return { effects, run };
+  };
+  return <PlannedAction label="Delete" title={`Delete ${name}?`} plan={plan} danger />;
 }

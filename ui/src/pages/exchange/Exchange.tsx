@@ -101,7 +101,10 @@ function Delete(id: Id) {
   };
   return (
     <Action label="Delete" title={`Delete ${id.name}?`} run={run} danger>
-      <p>Its bindings are removed too, and clients that publish to it will get an error.</p>
+      <p>
+        Its bindings are removed too, and clients that publish to it will get an error. No queue
+        loses a stored message.
+      </p>
     </Action>
   );
 }

@@ -7,6 +7,7 @@ import { PagedTable } from "../../components/PagedTable";
 import { Empty } from "../../components/status";
 import { Badge, Count, Link, Rate } from "../../components/values";
 import { href, navigate } from "../../state/route";
+import { account } from "../../state/session";
 import { scoped, useVhostColumn } from "../scope";
 
 const TYPES = [
@@ -21,7 +22,7 @@ const TYPES = [
 
 export function Exchanges() {
   return (
-    <Page title="Exchanges" actions={<CreateExchange />}>
+    <Page title="Exchanges" actions={account().can_configure && <CreateExchange />}>
       <PagedTable
         {...scoped("/api/exchanges", "/api/exchanges/{vhost}")}
         noun="exchange"

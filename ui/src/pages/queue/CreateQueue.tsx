@@ -8,14 +8,14 @@ import { Input, Select, VhostSelect } from "../../components/fields";
 import type { Values } from "../../components/form";
 import { navigate } from "../../state/route";
 import { account } from "../../state/session";
-import { SettingField } from "./SettingField";
-import { byGroup, readChanges, type Spec } from "./settingValues";
+import { SettingGroups } from "./SettingField";
+import { readChanges, type Spec } from "./settingValues";
 
 const TYPE = "queue-type";
 
 export function CreateQueue() {
   const table = useApi("/api/tanda/queue-settings", {}, { everyMs: 0 }).data;
-  if (!table) return null;
+  if (!table || !account().can_configure) return null;
   const maySetScripts = account().is_administrator || account().kind !== "user";
   const specs = table.settings.filter((it) => maySetScripts || it.type !== "script");
   const run = async (values: Values) => {
@@ -63,16 +63,10 @@ function Fields({ specs }: { specs: Spec[] }) {
           />
         </div>
       </div>
-      {byGroup(specs.filter((it) => it !== typeSpec)).map(([group, members]) => (
-        <details key={group} class="setting-group">
-          <summary>{group}</summary>
-          <div class="stack">
-            {members.map((it) => (
-              <SettingField key={it.name} spec={it} fallback={defaultOf(it, type)} />
-            ))}
-          </div>
-        </details>
-      ))}
+      <SettingGroups
+        specs={specs.filter((it) => it !== typeSpec)}
+        fallbackOf={(it) => defaultOf(it, type)}
+      />
     </>
   );
 }

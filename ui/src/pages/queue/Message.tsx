@@ -1,13 +1,101 @@
 // The page of one message.
 
-import { Page } from "../../components/layout";
+import { useRef } from "preact/hooks";
+import type { Schemas } from "../../api/client";
+import { useApi } from "../../api/polling";
+import { Card, Page } from "../../components/layout";
+import { QueueLink } from "../../components/links";
+import { Loaded, Notice } from "../../components/status";
+import { account } from "../../state/session";
+import { Details, lastErrorOf, originOf, PAYLOAD_BYTES, Payload, State } from "../message/content";
+import { MessageActions } from "../message/MessageActions";
+import { Timeline } from "../message/Timeline";
 import { Findings } from "./Findings";
 import type { QueueId } from "./Queue";
 
-export function Message({ queue, id }: { queue: QueueId; id: string }) {
+const ACCESS = "/api/tanda/vhosts/{vhost}/access/{name}";
+
+type Props = { queue: QueueId; id: string };
+
+export function Message({ queue, id }: Props) {
+  const access = useApi(ACCESS, queue, { everyMs: 0 });
+  if (access.data?.read) return <ReadableMessage queue={queue} id={id} />;
   return (
-    <Page title={id} parent={[queue.name, "queues", queue.vhost, queue.name, "messages"]}>
-      <Findings queue={queue} message={id} />
+    <Page title={id} parent={[queue.name, "queues", queue.vhost, queue.name]}>
+      <Loaded from={access}>
+        {({ configure }) => (
+          <>
+            {(configure || account().can_monitor) && <Findings queue={queue} message={id} />}
+            <Notice
+              tone="info"
+              title={`The content and history need the read permission on ${queue.name}.`}
+            />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+/** Keeps the last content and history, because a consumer may take the message at any time. */
+function useMessage({ queue, id }: Props) {
+  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}";
+  const query = { payload_bytes: PAYLOAD_BYTES };
+  const { data, error } = useApi(path, { ...queue, id }, { query });
+  const last = useRef<Schemas["MessageDetails"] | undefined>(undefined);
+  if (data) last.current = { ...data, message: data.message ?? last.current?.message ?? null };
+  const known = data || error?.status === 404 ? last.current : undefined;
+  return { data: known, error, current: data?.message ?? undefined };
+}
+
+function ReadableMessage({ queue, id }: Props) {
+  const { current, ...details } = useMessage({ queue, id });
+  const holder = { vhost: queue.vhost, name: details.data?.queue ?? queue.name };
+  const access = useApi(ACCESS, holder, { everyMs: 0 }).data;
+  const isAutomatic = Boolean(access?.automatic_dead_letter_queue);
+  const held = current && { queue: holder, message: current };
+  const origin = held && originOf(held);
+  const mayInspect = access?.configure || account().can_monitor;
+  return (
+    <Page
+      title={id}
+      parent={[queue.name, "queues", queue.vhost, queue.name, "messages"]}
+      subtitle={
+        held && (
+          <span class="badges">
+            <State {...held} /> in <QueueLink {...holder} />
+          </span>
+        )
+      }
+      actions={held && access && <MessageActions {...held} keepsId={isAutomatic} />}
+    >
+      <Loaded from={details}>
+        {({ message, history }) => (
+          <>
+            {!held && <Notice tone="info" title={`The message has left ${holder.name}.`} />}
+            {held && !origin && mayInspect && <Findings queue={holder} message={id} />}
+            <div class="columns">
+              <Timeline
+                queue={isAutomatic && origin ? { ...holder, name: origin } : holder}
+                history={history}
+                message={current}
+              />
+              {message && (
+                <Card title="Content" aside={!held && "as last seen"}>
+                  <div class="stack">
+                    <Payload message={message} />
+                    <Details
+                      error={lastErrorOf(message, history)}
+                      message={message}
+                      queue={holder}
+                    />
+                  </div>
+                </Card>
+              )}
+            </div>
+          </>
+        )}
+      </Loaded>
     </Page>
   );
 }

@@ -1,137 +1,170 @@
 // The message browser. It does not poll, so that a message stays in place while it is read.
 
-import { useState } from "preact/hooks";
-import type { Query, Schemas } from "../../api/client";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useMay } from "../../api/access";
+import type { Reply } from "../../api/client";
 import { refresh, useApi } from "../../api/polling";
+import { useScan } from "../../api/scan";
 import { Input, Select } from "../../components/fields";
 import { useSubmit } from "../../components/form";
 import { Icon } from "../../components/Icon";
 import { Card } from "../../components/layout";
-import { useCursor } from "../../components/paging";
-import { Empty, Loaded } from "../../components/status";
-import { Badge, Facts, Link, Pairs, Time, type Tone } from "../../components/values";
+import { MessageLink } from "../../components/links";
+import { Empty, Failure, Loaded } from "../../components/status";
+import { Time } from "../../components/values";
 import * as format from "../../format";
+import { type Filters, hrefWith, navigate, setFilters, useFilters } from "../../state/route";
+import { Details, lastErrorOf, type MessageProps, Payload, State } from "../message/content";
+import { findId, searchUrl } from "../message/search";
 import { stateWord } from "../states";
-import { Findings } from "./Findings";
 import type { QueueId } from "./Queue";
 
-type Message = Schemas["Message"];
-type Props = { queue: QueueId; mayInspect: boolean };
+type MessagePage = Reply<"/api/tanda/vhosts/{vhost}/queues/{name}/messages">;
 
 const STATES = ["", "ready", "leased", "delayed", "throttled", "behind", "parked", "stopped"];
-const TONES: Record<string, Tone> = {
-  ready: "info",
-  leased: "ok",
-  throttled: "warning",
-  parked: "critical",
-};
-const PAYLOAD_BYTES = 65_536;
+const FIELDS = ["message", "payload", "header", "fairness_key", "state"];
+const BATCH = 20;
 
-export function Messages(props: Props) {
-  const [filter, setFilter] = useState<Query>({});
-  const { cursor, reset, pager } = useCursor();
-  const query = { ...filter, cursor, payload_bytes: PAYLOAD_BYTES };
-  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages";
-  const page = useApi(path, props.queue, { query, everyMs: 0 });
-  const { onSubmit } = useSubmit((values) => {
-    setFilter({
-      contains: values.text("payload"),
-      fairness_key: values.text("fairness_key"),
-      header: values.text("header"),
-      state: values.text("state"),
-    });
-    reset();
-    refresh();
-  });
+export function Messages({
+  queue,
+  deadLetterQueue,
+}: {
+  queue: QueueId;
+  deadLetterQueue?: string | null;
+}) {
+  const filters = useFilters();
+  const url = searchUrl(queue, filters);
+  const mayRead = useMay("read", queue.vhost, deadLetterQueue ? [deadLetterQueue] : []);
+  const aside = deadLetterQueue && mayRead && (
+    <a href={hrefWith(["queues", queue.vhost, deadLetterQueue, "messages"], filters)}>
+      Search the dead letters
+    </a>
+  );
   return (
-    <Card title="Messages" aside="Browsing does not consume or change messages." flush>
-      <form class="fields filters" onSubmit={onSubmit}>
-        <Input name="payload" label="Payload contains" />
-        <Input name="fairness_key" label="Fairness key" />
-        <Input name="header" label="Header" placeholder="name:value" />
-        <Select name="state" label="State" options={STATES} labelOf={stateWord} placeholder="any" />
-        <button type="submit">Search</button>
-      </form>
-      <Loaded from={page}>
-        {({ messages, next_cursor }) =>
-          messages.length ? (
-            messages.map((it) => <Row key={it.id} message={it} {...props} />)
-          ) : (
-            <Empty icon="queue" title="No messages found">
-              {next_cursor &&
-                "The search covered only part of the queue. The next page continues it."}
-            </Empty>
-          )
-        }
-      </Loaded>
-      {pager(page.data?.next_cursor)}
+    <Card title="Messages" aside={aside} flush>
+      <SearchForm queue={queue} filters={filters} />
+      <Results key={url} queue={queue} url={url} />
     </Card>
   );
 }
 
-function Row({ message, queue, mayInspect }: Props & { message: Message }) {
-  const [isOpen, setOpen] = useState(false);
+function SearchForm({ queue, filters }: { queue: QueueId; filters: Filters }) {
+  const form = useRef<HTMLFormElement>(null);
+  // A link or Back can change the filters while the form stays on the page.
+  useLayoutEffect(() => {
+    for (const name of FIELDS) {
+      const field = form.current?.querySelector<HTMLInputElement>(`[name=${name}]`);
+      if (field) field.value = filters[name] ?? "";
+    }
+  }, [filters]);
+  const { busy, error, onSubmit } = useSubmit(async (values) => {
+    const id = values.text("message").trim();
+    const found = id && (await findId(queue, id));
+    if (found) return navigate("queues", queue.vhost, queue.name, "messages", found);
+    setFilters({ ...Object.fromEntries(FIELDS.map((it) => [it, values.text(it)])), message: id });
+    refresh();
+  });
+  const group = [filters.reason, filters.no_error ? "no error" : filters.error].filter(Boolean);
   return (
-    <details class="message" onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary>
-        <Icon name="next" />
-        <span>
-          <Badge tone={TONES[message.state]}>{stateWord(message.state)}</Badge>
-        </span>
-        <span>{message.fairness_key || message.routing_key}</span>
-        <span class="preview">{message.payload.slice(0, 200)}</span>
-        <span class="muted">
-          <Time at={message.enqueued_at_ms} />
-        </span>
-      </summary>
-      {isOpen && (
-        <div class="stack">
+    <form ref={form} class="stack card-body" onSubmit={onSubmit}>
+      <div class="fields filters">
+        <Input name="message" label="ID" />
+        <Input name="payload" label="Payload contains" />
+        <Input name="header" label="Header" placeholder="name:value" />
+        <Input name="fairness_key" label="Fairness key" />
+        <Select name="state" label="State" options={STATES} labelOf={stateWord} placeholder="any" />
+        <button type="submit" aria-busy={busy}>
+          Search
+        </button>
+      </div>
+      <p class="muted small">
+        The ID can be the broker's, an idempotency key or a message_id. Browsing changes no message.
+      </p>
+      {group.length > 0 && (
+        <p class="actions">
+          Only dead letters with <code>{group.join(": ")}</code>
+          <button type="button" onClick={() => setFilters({ reason: "", error: "", no_error: "" })}>
+            Show all
+          </button>
+        </p>
+      )}
+      <Failure message={error} />
+    </form>
+  );
+}
+
+function Results({ queue, url }: { queue: QueueId; url: string }) {
+  const [wanted, setWanted] = useState(BATCH);
+  const messagesOf = (pages: MessagePage[] = []) => pages.flatMap((it) => it.messages);
+  const scan = useScan<MessagePage>(url, (pages) => messagesOf(pages).length < wanted);
+  const messages = messagesOf(scan.data);
+  if (scan.isComplete && messages.length === 0)
+    return <Empty icon="queue" title="No messages found" />;
+  return (
+    <Loaded from={scan}>
+      {() => (
+        <>
+          {messages.map((it) => (
+            <Row key={it.cursor} message={it} queue={queue} />
+          ))}
+          <Failure message={scan.error?.message} />
+          <div class="pager">
+            <span class="muted" role="status">
+              {scan.isRunning && "Searching: "}
+              {format.plural(messages.length, "message")} {scan.isComplete ? "found" : "so far"}
+            </span>
+            {!scan.isComplete && (
+              <button
+                type="button"
+                onClick={() => setWanted(scan.isRunning ? 0 : messages.length + BATCH)}
+              >
+                {scan.isRunning ? "Stop" : "Find more"}
+              </button>
+            )}
+          </div>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+/** A row opens in place, because a busy queue loses the message before its page can load. */
+function Row(props: MessageProps) {
+  const { message, queue } = props;
+  const [isOpen, setOpen] = useState(false);
+  // Only the history has the error of a message that awaits a retry.
+  const details = useApi(
+    "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}",
+    message.attempts > 0 && !message.dead_letter?.error ? { ...queue, id: message.id } : null,
+    { query: { payload_bytes: 0 }, everyMs: 0 },
+  );
+  const error = lastErrorOf(message, details.data?.history);
+  const failure = error || message.dead_letter?.reason;
+  return (
+    <div class="message">
+      <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <summary>
+          <Icon name="next" />
+          <span>
+            <State {...props} />
+          </span>
+          <span>{message.fairness_key || message.routing_key}</span>
+          <span class="preview">{message.payload.slice(0, 200)}</span>
+          <span class="muted minor">
+            <Time at={message.enqueued_at_ms} />
+          </span>
+          {failure && <span class="last-error">{failure}</span>}
+        </summary>
+        {isOpen && (
           <div class="columns">
             <Payload message={message} />
-            <Details message={message} vhost={queue.vhost} />
+            <Details {...props} error={error} />
           </div>
-          {mayInspect && <Findings queue={queue} message={message.id} />}
-        </div>
-      )}
-    </details>
-  );
-}
-
-function Payload({ message }: { message: Message }) {
-  const notes = [
-    format.bytes(message.payload_bytes),
-    message.payload_encoding === "base64" && "binary, shown in base64",
-    message.truncated && `only the first ${format.bytes(PAYLOAD_BYTES)} are shown`,
-    message.unreadable && "the broker could not read it from the disk",
-  ];
-  return (
-    <div class="field">
-      <small>Payload · {notes.filter(Boolean).join(" · ")}</small>
-      <pre>{message.payload}</pre>
+        )}
+      </details>
+      <MessageLink queue={queue} id={message.id}>
+        Open<span class="visually-hidden"> {message.id}</span>
+      </MessageLink>
     </div>
-  );
-}
-
-function Details({ message, vhost }: { message: Message; vhost: string }) {
-  const { dead_letter: dead, exchange, due_at_ms: due } = message;
-  return (
-    <Facts
-      rows={[
-        ["ID", <code key="id">{message.id}</code>],
-        ["Dead-letter reason", dead?.reason],
-        ["Last error", dead?.error],
-        ["Came from", dead?.queue && <Link to={["queues", vhost, dead.queue]} />],
-        ["Enqueued", format.time(message.enqueued_at_ms)],
-        ["Due", due && format.time(due)],
-        ["Exchange", exchange && <Link to={["exchanges", vhost, exchange]} />],
-        ["Routing key", message.routing_key],
-        ["Fairness key", message.fairness_key],
-        ["Priority", message.priority || undefined],
-        ["Failed deliveries", message.attempts],
-        ["Persistent", message.persistent ? "yes" : "no"],
-        ["Headers", <Pairs key="headers" of={message.headers} />],
-        ["Properties", <Pairs key="properties" of={message.properties} />],
-      ]}
-    />
   );
 }

@@ -1,15 +1,12 @@
 // The page of one queue: the explanation, then a tab for each task.
 
-import { type Schemas, send } from "../../api/client";
+import type { Schemas } from "../../api/client";
 import { isRunning, type QueueInfo } from "../../api/objects";
 import { itemsOf, useApi } from "../../api/polling";
-import { Action } from "../../components/dialog";
 import { Card, Page, Tabs } from "../../components/layout";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Prose } from "../../components/values";
-import * as format from "../../format";
-import { navigate } from "../../state/route";
 import { account } from "../../state/session";
 import { Bind, bindingColumns, bindingKey } from "../Bindings";
 import { Publish } from "../Publish";
@@ -17,6 +14,7 @@ import { Activity } from "./Activity";
 import { Findings } from "./Findings";
 import { Messages } from "./Messages";
 import { RedriveTab } from "./RedriveTab";
+import { Delete, Purge } from "./removals";
 import { Settings } from "./Settings";
 
 export type QueueId = { vhost: string; name: string };
@@ -33,17 +31,14 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
     { everyMs: 5000 },
   );
   const isOrdinary = !access?.automatic_dead_letter_queue;
-  const tabs = [
-    "Activity",
-    access?.read && "Messages",
-    access?.read && "Redrive",
-    "Bindings",
-    "Settings",
-  ];
+  // Only its own connection may read, bind or delete an exclusive queue.
+  const isShared = !queue?.exclusive;
+  const mayRead = access?.read && isShared;
+  const tabs = ["Activity", mayRead && "Messages", mayRead && "Redrive", "Bindings", "Settings"];
   const actions = queue && access && (
     <>
-      {access.configure && isOrdinary && <Delete queue={queue} />}
-      {access.read && <Purge queue={queue} />}
+      {access.configure && isOrdinary && isShared && <Delete queue={queue} />}
+      {mayRead && <Purge queue={queue} />}
       {access.publish_to_queue && isOrdinary && <Publish vhost={vhost} queue={name} />}
     </>
   );
@@ -72,9 +67,22 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
               {tab === "" && (
                 <Activity key={JSON.stringify(id)} queue={queue} mayInspect={mayInspect} />
               )}
-              {tab === "messages" && <Messages queue={id} mayInspect={mayInspect} />}
-              {tab === "redrive" && <RedriveTab key={JSON.stringify(id)} queue={queue} />}
-              {tab === "bindings" && <QueueBindings queue={id} mayBind={Boolean(access?.write)} />}
+              {tab === "messages" && mayRead && (
+                <Messages queue={id} deadLetterQueue={report.data?.dead_letter_queue} />
+              )}
+              {tab === "redrive" && mayRead && (
+                <RedriveTab key={JSON.stringify(id)} queue={queue} />
+              )}
+              {["messages", "redrive"].includes(tab) && access && !mayRead && (
+                <Empty icon="info" title="You may not read the messages">
+                  {isShared
+                    ? "Your account needs the read permission on this queue."
+                    : "The queue is exclusive to its connection."}
+                </Empty>
+              )}
+              {tab === "bindings" && (
+                <QueueBindings queue={id} mayBind={Boolean(access?.write) && isShared} />
+              )}
               {tab === "settings" && (
                 <Settings queue={queue} report={mayInspect ? report : undefined} access={access} />
               )}
@@ -115,38 +123,5 @@ function QueueBindings({ queue, mayBind }: { queue: QueueId; mayBind: boolean })
         )}
       </Loaded>
     </Card>
-  );
-}
-
-function Purge({ queue }: { queue: QueueInfo }) {
-  const run = async () => {
-    await send("delete", "/api/queues/{vhost}/{name}/contents", queue);
-    return "The queue was purged.";
-  };
-  const waiting = format.plural(queue.messages - queue.messages_unacknowledged, "message");
-  return (
-    <Action label="Purge" title={`Purge ${queue.name}?`} run={run} danger>
-      <p>
-        Purging removes everything that waits in the queue, currently <strong>{waiting}</strong>.
-        Messages in flight stay. You cannot undo this.
-      </p>
-    </Action>
-  );
-}
-
-function Delete({ queue }: { queue: QueueInfo }) {
-  const run = async () => {
-    await send("delete", "/api/queues/{vhost}/{name}", queue);
-    navigate("queues");
-    return "The queue was deleted.";
-  };
-  return (
-    <Action label="Delete" title={`Delete ${queue.name}?`} run={run} danger>
-      <p>
-        The queue has <strong>{format.plural(queue.messages, "message")}</strong> and{" "}
-        {format.plural(queue.consumers, "consumer")}. Deleting it removes its messages and bindings,
-        and its automatic dead-letter queue if it has one. You cannot undo this.
-      </p>
-    </Action>
   );
 }

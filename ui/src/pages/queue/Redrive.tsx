@@ -1,27 +1,19 @@
 // Moves dead letters back. A redrive can start only from the result of its dry run.
 
-import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { messageOf, type Schemas, send } from "../../api/client";
-import { refresh, useApi } from "../../api/polling";
+import { send } from "../../api/client";
+import { refresh } from "../../api/polling";
 import { Action } from "../../components/dialog";
 import { Input } from "../../components/fields";
 import { useSubmit, type Values } from "../../components/form";
 import { Card } from "../../components/layout";
-import { Empty, Failure, Loaded } from "../../components/status";
-import { toast } from "../../components/toast";
-import { Badge, Bar, Link, Prose, Time, type Tone } from "../../components/values";
+import { Failure } from "../../components/status";
 import * as format from "../../format";
-import { isClusterNode } from "../scope";
 import { originFilter, type Source } from "./deadLetters";
-import type { QueueId } from "./Queue";
+import { countOf, type Job, REDRIVE } from "./jobs";
+import { RecentJobs } from "./RecentJobs";
 
-type Job = Schemas["Job"];
 type Request = ReturnType<typeof requestOf>;
-
-const JOBS = "/api/tanda/vhosts/{vhost}/queues/{name}/redrives";
-const JOB = "/api/tanda/vhosts/{vhost}/queues/{name}/redrives/{id}";
-const TONES: Record<string, Tone> = { running: "info", done: "ok", failed: "critical" };
 
 /** The queue whose dead letters move, if the source's other messages must be excluded. */
 function originOf(values: Values, { name, kind, origins }: Source): string | undefined {
@@ -48,28 +40,28 @@ function requestOf(values: Values, origin: string | undefined) {
   };
 }
 
-export function Redrive(props: { vhost: string; source: Source; children: ComponentChildren }) {
-  const { vhost, source } = props;
+export function Redrive({ vhost, source }: { vhost: string; source: Source }) {
   const queue = { vhost, name: source.name };
-  const list = useApi(JOBS, queue, { everyMs: 1000 });
   const [tried, setTried] = useState<{ id: string; request: Request; origin?: string }>();
   const { busy, error, onSubmit } = useSubmit(async (values) => {
     const origin = originOf(values, source);
     const request = requestOf(values, origin);
     const body = { ...request, rate: undefined, dry_run: true };
-    setTried({ request, origin, id: (await send("post", JOBS, queue, { body })).id });
+    setTried({ request, origin, id: (await send("post", REDRIVE.all, queue, { body })).id });
     refresh();
   });
   const start = (job: Job) =>
     tried?.id === job.id &&
     job.state === "done" &&
-    job.moved > 0 && (
+    countOf(job) > 0 && (
       <Action
-        label="Redrive"
-        title={`Redrive ${format.plural(job.moved, "message")}?`}
+        label="Start redrive"
+        title={`Redrive ${format.plural(countOf(job), "message")}?`}
         run={async () => {
           // Dead letters that arrived after the dry run do not raise the confirmed number.
-          await send("post", JOBS, queue, { body: { ...tried.request, count: job.moved } });
+          await send("post", REDRIVE.all, queue, {
+            body: { ...tried.request, count: countOf(job) },
+          });
           setTried(undefined);
           return "The redrive has started.";
         }}
@@ -83,9 +75,8 @@ export function Redrive(props: { vhost: string; source: Source; children: Compon
     );
   return (
     <div class="columns">
-      <Card title="Move dead letters back">
+      <Card title="Redrive by filter">
         <form class="stack" onSubmit={onSubmit} onInput={() => setTried(undefined)}>
-          {props.children}
           <p class="muted">Every field is optional. A dry run shows what would move.</p>
           <div class="fields">
             <Input name="payload" label="Payload contains" />
@@ -115,64 +106,7 @@ export function Redrive(props: { vhost: string; source: Source; children: Compon
           </div>
         </form>
       </Card>
-      <Card title="Recent jobs">
-        <Loaded from={list}>
-          {({ redrives }) =>
-            redrives.length === 0 ? (
-              <Empty icon="exchange" title="No redrives yet" />
-            ) : (
-              redrives.toReversed().map((job) => (
-                <article key={job.id} class="job">
-                  <Progress job={job} queue={queue} />
-                  {start(job)}
-                </article>
-              ))
-            )
-          }
-        </Loaded>
-      </Card>
+      <RecentJobs queue={queue} dryRun={tried?.id} actionOf={start} />
     </div>
-  );
-}
-
-function Progress({ job, queue }: { job: Job; queue: QueueId }) {
-  const cancel = () =>
-    send("delete", JOB, { ...queue, id: job.id }).then(refresh, (error) => toast(messageOf(error)));
-  return (
-    <>
-      <p class="actions">
-        <strong>
-          {format.plural(job.moved, "message")} {job.dry_run ? "would move" : "moved"}
-        </strong>
-        <Badge tone={TONES[job.state]}>{job.state}</Badge>
-        {job.dry_run && <Badge>dry run</Badge>}
-        <span class="muted small">
-          <Time at={job.started_at_ms} />
-          {isClusterNode(job.node) && ` on ${job.node}`}
-        </span>
-      </p>
-      {job.destinations.map((it) => (
-        <p key={it.queue}>
-          {format.count(it.count)} to <Link to={["queues", queue.vhost, it.queue]} />
-        </p>
-      ))}
-      {job.skipped_reasons.map((it) => (
-        <p key={it.reason + it.queue} class="muted">
-          {format.count(it.count)} skipped:{" "}
-          <Prose text={it.reason === "no_destination" ? "they are not dead letters" : it.message} />
-        </p>
-      ))}
-      <Failure message={job.error ?? undefined} />
-      {job.state === "running" && (
-        <>
-          <Bar fraction={job.examined / job.total}>
-            {format.percent(job.examined / (job.total || 1))}
-          </Bar>
-          <button type="button" onClick={cancel}>
-            Cancel
-          </button>
-        </>
-      )}
-    </>
   );
 }

@@ -9,6 +9,8 @@ import { Card } from "../../components/layout";
 import { Empty, Loaded, Notice } from "../../components/status";
 import { Link } from "../../components/values";
 import * as format from "../../format";
+import { setFilters, useFilters } from "../../state/route";
+import { DeadLetterGroups } from "./DeadLetterGroups";
 import { findSources, type Route, type Source, type Sources } from "./deadLetters";
 import { Redrive } from "./Redrive";
 
@@ -16,7 +18,7 @@ const RETRY_MS = 3000;
 
 export function RedriveTab({ queue }: { queue: QueueInfo }) {
   const [found, setFound] = useState<Resource<Sources>>({});
-  const [selected, setSelected] = useState<string>();
+  const selected = useFilters().source;
 
   // biome-ignore lint/correctness/useExhaustiveDependencies: `queue` is a new object every second
   useEffect(() => {
@@ -47,19 +49,26 @@ export function RedriveTab({ queue }: { queue: QueueInfo }) {
           return <NoSource queue={queue} route={route} isPartial={isPartial} onSearch={onSearch} />;
         }
         return (
-          <Redrive key={source.name} vhost={queue.vhost} source={source}>
-            {sources.length > 1 && (
-              <div onChange={(event) => setSelected((event.target as HTMLSelectElement).value)}>
-                <Select
-                  name="source"
-                  label="Take dead letters from"
-                  options={sources.map((it) => it.name)}
-                  initial={source.name}
-                />
-              </div>
-            )}
-            <Summary queue={queue} source={source} />
-          </Redrive>
+          <>
+            <DeadLetterGroups vhost={queue.vhost} source={source}>
+              {sources.length > 1 && (
+                <div
+                  onChange={(event) =>
+                    setFilters({ source: (event.target as HTMLSelectElement).value })
+                  }
+                >
+                  <Select
+                    name="source"
+                    label="Take dead letters from"
+                    options={sources.map((it) => it.name)}
+                    initial={source.name}
+                  />
+                </div>
+              )}
+              <Summary queue={queue} source={source} />
+            </DeadLetterGroups>
+            <Redrive key={source.name} vhost={queue.vhost} source={source} />
+          </>
         );
       }}
     </Loaded>
@@ -72,7 +81,7 @@ function Summary({ queue, source }: { queue: QueueInfo; source: Source }) {
   const holder = isRunning(listed) ? listed : undefined;
   const text = {
     dlq: `holds ${holder ? format.plural(holder.messages, "dead letter") : "the dead letters"}.`,
-    target: `is a dead-letter target. Only the dead letters of ${queue.name} move.`,
+    target: `is a dead-letter target. Only the dead letters of ${queue.name} move or are removed.`,
     self: "may hold the dead letters of other queues. Its other messages stay.",
   };
   return (

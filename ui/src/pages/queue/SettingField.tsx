@@ -1,5 +1,5 @@
 import { Input, Select, TextArea } from "../../components/fields";
-import { type Spec, toText } from "./settingValues";
+import { byGroup, type Spec, toText } from "./settingValues";
 
 const EXAMPLES: Record<string, string> = {
   duration: "500ms, 30s or 2h",
@@ -8,6 +8,30 @@ const EXAMPLES: Record<string, string> = {
   key: 'a header\'s name, or ["header:account", "fairness-key"]',
   throttles: '[{"name": "api", "max_deliveries": 10, "window_ms": 1000}]',
 };
+
+/** The fields of many settings. A group starts open if one of its settings has a value. */
+export function SettingGroups(props: {
+  specs: Spec[];
+  values?: Record<string, unknown>;
+  fallbackOf?(spec: Spec): unknown;
+}) {
+  const { specs, values = {}, fallbackOf } = props;
+  return byGroup(specs).map(([group, members]) => (
+    <details key={group} class="setting-group" open={members.some((it) => it.name in values)}>
+      <summary>{group}</summary>
+      <div class="stack">
+        {members.map((it) => (
+          <SettingField
+            key={it.name}
+            spec={it}
+            value={values[it.name]}
+            fallback={fallbackOf?.(it)}
+          />
+        ))}
+      </div>
+    </details>
+  ));
+}
 
 /** The form field of a setting. `fallback` is the value that applies while the field is empty. */
 export function SettingField({
@@ -27,11 +51,13 @@ export function SettingField({
     initial: toText(spec, value),
     placeholder: fallback == null ? "not set" : `not set (${toText(spec, fallback)})`,
   };
+  // A stored value that the table does not list must survive an edit.
+  const options = (choices: string[]) => [...new Set(["", ...choices, props.initial])];
   switch (spec.type) {
     case "flag":
-      return <Select {...props} options={["", "true", "false"]} />;
+      return <Select {...props} options={options(["true", "false"])} />;
     case "choice":
-      return <Select {...props} options={["", ...spec.choices]} />;
+      return <Select {...props} options={options(spec.choices)} />;
     case "script":
     case "throttles":
       return <TextArea {...props} rows={6} />;

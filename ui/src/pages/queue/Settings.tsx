@@ -3,12 +3,14 @@
 import { type Schemas, send } from "../../api/client";
 import type { QueueInfo } from "../../api/objects";
 import { type Resource, useApi } from "../../api/polling";
-import { Action } from "../../components/dialog";
 import type { Values } from "../../components/form";
 import { Card } from "../../components/layout";
+import { PolicyLink } from "../../components/links";
+import { type Plan, PlannedAction } from "../../components/PlannedAction";
 import { Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Facts, Link, Pairs, Prose } from "../../components/values";
+import { Losses } from "../Losses";
 import { SettingField } from "./SettingField";
 import { byGroup, readChanges, type Spec, toText } from "./settingValues";
 
@@ -34,8 +36,13 @@ export function Settings({
         <Facts
           rows={[
             ["Declared arguments", <Pairs key="arguments" of={queue.arguments} />],
-            ["Policy", queue.policy],
-            ["Operator policy", queue.operator_policy],
+            ["Policy", queue.policy && <PolicyLink vhost={queue.vhost} name={queue.policy} />],
+            [
+              "Operator policy",
+              queue.operator_policy && (
+                <PolicyLink vhost={queue.vhost} name={queue.operator_policy} operator />
+              ),
+            ],
             ["From policies", <Pairs key="policy" of={queue.effective_policy_definition} />],
             ["Not yet in effect", !report && queue.pending_policy_keys.join(", ")],
             [
@@ -91,21 +98,26 @@ function Group({ access, ...props }: GroupProps & { access?: Schemas["Access"] }
         .map((it) => (
           <div key={it.name} class="card-body field">
             <small>{it.name}</small>
-            <pre>{toText(it, report.settings[it.name]?.value)}</pre>
+            {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+            <pre tabIndex={0}>{toText(it, report.settings[it.name]?.value)}</pre>
           </div>
         ))}
     </Card>
   );
 }
 
+function summarize(spec: Spec, value: unknown): string {
+  if (value == null) return "not set";
+  return spec.type === "script" ? "a script" : toText(spec, value);
+}
+
 function Value({ spec, report }: { spec: Spec; report: Report }) {
   const { value, pending, queue_value: own } = report.settings[spec.name] ?? {};
-  const text = (it: unknown) => (spec.type === "script" ? "a script" : toText(spec, it));
   return (
     <>
-      {value == null ? <span class="muted">not set</span> : text(value)}{" "}
+      {value == null ? <span class="muted">not set</span> : summarize(spec, value)}{" "}
       {pending && <Badge tone="warning">pending</Badge>}
-      {own != null && <div class="muted">the queue has {text(own)}</div>}
+      {own != null && <div class="muted">the queue has {summarize(spec, own)}</div>}
     </>
   );
 }
@@ -116,15 +128,16 @@ function Source({ spec, report }: { spec: Spec; report: Report }) {
       return <Badge tone="ok">queue</Badge>;
     case "policy":
       return (
-        <span>
-          <Badge tone="info">policy {report.policy}</Badge>
-        </span>
+        <p>
+          policy <PolicyLink vhost={report.vhost} name={report.policy ?? ""} />
+        </p>
       );
     case "operator_policy":
       return (
-        <span>
-          <Badge tone="info">operator policy {report.operator_policy}</Badge>
-        </span>
+        <p>
+          operator policy{" "}
+          <PolicyLink vhost={report.vhost} name={report.operator_policy ?? ""} operator />
+        </p>
       );
     default:
       return <span class="muted">default</span>;
@@ -139,21 +152,31 @@ function Edit({ title, specs, report }: GroupProps) {
     own[name] = it.source === "queue" ? it.value : it.queue_value;
     if (own[name] == null) fallbacks[name] = it.value;
   }
-  const run = async (values: Values) => {
+  const plan = async (values: Values): Promise<Plan> => {
     const body = readChanges(specs, values, own);
-    if (Object.keys(body).length === 0) return "Nothing was changed.";
-    await send("patch", "/api/tanda/vhosts/{vhost}/queues/{name}/settings", report, { body });
-    return "The settings were saved.";
+    const changed = specs.filter((it) => it.name in body);
+    if (changed.length === 0) return { effects: <p>No field has changed.</p> };
+    const path = "/api/tanda/vhosts/{vhost}/queues/{name}/settings/dry-run";
+    const { losses } = await send("post", path, report, { body });
+    const run = async () => {
+      await send("patch", "/api/tanda/vhosts/{vhost}/queues/{name}/settings", report, { body });
+      return "The settings were saved.";
+    };
+    const change = (it: Spec) => `${summarize(it, own[it.name])} → ${summarize(it, body[it.name])}`;
+    const effects = (
+      <>
+        <Facts rows={changed.map((it) => [it.name, change(it)])} />
+        <Losses losses={losses} />
+      </>
+    );
+    return { effects, run, danger: losses.length > 0 };
   };
   return (
-    <Action label="Edit" submit="Save" title={`${title} of ${report.name}`} run={run}>
-      <p>
-        An empty field takes the policy's value or the default. A lower limit or TTL can remove
-        stored messages.
-      </p>
+    <PlannedAction label="Edit" submit="Save" title={`${title} of ${report.name}`} plan={plan}>
+      <p>An empty field takes the policy's value or the default.</p>
       {specs.map((it) => (
         <SettingField key={it.name} spec={it} value={own[it.name]} fallback={fallbacks[it.name]} />
       ))}
-    </Action>
+    </PlannedAction>
   );
 }

@@ -1,5 +1,6 @@
 // Finds the queues that hold a queue's dead letters.
 
+import { accessTo } from "../../api/access";
 import { ApiError, send } from "../../api/client";
 import type { QueueInfo } from "../../api/objects";
 import { itemsOf } from "../../api/polling";
@@ -113,10 +114,6 @@ async function peek(queue: QueueId, header?: string) {
     mayRead,
     letters: page?.messages.flatMap((it) => it.dead_letter ?? []),
   };
-}
-
-function accessTo(object: QueueId) {
-  return send("get", "/api/tanda/vhosts/{vhost}/access/{name}", object);
 }
 
 function ifFound<T>(reply: Promise<T>): Promise<T | undefined> {

@@ -1,0 +1,90 @@
+// The actions that the state of a message allows.
+
+import { useMay } from "../../api/access";
+import { send } from "../../api/client";
+import { Action } from "../../components/dialog";
+import { PlannedAction } from "../../components/PlannedAction";
+import { navigate } from "../../state/route";
+import { JobAction } from "../queue/JobAction";
+import { REDRIVE } from "../queue/jobs";
+import { type MessageProps, originOf } from "./content";
+
+/** A script or a redrive holds the message. */
+const IN_USE = ["deciding", "redriving"];
+/** The message may wait for a delay as well. */
+const BLOCKED = ["behind", "parked", "stopped"];
+const REDRIVABLE = ["ready", "delayed", "behind"];
+
+/** `keepsId` is true in an automatic dead-letter queue, from which a redrive keeps the ID. */
+export function MessageActions({ keepsId, ...props }: MessageProps & { keepsId: boolean }) {
+  const { queue, message } = props;
+  const { id, state, due_at_ms: due } = message;
+  const origin = originOf(props);
+  const mayRetry = useMay("write", queue.vhost, origin ? [origin] : []);
+  const isDelayed = state === "delayed" || (BLOCKED.includes(state) && (due ?? 0) > Date.now());
+  return (
+    <>
+      {!IN_USE.includes(state) && <Cancel {...props} />}
+      {isDelayed && <Release {...props} />}
+      {origin && mayRetry && REDRIVABLE.includes(state) && (
+        <JobAction
+          label="Retry"
+          title="Retry this message?"
+          kind={REDRIVE}
+          queue={queue}
+          filter={{ id }}
+          count={1}
+          onDone={() => keepsId && navigate("queues", queue.vhost, origin, "messages", id)}
+          primary
+        >
+          <p>The consumers of {origin} receive the message again.</p>
+        </JobAction>
+      )}
+    </>
+  );
+}
+
+function Cancel({ queue, message: { id, state } }: MessageProps) {
+  const run = async () => {
+    const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}";
+    // A message that keeps failing can be delivered again while the dialog is open.
+    await send("delete", path, { ...queue, id }, { query: { force: true } });
+    return "The message was cancelled.";
+  };
+  const effects = (
+    <>
+      <p>
+        Cancelling removes <strong>1 message</strong> from {queue.name} without dead-lettering it.
+        Messages that wait behind it continue. You cannot undo this.
+      </p>
+      <p>
+        {state === "leased"
+          ? "A consumer holds the message. Its"
+          : "If a consumer takes the message meanwhile, its"}{" "}
+        lease ends, but the consumer may still finish its work.
+      </p>
+    </>
+  );
+  return (
+    <PlannedAction
+      label="Cancel message"
+      close="Keep message"
+      title="Cancel this message?"
+      plan={async () => ({ effects, run })}
+      danger
+    />
+  );
+}
+
+function Release({ queue, message: { id, attempts } }: MessageProps) {
+  const run = async () => {
+    const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}/release";
+    await send("post", path, { ...queue, id });
+    return "The message was released.";
+  };
+  return (
+    <Action label="Release" title="Release this message?" run={run} primary>
+      <p>The message stops waiting for its {attempts > 0 ? "retry backoff" : "delay"}.</p>
+    </Action>
+  );
+}

@@ -1,0 +1,79 @@
+// The state, payload and metadata of a message, in the message browser and on its page.
+
+import type { Schemas } from "../../api/client";
+import { QueueLink, TenantLink } from "../../components/links";
+import { Badge, Facts, Link, Pairs, type Tone } from "../../components/values";
+import * as format from "../../format";
+import type { QueueId } from "../queue/Queue";
+import { stateWord } from "../states";
+
+type Message = Schemas["Message"];
+/** `queue` holds the message. */
+export type MessageProps = { queue: QueueId; message: Message };
+
+export const PAYLOAD_BYTES = 65_536;
+const TONES: Record<string, Tone> = {
+  ready: "info",
+  leased: "ok",
+  throttled: "warning",
+  parked: "critical",
+};
+
+/** The queue that dead-lettered the message, unless the message is back there. */
+export function originOf({ queue, message }: MessageProps): string | undefined {
+  const origin = message.dead_letter?.queue;
+  return origin === queue.name ? undefined : origin;
+}
+
+export function lastErrorOf(message: Message, history?: Schemas["MessageHistory"]) {
+  return message.dead_letter?.error || history?.events.findLast((it) => it.error)?.error;
+}
+
+export function State(props: MessageProps) {
+  const { state, attempts } = props.message;
+  if (state === "ready" && originOf(props)) return <Badge tone="critical">dead letter</Badge>;
+  if (state === "delayed" && attempts > 0) return <Badge tone="warning">awaiting retry</Badge>;
+  return <Badge tone={TONES[state]}>{stateWord(state)}</Badge>;
+}
+
+export function Payload({ message }: { message: Message }) {
+  const notes = [
+    format.bytes(message.payload_bytes),
+    message.payload_encoding === "base64" && "binary, shown in base64",
+    message.truncated && `only the first ${format.bytes(PAYLOAD_BYTES)} are shown`,
+    message.unreadable && "the broker could not read it from the disk",
+  ];
+  return (
+    <div class="field">
+      <small>Payload · {notes.filter(Boolean).join(" · ")}</small>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+      <pre tabIndex={0}>{message.payload}</pre>
+    </div>
+  );
+}
+
+export function Details({ message, queue, error }: MessageProps & { error?: string | null }) {
+  const { dead_letter: dead, exchange, due_at_ms: due, fairness_key: tenant } = message;
+  const { vhost } = queue;
+  return (
+    <Facts
+      rows={[
+        ["ID", <code key="id">{message.id}</code>],
+        ["Dead-letter reason", dead?.reason],
+        ["Last error", error],
+        ["Came from", dead?.queue && <QueueLink vhost={vhost} name={dead.queue} />],
+        ["Enqueued", format.time(message.enqueued_at_ms)],
+        ["Due", due && `${format.time(due)} (${format.relative(due)})`],
+        ["Exchange", exchange && <Link to={["exchanges", vhost, exchange]} />],
+        ["Routing key", message.routing_key],
+        ["Fairness key", tenant && <TenantLink queue={queue} name={tenant} />],
+        ["Priority", message.priority || undefined],
+        ["Failed deliveries", message.attempts],
+        ["Redrives", message.redrives || undefined],
+        ["Persistent", message.persistent ? "yes" : "no"],
+        ["Headers", <Pairs key="headers" of={message.headers} />],
+        ["Properties", <Pairs key="properties" of={message.properties} />],
+      ]}
+    />
+  );
+}

@@ -1,0 +1,41 @@
+// Translates the filters of the message browser into requests.
+
+import { ApiError, send, urlOf } from "../../api/client";
+import type { Filters } from "../../state/route";
+import type { QueueId } from "../queue/Queue";
+import { PAYLOAD_BYTES } from "./content";
+
+export function searchUrl(queue: QueueId, filters: Filters): string {
+  const {
+    message: id,
+    payload: contains,
+    fairness_key,
+    header,
+    state,
+    reason,
+    error,
+    no_error,
+  } = filters;
+  const query = { contains, fairness_key, header, state, reason, error };
+  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages";
+  // `urlOf` can express neither a repeated parameter nor an empty one.
+  return (
+    urlOf(path, queue, { ...query, payload_bytes: PAYLOAD_BYTES }) +
+    (id ? `&header=${encodeURIComponent(`amqp.message_id:${id}`)}` : "") +
+    (no_error ? "&error=" : "")
+  );
+}
+
+/** The ID of the message that has `text` as its ID or idempotency key, even if it has left. */
+export async function findId(queue: QueueId, text: string): Promise<string | undefined> {
+  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}";
+  for (const by of ["id", "idempotency_key"]) {
+    try {
+      const query = { by, payload_bytes: 0 };
+      return (await send("get", path, { ...queue, id: text }, { query })).id;
+    } catch (error) {
+      // The text is no UUID, no message has it, or the queue does not index such keys.
+      if (!(error instanceof ApiError && [400, 404, 409].includes(error.status))) throw error;
+    }
+  }
+}

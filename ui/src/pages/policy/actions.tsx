@@ -1,0 +1,139 @@
+// Sets or deletes a policy, after a preview of the queues that the change affects.
+
+import { type Schemas, send } from "../../api/client";
+import { itemsOf } from "../../api/polling";
+import { Input, Select } from "../../components/fields";
+import type { Values } from "../../components/form";
+import { type Plan, PlannedAction } from "../../components/PlannedAction";
+import { Table } from "../../components/Table";
+import { Count } from "../../components/values";
+import * as format from "../../format";
+import { scope, vhostNames } from "../../state/preferences";
+import { navigate } from "../../state/route";
+import { useStore } from "../../state/store";
+import { Losses } from "../Losses";
+import type { Spec } from "../queue/settingValues";
+import { DefinitionFields, keysOf, readDefinition } from "./definition";
+import { type Kind, maySet, type Policy } from "./kinds";
+
+export function EditPolicy({
+  kind,
+  specs,
+  policy,
+}: {
+  kind: Kind;
+  specs: Spec[];
+  policy?: Policy;
+}) {
+  const vhosts = useStore(vhostNames).filter((it) => maySet(kind, it));
+  if (!policy && vhosts.length === 0) return null;
+  const keys = keysOf(kind, specs);
+  const stored = policy?.definition ?? {};
+  const plan = async (values: Values) => {
+    const vhost = policy?.vhost ?? values.text("vhost");
+    const name = policy?.name ?? values.text("name");
+    const body = {
+      name,
+      pattern: values.text("pattern"),
+      "apply-to": values.text("apply-to"),
+      "queue-types": policy?.["queue-types"],
+      priority: values.number("priority") ?? 0,
+      definition: readDefinition(values, keys, stored),
+    };
+    const existing = policy ? [] : itemsOf(await send("get", kind.ofVhost, { vhost }));
+    if (existing.some((it) => it.name === name)) {
+      throw new Error(`The ${kind.noun} “${name}” exists. Edit it, or choose another name.`);
+    }
+    return planOf(await send("post", kind.trySet, { vhost, name }, { body }), async () => {
+      await send("put", kind.one, { vhost, name }, { body });
+      return `The ${kind.noun} was saved.`;
+    });
+  };
+  const label = policy ? "Edit" : `Add ${kind.noun}`;
+  return (
+    <PlannedAction
+      label={label}
+      submit="Save"
+      title={policy ? `Edit ${policy.name}` : label}
+      plan={plan}
+    >
+      {!policy && (
+        <div class="fields">
+          <Input name="name" label="Name" required />
+          <Select name="vhost" label="Virtual host" options={vhosts} initial={scope.value} />
+        </div>
+      )}
+      <MatchingFields kind={kind} policy={policy} />
+      <DefinitionFields keys={keys} stored={stored} />
+    </PlannedAction>
+  );
+}
+
+function MatchingFields({ kind, policy }: { kind: Kind; policy?: Policy }) {
+  return (
+    <>
+      <Input
+        name="pattern"
+        label="Pattern"
+        hint="A regular expression over names."
+        placeholder="^orders\."
+        initial={policy?.pattern}
+        required={policy?.pattern !== ""}
+      />
+      <div class="fields">
+        <Select
+          name="apply-to"
+          label="Applies to"
+          hint="Only fila_queues applies every key to queues of the type fila, and matches their dead-letter queues."
+          options={[...new Set([...kind.targets, policy?.["apply-to"] ?? "queues"])]}
+          initial={policy?.["apply-to"]}
+        />
+        <Input name="priority" label="Priority" type="number" initial={policy?.priority ?? 0} />
+      </div>
+      {policy?.["queue-types"] && <p>Saving keeps the queue types of this policy.</p>}
+    </>
+  );
+}
+
+export function DeletePolicy({ kind, policy }: { kind: Kind; policy: Policy }) {
+  const id = { vhost: policy.vhost ?? "", name: policy.name };
+  const plan = async () =>
+    planOf(await send("post", kind.tryClear, id), async () => {
+      await send("delete", kind.one, id);
+      navigate("policies");
+      return `The ${kind.noun} was deleted.`;
+    });
+  return <PlannedAction label="Delete" title={`Delete ${id.name}?`} plan={plan} danger />;
+}
+
+/** The names are no links, because leaving the page would discard the form. */
+function planOf(dryRun: Schemas["PolicyDryRun"], run: Plan["run"]): Plan {
+  const { queues, queue_count: count, losses, hidden_queues: hidden } = dryRun;
+  const name = (text: string | null) => (text ? <p>{text}</p> : <span class="muted">none</span>);
+  const effects = (
+    <>
+      {queues.length > 0 && (
+        <div class="affected">
+          <Table
+            rows={queues}
+            rowKey={(it) => it.name}
+            columns={[
+              { label: "Queue", cell: (it) => <span class="name">{it.name}</span> },
+              { label: "Policy now", minor: true, cell: (it) => name(it.policy_before) },
+              { label: "Policy after", cell: (it) => name(it.policy_after) },
+              { label: "Messages", numeric: true, cell: (it) => <Count value={it.messages} /> },
+            ]}
+            empty={null}
+          />
+        </div>
+      )}
+      <p>
+        The change affects <strong>{format.plural(count, "queue")}</strong>.
+        {count > queues.length && ` The table shows the first ${queues.length}.`}
+        {count === 0 && " No queue that you may see matches, or other policies take precedence."}
+      </p>
+      <Losses losses={losses} hidden={hidden} />
+    </>
+  );
+  return { effects, run, danger: losses.length + hidden > 0 };
+}

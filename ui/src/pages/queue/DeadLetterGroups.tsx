@@ -1,0 +1,152 @@
+// Dead letters grouped by reason and error, with a redrive and a removal for each group.
+
+import type { ComponentChildren } from "preact";
+import { useMay } from "../../api/access";
+import { type Schemas, urlOf } from "../../api/client";
+import { refresh } from "../../api/polling";
+import { useScan } from "../../api/scan";
+import { Card } from "../../components/layout";
+import { MessageLink, QueueLink } from "../../components/links";
+import { Empty, Failure, Loaded } from "../../components/status";
+import { type Column, Table } from "../../components/Table";
+import { Time } from "../../components/values";
+import * as format from "../../format";
+import { hrefWith } from "../../state/route";
+import { originFilter, type Source } from "./deadLetters";
+import { JobAction } from "./JobAction";
+import { REDRIVE, REMOVAL } from "./jobs";
+import type { QueueId } from "./Queue";
+
+type GroupPage = Schemas["DeadLetterGroups"];
+type Group = GroupPage["groups"][number];
+/** `header` limits a shared dead-letter target to the dead letters of one queue. */
+type Scope = { queue: QueueId; header?: string };
+
+const GROUPS_MAX = 100;
+const keyOf = (it: Group) => JSON.stringify([it.reason, it.error]);
+const sum = (values: number[]) => values.reduce((a, b) => a + b, 0);
+
+/** The groups of all pages, largest first. */
+function merge(pages: GroupPage[]): Group[] {
+  const all = new Map<string, Group>();
+  for (const it of pages.flatMap((page) => page.groups)) {
+    const known = all.get(keyOf(it)) ?? { ...it, count: 0 };
+    all.set(keyOf(it), {
+      ...known,
+      count: known.count + it.count,
+      queues: [...new Set([...known.queues, ...it.queues])],
+      oldest_enqueued_at_ms: Math.min(known.oldest_enqueued_at_ms, it.oldest_enqueued_at_ms),
+    });
+  }
+  return [...all.values()].sort((a, b) => b.count - a.count);
+}
+
+export function DeadLetterGroups(props: {
+  vhost: string;
+  source: Source;
+  children: ComponentChildren;
+}) {
+  const { vhost, source } = props;
+  const queue = { vhost, name: source.name };
+  const header = source.kind === "target" ? source.origins.map(originFilter)[0] : undefined;
+  const url = urlOf("/api/tanda/vhosts/{vhost}/queues/{name}/dead-letters", queue, { header });
+  const scan = useScan<GroupPage>(url, () => true);
+  const pages = scan.data ?? [];
+  const groups = merge(pages)
+    // A message that is back in the queue that dead-lettered it is live.
+    .filter((it) => source.kind === "dlq" || it.queues.some((name) => name !== queue.name))
+    .slice(0, GROUPS_MAX);
+  const examined = sum(pages.map((it) => it.examined));
+  const others = examined - sum(groups.map((it) => it.count));
+  const aside = scan.isRunning ? (
+    `Counting: ${format.plural(examined, "message")} so far`
+  ) : (
+    <button type="button" onClick={refresh}>
+      Count again
+    </button>
+  );
+  return (
+    <Card title="Dead letters by error" aside={aside} flush>
+      <div class="card-body stack">
+        {props.children}
+        {groups.length > 0 && others > 0 && (
+          <p class="muted">The groups below omit {format.plural(others, "message")}.</p>
+        )}
+        <Failure message={scan.data && scan.error?.message} />
+      </div>
+      <Loaded from={scan}>
+        {() => (
+          <Table
+            rows={groups}
+            rowKey={keyOf}
+            columns={columnsOf({ queue, header }, source.kind !== "self" || scan.isComplete)}
+            empty={scan.isComplete && <Empty icon="ok" title="No dead letters" />}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+/** In a queue with live messages, only a complete count shows which groups include some. */
+function columnsOf({ queue, header }: Scope, hasActions: boolean): Column<Group>[] {
+  const messagesOf = ({ reason, error }: Group) =>
+    hrefWith(["queues", queue.vhost, queue.name, "messages"], {
+      header,
+      reason,
+      ...(error ? { error } : { no_error: "true" }),
+    });
+  return [
+    { label: "Error", cell: (it) => <Cause group={it} queue={queue} /> },
+    {
+      label: "From",
+      minor: true,
+      cell: (it) =>
+        it.queues.map((name) => (
+          <div key={name}>
+            <QueueLink vhost={queue.vhost} name={name} />
+          </div>
+        )),
+    },
+    { label: "Oldest", minor: true, cell: (it) => <Time at={it.oldest_enqueued_at_ms} /> },
+    {
+      label: "Count",
+      numeric: true,
+      cell: (it) => <a href={messagesOf(it)}>{format.count(it.count)}</a>,
+    },
+    { label: "", cell: (it) => hasActions && <Actions group={it} queue={queue} header={header} /> },
+  ];
+}
+
+function Cause({ group, queue }: { group: Group; queue: QueueId }) {
+  const { error, example_error: example } = group;
+  return (
+    <div>
+      <MessageLink queue={queue} id={group.example_id}>
+        {error || <em>no error reported</em>}
+      </MessageLink>
+      <p class="muted small">
+        {group.reason}
+        {example && example !== error && ` · for example: ${example.slice(0, 200)}`}
+      </p>
+    </div>
+  );
+}
+
+function Actions({ group, queue, header }: Scope & { group: Group }) {
+  const origins = group.queues.filter((it) => it !== queue.name);
+  const mayRedrive = useMay("write", queue.vhost, origins);
+  const hasLiveMessages = origins.length > 0 && origins.length < group.queues.length;
+  const filter = { reason: group.reason, error: group.error, header: header ? [header] : [] };
+  const job = { queue, filter, children: <Cause group={group} queue={queue} /> };
+  return (
+    <>
+      {mayRedrive && (
+        <JobAction label="Redrive" title="Redrive this group?" kind={REDRIVE} {...job} />
+      )}
+      {!hasLiveMessages && (
+        <JobAction label="Remove" title="Remove this group?" kind={REMOVAL} {...job} />
+      )}
+    </>
+  );
+}

@@ -1,0 +1,50 @@
+// A button that counts messages with a dry run, and then redrives or removes at most that number.
+
+import type { ComponentChildren } from "preact";
+import { type Plan, PlannedAction } from "../../components/PlannedAction";
+import * as format from "../../format";
+import { countOf, type Filter, type JobKind, REMOVAL, runJob } from "./jobs";
+import type { QueueId } from "./Queue";
+import { describeCount, JobDetails } from "./RecentJobs";
+
+/** The dialog closes after this time even if the job still runs. */
+const WAIT_MS = 3000;
+
+export function JobAction(props: {
+  label: string;
+  title: string;
+  primary?: boolean;
+  kind: JobKind;
+  queue: QueueId;
+  filter: Filter;
+  count?: number;
+  onDone?(): void;
+  /** Describes the messages that the filter selects. */
+  children: ComponentChildren;
+}) {
+  const { label, title, primary, kind, queue, filter } = props;
+  const danger = kind === REMOVAL;
+  const run = async (count: number) => {
+    const job = await runJob(kind, queue, { filter, count }, AbortSignal.timeout(WAIT_MS));
+    if (job.state === "running") return `The ${kind.noun} continues in the background.`;
+    props.onDone?.();
+    return `${describeCount(job)}${job.skipped ? `, ${format.count(job.skipped)} skipped` : ""}.`;
+  };
+  const plan = async (_: unknown, signal: AbortSignal): Promise<Plan> => {
+    const job = await runJob(kind, queue, { filter, count: props.count, dry_run: true }, signal);
+    const effects = (
+      <>
+        {props.children}
+        <div class="job">
+          <p>
+            <strong>{describeCount(job)}</strong> from {queue.name}.
+            {danger && " You cannot undo this."}
+          </p>
+          <JobDetails job={job} vhost={queue.vhost} />
+        </div>
+      </>
+    );
+    return { effects, run: countOf(job) > 0 ? () => run(countOf(job)) : undefined };
+  };
+  return <PlannedAction {...{ label, title, primary, danger, plan }} />;
+}

@@ -1,0 +1,73 @@
+// Purges or deletes a queue, after counting the messages that would be lost.
+
+import { accessTo } from "../../api/access";
+import { send } from "../../api/client";
+import { isRunning, type QueueInfo } from "../../api/objects";
+import { type Plan, PlannedAction } from "../../components/PlannedAction";
+import * as format from "../../format";
+import { navigate } from "../../state/route";
+import type { QueueId } from "./Queue";
+
+async function countsOf(id: QueueId): Promise<QueueInfo> {
+  const queue = await send("get", "/api/queues/{vhost}/{name}", id);
+  if (isRunning(queue)) return queue;
+  throw new Error(`The messages of ${id.name} cannot be counted, because ${queue.reason}.`);
+}
+
+export function Purge({ queue }: { queue: QueueId }) {
+  const run = async () => {
+    await send("delete", "/api/queues/{vhost}/{name}/contents", queue);
+    return "The queue was purged.";
+  };
+  const plan = async (): Promise<Plan> => {
+    const { messages, messages_unacknowledged: inFlight } = await countsOf(queue);
+    const effects = (
+      <p>
+        Purging removes everything that waits in the queue, currently{" "}
+        <strong>{format.plural(messages - inFlight, "message")}</strong>. Messages in flight stay.
+        You cannot undo this.
+      </p>
+    );
+    return { effects, run };
+  };
+  return <PlannedAction label="Purge" title={`Purge ${queue.name}?`} plan={plan} danger />;
+}
+
+export function Delete({ queue }: { queue: QueueId }) {
+  const run = async () => {
+    await send("delete", "/api/queues/{vhost}/{name}", queue);
+    navigate("queues");
+    return "The queue was deleted.";
+  };
+  const plan = async (): Promise<Plan> => {
+    const [counts, deadLetters] = await Promise.all([countsOf(queue), describeDeadLetters(queue)]);
+    const effects = (
+      <>
+        <p>
+          Deleting the queue removes <strong>{format.plural(counts.messages, "message")}</strong>{" "}
+          and its bindings, and cancels {format.plural(counts.consumers, "consumer")}. You cannot
+          undo this.
+        </p>
+        {deadLetters}
+      </>
+    );
+    return { effects, run };
+  };
+  return <PlannedAction label="Delete" title={`Delete ${queue.name}?`} plan={plan} danger />;
+}
+
+async function describeDeadLetters(queue: QueueId) {
+  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/settings";
+  const { dead_letter_queue: name } = await send("get", path, queue);
+  if (!name) return null;
+  const id = { vhost: queue.vhost, name };
+  // The broker reports this flag only to an account that may see the queue.
+  const count = (await accessTo(id)).automatic_dead_letter_queue
+    ? format.plural((await countsOf(id)).messages, "dead letter")
+    : "all its dead letters, which your account may not count";
+  return (
+    <p>
+      {name} is deleted too, with <strong>{count}</strong>.
+    </p>
+  );
+}

@@ -1,0 +1,288 @@
+// Single messages, groups of dead letters, forms and destructive actions, against a real broker.
+// The tests run in order and share one page.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { after, afterEach, test } from "node:test";
+import { violations } from "./accessibility.js";
+import { Broker, ROOT_KEY } from "./broker.js";
+import { launch } from "./browser.js";
+import { Ui } from "./ui.js";
+
+const [broker, browser] = await Promise.all([Broker.start(), launch()]);
+after(() => Promise.all([browser.close(), broker.stop()]));
+
+const ui = await Ui.open(browser, broker.url);
+const { page } = ui;
+const dialog = page.getByRole("dialog");
+await ui.logInWithKey(ROOT_KEY);
+await ui.heading("Overview");
+afterEach(() => assert.deepEqual(ui.problems.splice(0), []));
+
+const MARKUP = "<img src=x onerror=alert()>";
+const JOBS = "<b>jobs";
+const DEAD = `${JOBS}.dlq`;
+
+/** @param {string} queue */
+const pathOf = (queue) => `/api/tanda/vhosts/%2F/queues/${encodeURIComponent(queue)}`;
+/** @param {string} queue @param {object} settings */
+const create = (queue, settings = {}) =>
+  broker.api("POST", `${pathOf(queue)}/settings`, { "queue-type": "fila", ...settings });
+/** @param {string} queue @returns {Promise<{ id: string, payload: string, state: string }[]>} */
+const peek = async (queue) => (await broker.api("GET", `${pathOf(queue)}/messages`)).messages;
+/** @param {string} queue */
+const payloads = async (queue) => (await peek(queue)).map((it) => it.payload).sort();
+/** @param {string[]} args */
+const cli = (...args) => once(broker.spawn(...args), "exit");
+/** @param {string} queue @param {string} payload @param {object} properties */
+const publish = (queue, payload, properties = {}, vhost = "%2F") =>
+  broker.api("POST", `/api/exchanges/${vhost}/amq.default/publish`, {
+    routing_key: queue,
+    properties,
+    payload,
+    payload_encoding: "string",
+  });
+
+/**
+ * Fails one new message for each error, which is also its payload. The queue must be empty.
+ * @param {string} queue @param {string[]} errors
+ */
+async function fail(queue, errors) {
+  for (const it of errors) await publish(queue, it, { delivery_mode: 2 });
+  for (const { id, payload } of await peek(queue)) {
+    await cli("amaquet", "queue.pop", queue);
+    await cli("amaquet", "queue.nack", queue, id, `error=${payload}`);
+  }
+}
+
+/** Checks accessibility, and that no name or error became an element. */
+async function checkPage() {
+  assert.equal(await page.locator(":is(main, dialog) :is(img, b)").count(), 0);
+  assert.deepEqual(await violations(page), []);
+}
+
+/** @param {string} name */
+async function confirm(name) {
+  await dialog.getByRole("button", { name, exact: true }).click();
+  await dialog.waitFor({ state: "detached" });
+}
+
+/** @param {string[]} names */
+async function assertNoButtons(...names) {
+  for (const name of names) assert.equal(await ui.button(name).count(), 0, name);
+}
+
+/** @param {string} queue @param {string} label @param {string} text */
+async function search(queue, label, text) {
+  await ui.go("definitions");
+  await ui.heading("Definitions");
+  await ui.go("queues", "/", queue, "messages");
+  await ui.heading(queue);
+  await page.locator("summary").first().waitFor();
+  await page.getByLabel(label, { exact: true }).fill(text);
+  await ui.button("Search").click();
+}
+
+/** @param {string} text */
+const group = (text) => ui.region("Dead letters by error").getByRole("row", { name: text });
+
+test("a search continues past empty pages, and its filter survives a reload", async () => {
+  await create("long");
+  const batch = Array(22_000).fill("x");
+  for (const it of [batch, batch, batch]) await cli("send", "long", "--quiet", ...it);
+  await publish("long", "needle", { message_id: "order-7", headers: { shop: MARKUP } });
+  const first = await broker.api("GET", `${pathOf("long")}/messages?contains=needle`);
+  assert.deepEqual(first.messages, [], "the queue must be longer than one request examines");
+  const searches = { "Payload contains": "needle", Header: `shop:${MARKUP}`, ID: "order-7" };
+  for (const [label, text] of Object.entries(searches)) {
+    await search("long", label, text);
+    await page.getByText("1 message found").waitFor();
+  }
+  await page.reload();
+  await page.getByText("needle").waitFor();
+  assert.equal(await page.getByLabel("ID", { exact: true }).inputValue(), "order-7");
+  await search("long", "Payload contains", "x");
+  await ui.button("Find more").click();
+  await page.getByText("40 messages so far").waitFor();
+});
+
+test("a failed message shows its attempts, and is released and cancelled", async () => {
+  await create("retries", { "retry-initial-ms": 3_600_000, "retry-max-ms": 3_600_000 });
+  await fail("retries", [MARKUP]);
+  await ui.go("queues", "/", "retries", "messages");
+  await page.locator(".last-error", { hasText: MARKUP }).waitFor();
+  await checkPage();
+  await search("retries", "ID", (await peek("retries"))[0]?.id ?? "");
+  const events = ui.region("Timeline").getByRole("listitem");
+  await events.filter({ hasText: "Attempt 1: failed" }).getByText(MARKUP).waitFor();
+  await ui.button("Release").waitFor();
+  await checkPage();
+  await ui.act("Release");
+  await events.getByText("Released").waitFor();
+  await assertNoButtons("Release", "Retry");
+  await ui.act("Cancel message");
+  await page.getByText("The message has left retries.").waitFor();
+  await assertNoButtons("Cancel message");
+  assert.deepEqual(await peek("retries"), []);
+});
+
+test("an idempotency key finds its message", async () => {
+  await cli("send", "retries", "--quiet", "--idempotency-key", "scene/7", "render");
+  await search("retries", "ID", "scene/7");
+  await ui.region("Content").getByText("render").waitFor();
+});
+
+test("one group of dead letters is redriven, and another is removed", async () => {
+  await create(JOBS, { "max-attempts": 1 });
+  await fail(JOBS, ["order 1234 timed out", "order 5678 timed out", "spam", MARKUP, MARKUP]);
+  await ui.go("queues", "/", JOBS, "redrive");
+  await group("timed out").getByRole("link", { name: "2", exact: true }).click();
+  await page.getByText("2 messages found").waitFor();
+  await page.goBack();
+  await group(MARKUP).waitFor();
+  await checkPage();
+  await group("timed out").getByRole("button", { name: "Redrive" }).click();
+  await dialog.getByText("2 messages would move").waitFor();
+  await confirm("Redrive");
+  await group("timed out").waitFor({ state: "detached" });
+  await group("spam").getByRole("button", { name: "Remove" }).click();
+  await dialog.getByText("1 message would be removed").waitFor();
+  await checkPage();
+  await confirm("Remove");
+  await group("spam").waitFor({ state: "detached" });
+  assert.deepEqual(await payloads(JOBS), ["order 1234 timed out", "order 5678 timed out"]);
+  assert.deepEqual(await payloads(DEAD), [MARKUP, MARKUP]);
+});
+
+test("a dead letter is found from its source queue, and retried alone", async () => {
+  const [older, newer] = (await peek(DEAD)).map((it) => it.id);
+  await search(JOBS, "ID", newer ?? "");
+  await ui.act("Retry");
+  await ui.region("Timeline").getByText("Redriven").waitFor();
+  assert.deepEqual(
+    (await peek(DEAD)).map((it) => it.id),
+    [older],
+  );
+});
+
+test("a lower limit states its losses, and a changed field needs a new preview", async () => {
+  await create("mail-a", { "queue-type": "classic" });
+  for (const it of ["1", "2", "3"]) await publish("mail-a", it);
+  await ui.go("queues", "/", "mail-a", "settings");
+  await ui.region("Limits").getByRole("button", { name: "Edit" }).click();
+  await ui.fill({ "max-length": "1" });
+  await ui.button("Preview").dblclick();
+  await dialog.getByText("can remove up to 2 messages from 1 queue").waitFor();
+  await checkPage();
+  await ui.fill({ "max-length": "3" });
+  await ui.button("Preview").click();
+  await dialog.getByText("removes no stored message").waitFor();
+  await confirm("Save");
+  await page.getByRole("row", { name: /^max-length .* 3 queue/ }).waitFor();
+  assert.equal((await peek("mail-a")).length, 3);
+});
+
+test("a new policy previews its queues, and is shown on them", async () => {
+  await create("mail-<b>", { "queue-type": "classic" });
+  await ui.go("policies");
+  await ui.button("Add policy").click();
+  await dialog.getByText("Limits", { exact: true }).click();
+  await ui.fill({ Name: MARKUP, Pattern: "^mail-(", "max-length": "2" });
+  await ui.button("Preview").click();
+  await dialog.getByRole("alert").getByText("pattern").waitFor();
+  await ui.fill({ Pattern: "^mail-" });
+  await ui.button("Preview").click();
+  await dialog.getByRole("row", { name: `mail-<b> none ${MARKUP} 0` }).waitFor();
+  await dialog.getByText("can remove up to 1 message from 1 queue").waitFor();
+  await checkPage();
+  assert.deepEqual(await broker.api("GET", "/api/policies"), []);
+  await confirm("Save");
+  await ui.go("queues", "/", "mail-a", "settings");
+  await ui.region("Limits").getByRole("link", { name: MARKUP }).click();
+  await ui.region("Queues").getByRole("link", { name: "mail-<b>" }).waitFor();
+  await checkPage();
+  await ui.button("Delete").click();
+  await dialog.getByText("affects 2 queues").waitFor();
+  await confirm("Delete");
+  assert.deepEqual(await broker.api("GET", "/api/policies"), []);
+});
+
+test("an edit keeps the keys of a policy that have no field or did not change", async () => {
+  const path = "/api/policies/%2F/imported";
+  const kept = {
+    "ha-mode": "exactly",
+    "ha-params": 2,
+    "dead-letter-exchange": "",
+    "ordering-key": ["header:account", "fairness-key"],
+  };
+  const definition = { ...kept, "message-ttl": 60_000, "max-length": 5 };
+  await broker.api("PUT", path, { pattern: "^old", "queue-types": ["classic"], definition });
+  const before = await broker.api("GET", path);
+  await ui.go("policies", "/", "imported");
+  await ui.heading("imported");
+  await ui.button("Edit").click();
+  await ui.fill({ "message-ttl": "2h", "max-length": "" });
+  await ui.button("Preview").click();
+  await confirm("Save");
+  const expected = { ...before, definition: { ...kept, "message-ttl": 7_200_000 } };
+  assert.deepEqual(await broker.api("GET", path), expected);
+});
+
+test("deleting a queue or a virtual host states the messages that go with it", async () => {
+  await ui.go("queues", "/", JOBS);
+  await ui.heading(JOBS);
+  await ui.button("Delete").click();
+  await dialog.getByText("removes 3 messages").waitFor();
+  await dialog.getByText(`${DEAD} is deleted too, with 1 dead letter.`).waitFor();
+  await broker.api("PUT", "/api/vhosts/shop", {});
+  await broker.api("PUT", "/api/queues/shop/orders", { durable: true });
+  await publish("orders", "x", {}, "shop");
+  await ui.go("vhosts");
+  await page.getByRole("row", { name: "shop" }).getByRole("button", { name: "Delete" }).click();
+  await dialog.getByText("removes 1 message").waitFor();
+  await ui.fill({ "Type its name to confirm": "shop" });
+  await confirm("Delete");
+  await ui.link("shop").waitFor({ state: "detached" });
+  await assertNoButtons("Delete");
+});
+
+/** @param {string} name @param {string} tags @param {string} read */
+async function logInAs(name, tags, read) {
+  await broker.api("PUT", `/api/users/${name}`, { password: "secret", tags });
+  await broker.api("PUT", `/api/permissions/%2F/${name}`, { configure: "", write: "", read });
+  await ui.button("Log out").click();
+  await ui.logIn(name, "secret");
+  await ui.heading("Overview");
+}
+
+test("a user who may only read is offered nothing that needs another permission", async () => {
+  await broker.api("POST", "/api/bindings/%2F/e/amq.topic/q/retries", {});
+  await logInAs("reader", "management", ".*");
+  await ui.go("queues");
+  await ui.link("retries").waitFor();
+  await assertNoButtons("Create queue");
+  await ui.go("exchanges");
+  await ui.link("amq.topic").waitFor();
+  await assertNoButtons("Create exchange");
+  await ui.link("amq.topic").click();
+  await ui.link("retries").waitFor();
+  await assertNoButtons("Unbind", "Delete", "Publish");
+  await ui.go("queues", "/", JOBS, "redrive");
+  await ui.button("Remove").waitFor();
+  await assertNoButtons("Redrive", "Delete", "Publish");
+  await group(MARKUP).getByRole("link", { name: MARKUP }).click();
+  await ui.button("Cancel message").waitFor();
+  await assertNoButtons("Retry");
+});
+
+test("a monitoring user sees no content and is offered no change", async () => {
+  await logInAs("monitor", "monitoring", "");
+  await ui.go("queues", "/", DEAD, "messages", (await peek(DEAD))[0]?.id ?? "");
+  await page.getByText("need the read permission").waitFor();
+  await assertNoButtons("Cancel message", "Retry");
+  await ui.go("queues", "/", JOBS, "redrive");
+  await page.getByText("You may not read the messages").waitFor();
+  await ui.link("Settings").click();
+  await ui.region("Limits").waitFor();
+  await assertNoButtons("Edit", "Purge", "Delete", "Publish");
+});
