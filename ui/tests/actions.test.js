@@ -165,6 +165,31 @@ test("a dead letter is found from its source queue, and retried alone", async ()
   );
 });
 
+test("a removal from a shared target spares other queues, live messages and late arrivals", async () => {
+  await create("shared", { "queue-type": "classic" });
+  await publish("shared", "live");
+  const expires = { "queue-type": "classic", "message-ttl": 0, "dead-letter-queue": "shared" };
+  /** @param {string} queue @param {string} payload */
+  const expire = async (queue, payload) => {
+    await publish(queue, payload);
+    while (!(await payloads("shared")).includes(payload)) {
+      // Dead letters move after the reply.
+    }
+  };
+  for (const name of ["other", "own"]) {
+    await create(name, expires);
+    await expire(name, name);
+  }
+  await ui.go("queues", "/", "own", "redrive");
+  await group("expired").getByRole("link", { name: "1", exact: true }).waitFor();
+  await ui.button("Remove").click();
+  await dialog.getByText("1 message would be removed").waitFor();
+  await expire("own", "late");
+  await confirm("Remove");
+  await page.locator("article", { hasText: "1 message removed" }).waitFor();
+  assert.deepEqual(await payloads("shared"), ["late", "live", "other"]);
+});
+
 test("a lower limit states its losses, and a changed field needs a new preview", async () => {
   await create("mail-a", { "queue-type": "classic" });
   for (const it of ["1", "2", "3"]) await publish("mail-a", it);
