@@ -84,7 +84,7 @@ def test_a_poison_message_while_other_groups_advance(clients: Clients) -> None:
     backoff = {"retry-backoff": "fixed", "retry-initial-ms": HOUR_MS, "retry-max-ms": HOUR_MS}
     clients.create("jobs", {"ordering-key": "account", **backoff})
     for _ in range(3):
-        clients.send("jobs", "x", {"account": "a"})
+        clients.send("jobs", "x", {"account": "a"}, "acme")
     head = clients.fail("jobs")["id"]
     clients.amqp.basic_consume("jobs", print, auto_ack=True)
     item = listed(
@@ -92,6 +92,8 @@ def test_a_poison_message_while_other_groups_advance(clients: Clients) -> None:
     )
     assert item == having(state="stuck", subject={"message_id": head})
     assert having(message_id=head) in clients.broker.api("GET", "queues/jobs/explain")["findings"]
+    controls = clients.broker.api("GET", "queues/jobs/controls?fairness_key=acme")
+    assert having(key="acme", waiting=3) in controls["fairness_keys"]
     clients.broker.api("DELETE", f"queues/jobs/messages/{head}")
     wait_until_ok(clients.broker)
 

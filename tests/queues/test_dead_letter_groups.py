@@ -24,7 +24,7 @@ def fail_with(clients: Clients, queue: str, errors: list[str]) -> str:
     """Returns the name of the dead-letter queue."""
     clients.create(queue, {"max-attempts": 1})
     for error in errors:
-        clients.send(queue, error)
+        clients.send(queue, error, {"size": str(len(error))})
         clients.fail(queue, error)
     clients.wait_for_depth(f"{queue}.dlq", len(errors))
     return f"{queue}.dlq"
@@ -58,6 +58,8 @@ def test_a_job_takes_one_message_and_no_unset_value(clients: Clients, name: str,
     queue = fail_with(clients, name, ["a", "b 1", "c"])
     path = f"queues/{queue}/{kind}"
     (message,) = clients.broker.api("GET", f"queues/{queue}/messages?error=b+2")["messages"]
+    part = clients.broker.api("GET", f"queues/{queue}/dead-letters?header=size:3")
+    assert part["groups"] == [having(example_id=message["id"], example_error="b 1")]
     run_job(clients, path, {"id": message["id"]})
     assert clients.broker.http("POST", path, {"filter": {"id": message["id"]}})[0] == 404
     unset = [{field: value} for field in ("id", "error") for value in ("", None)]

@@ -14,6 +14,7 @@ const QUEUES_MAX: usize = 5;
 pub struct DeadLetterGroups {
     /// At most 100, largest first.
     pub groups: Vec<DeadLetterGroup>,
+    /// The messages of this part that have the requested headers.
     pub examined: u64,
     /// Messages of further groups, and those that are unreadable or are not dead letters.
     pub ungrouped: u64,

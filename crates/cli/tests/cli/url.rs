@@ -38,6 +38,7 @@ const IN_VHOST: &str = "\
     consume q --count 1 => first
     consume q --ack --count 1 => first
     consume q --exec false --count 1 => 1 failed
+    queue dead-letters q.dlq => max_attempts
     redrive q --json => \"redriven\": 1
     queue purge q --yes => 1 message
     exchange create x --type fanout
@@ -121,6 +122,7 @@ const IN_BROKER: &str = "\
     vhost delete other --yes
     backup copy
     health => ok
+    status --vhost none => exit 3: none
     cluster status
     cluster drain 9 => exit 3: single node
     cluster move none 9 => exit 3: no queue

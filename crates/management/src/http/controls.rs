@@ -24,6 +24,7 @@ use super::{
     Answer, Api, ApiState,
     auth::AuthContext,
     body::{Json, bad, no_query, object, refused, text},
+    pagination::Query,
     problem::Problem,
     queue_settings::QueuePath,
     routes::Routes,
@@ -54,7 +55,9 @@ pub(super) fn routes(routes: &mut Routes) {
         "/api/tanda/queues/{name}/controls",
         "/api/tanda/vhosts/{vhost}/queues/{name}/controls",
     ] {
-        routes.get(path, "Show a queue's pauses and in-flight limits", show);
+        routes
+            .get(path, "Show a queue's pauses and in-flight limits", show)
+            .query(&[("fairness_key", "Also lists this key")]);
     }
 }
 
@@ -64,6 +67,15 @@ pub(super) async fn report(
     vhost: VhostId,
     name: &str,
 ) -> Result<ControlReport, Problem> {
+    report_with_key(state, vhost, name, None).await
+}
+
+async fn report_with_key(
+    state: &ApiState,
+    vhost: VhostId,
+    name: &str,
+    key: Option<&str>,
+) -> Result<ControlReport, Problem> {
     if state.client.cluster_version() < SETTINGS_VERSION {
         return Ok(ControlReport::default());
     }
@@ -72,6 +84,7 @@ pub(super) async fn report(
         .ask(ShowControls {
             vhost,
             name: name.to_owned(),
+            key: key.map(str::to_owned),
         })
         .await?;
     report.map_err(|QueueNotFound| Problem::queue_not_found(name))
@@ -86,7 +99,12 @@ pub(super) fn summary_json(it: ControlSummary) -> Option<api::ControlSummary> {
     })
 }
 
-async fn show(state: Api, auth: AuthContext, Path(path): Path<QueuePath>) -> Answer<Controls> {
+async fn show(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    query: RawQuery,
+) -> Answer<Controls> {
     let (vhost, name) = path.resolve(&auth);
     auth.check(auth.principal.can_inspect(&vhost, &name), "inspect", &name)?;
     let id = vhosts::id_of(&state, &vhost).await?;
@@ -94,7 +112,9 @@ async fn show(state: Api, auth: AuthContext, Path(path): Path<QueuePath>) -> Ans
         let found = settings::definition(&mut state.client.clone(), id, &name).await?;
         found.ok_or_else(|| Problem::queue_not_found(&name))?;
     }
-    let (report, now) = (report(&state, id, &name).await?, state.clock.wall_now());
+    let query = Query::read(query.0.as_deref())?;
+    let report = report_with_key(&state, id, &name, query.text("fairness_key")).await?;
+    let now = state.clock.wall_now();
     let pause = |it: PauseReport| api::Pause {
         started_at_ms: now.0.saturating_sub(it.elapsed_ms),
         ends_at_ms: it.remaining_ms.map(|ms| now.after_ms(ms).0),

@@ -5,6 +5,19 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use tanda_api::queue::{FairnessKey, Stats};
 use tanda_engine::manage::monitor::Served;
 
+use super::routes::Parameter;
+
+pub(super) const PARAMETERS: &[Parameter] = &[
+    (
+        "top",
+        "Returns only this many fairness keys, the busiest and the longest",
+    ),
+    (
+        "fairness_key",
+        "Returns only this fairness key, whatever `top` is",
+    ),
+];
+
 /// With `top`, keeps that many keys: those with the most recent deliveries, even if they have no
 /// backlog, and those with the longest backlog.
 pub(super) fn add_deliveries(stats: &mut Stats, served: &Served, top: Option<usize>) {

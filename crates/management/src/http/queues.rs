@@ -70,16 +70,7 @@ pub(super) fn routes(routes: &mut Routes) {
             "Show fairness keys and throttles",
             stats,
         )
-        .query(&[
-            (
-                "top",
-                "Returns only this many fairness keys, the busiest and the longest",
-            ),
-            (
-                "fairness_key",
-                "Returns only this fairness key, whatever `top` is",
-            ),
-        ]);
+        .query(fairness::PARAMETERS);
     routes.get(
         "/api/tanda/vhosts/{vhost}/queues/{name}/explain",
         "Explain why messages wait",
@@ -292,10 +283,8 @@ async fn stats(
     RawQuery(query): RawQuery,
 ) -> Answer<Stats> {
     let query = Query::read(query.as_deref())?;
-    let (top, key) = (
-        query.number("top")?,
-        query.text("fairness_key").map(str::to_owned),
-    );
+    let top = query.number("top")?;
+    let key = query.text("fairness_key").map(str::to_owned);
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "stats").await?;
     let request = admin_call::QueueStats {
         vhost: queue.vhost,

@@ -28,6 +28,8 @@ family! { Controls:
         vhost: VhostId,
         /// The queue's name.
         name: String,
+        /// A fairness key to report even if it has no control and no lease.
+        key: Option<String>,
     } -> Result<ControlReport, QueueNotFound>;
 }
 

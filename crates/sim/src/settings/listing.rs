@@ -48,6 +48,7 @@ impl Listing {
         let controls = ask(ShowControls {
             vhost,
             name: name(),
+            key: None,
         }
         .into_request())?;
         Ok(Self {

@@ -28,7 +28,9 @@ impl ControlAdmin<'_> {
             Request::SetControl(it) => Reply::SetControl(self.set(cx, &it)),
             Request::ShowControls(it) => {
                 let index = self.0.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
-                Reply::ShowControls(index.map(|it| report(self.0.queue(it), cx.now)))
+                Reply::ShowControls(
+                    index.map(|index| report(self.0.queue(index), it.key.as_deref(), cx.now)),
+                )
             }
         }
     }
@@ -123,7 +125,7 @@ fn check_range(subject: &str, value: Option<u64>, max: u64) -> Result<(), Topolo
     })
 }
 
-fn report(queue: &Queue, now: Millis) -> ControlReport {
+fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
     let pause = |it: Control| {
         it.pause.map(|it| PauseReport {
             elapsed_ms: it.since.until(now),
@@ -132,6 +134,7 @@ fn report(queue: &Queue, now: Millis) -> ControlReport {
     };
     let controlled = queue.controls.iter().flat_map(|it| it.keys.keys());
     let mut keys: BTreeMap<&str, u32> = controlled.map(|key| (&**key, 0)).collect();
+    keys.extend(wanted.map(|key| (key, 0)));
     for (_, lease) in queue.leases.iter().take(REPORTED_LEASES_MAX) {
         *keys.entry(queue.key_of(lease.slot)).or_default() += 1;
     }

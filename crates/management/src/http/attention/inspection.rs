@@ -37,7 +37,9 @@ pub(super) struct Inspection {
     pub(super) poison: Option<Condition>,
     pub(super) slow_tenant: Option<Condition>,
     /// The totals when `slow_tenant` began.
-    deliveries: Deliveries,
+    deliveries: Option<Deliveries>,
+    /// This inspection found no slow tenant, so `slow_tenant` is that of the previous one.
+    has_missed_tenant: bool,
     /// A delivery that blocks its consumer or its ordering group, even if others are completed.
     pub(super) overdue: Option<Condition>,
     /// The consumer with the oldest delivery.
@@ -102,8 +104,9 @@ impl Inspection {
             at: trend.seen_at,
             pause: inspector.pause(),
             poison: inspector.poison(),
-            slow_tenant,
-            deliveries: deliveries.unwrap_or_default(),
+            has_missed_tenant: slow_tenant.is_none(),
+            slow_tenant: slow_tenant.or_else(|| inspector.listed_slow_tenant()),
+            deliveries: deliveries.or(inspector.previous.deliveries),
             overdue: inspector.overdue().filter(|_| !holds_scheduled_task),
             holder: oldest.map(|it| inspector.holder(it.id, &it.status)),
             holds_scheduled_task,
@@ -208,7 +211,10 @@ impl Inspector<'_> {
             of_tenant: own.map_or(0, |it| it.1.total),
             of_queue: served.all.total,
         };
-        let (fairness_key, start) = (Some(key.key.clone()), self.previous.deliveries);
+        let (fairness_key, start) = (
+            Some(key.key.clone()),
+            self.previous.deliveries.unwrap_or(now),
+        );
         let of_tenant = now
             .of_tenant
             .saturating_sub(start.of_tenant + key.in_flight);
@@ -223,6 +229,14 @@ impl Inspector<'_> {
         };
         let condition = Cause::SlowTenant { is_stalled: false }.since(since);
         Some((condition.about(names, key.in_flight), start))
+    }
+
+    /// One inspection can fall between two slow jobs, so it does not end a listed condition.
+    fn listed_slow_tenant(&self) -> Option<Condition> {
+        let previous = self.previous.slow_tenant.clone()?;
+        let was_listed =
+            previous.since.until(self.previous.at) >= self.state.attention.threshold_ms;
+        (was_listed && !self.previous.has_missed_tenant).then_some(previous)
     }
 
     /// The key that holds two thirds of the leases while other keys wait for a consumer.
@@ -341,7 +355,9 @@ impl Inspector<'_> {
         if !has(Setting::DeadLetterExchange) {
             return Some(false);
         }
-        if has(Setting::MessageTtl) || has(Setting::TtlHeader) {
+        // A peek visits the whole queue, so it is the last resort.
+        let has_expired = self.queue.counts.expired > 0;
+        if has_expired || has(Setting::MessageTtl) || has(Setting::TtlHeader) {
             return Some(true);
         }
         let request = Peek {

@@ -50,11 +50,12 @@ impl Updater {
         let mut inspections = Vec::new();
         let inspect = async {
             for (key, trend) in &due {
-                inspections.extend(
-                    Inspection::run(state, *key, trend)
-                        .await
-                        .map(|it| (*key, it)),
+                // One slow queue must not use the time of all.
+                let found = timeout(
+                    INSPECTIONS_TIME_MAX / 2,
+                    Inspection::run(state, *key, trend),
                 );
+                inspections.extend(found.await.ok().flatten().map(|it| (*key, it)));
                 sleep(INSPECTION_PAUSE).await;
             }
         };

@@ -3,14 +3,17 @@
 use std::time::{Duration, Instant};
 
 use axum::extract::{Query, rejection::QueryRejection};
-use tanda_api::dead_letters::{DeadLetterGroup, DeadLetterGroups};
+use tanda_api::{
+    dead_letters::{DeadLetterGroup, DeadLetterGroups},
+    message::Filter,
+};
 use tanda_engine::{
     error_pattern,
-    manage::browse::{Filter, Peek, Peeked},
+    manage::browse::{Peek, Peeked},
 };
 use tokio::task::spawn_blocking;
 
-use super::{QueuePath, ReadableQueue, browse, peek};
+use super::{QueuePath, ReadableQueue, browse, filter, peek};
 use crate::http::{
     Answer, Api,
     auth::AuthContext,
@@ -19,7 +22,10 @@ use crate::http::{
     routes::Parameter,
 };
 
-pub(super) const PARAMETERS: &[Parameter] = &[("cursor", "The `next_cursor` of the last response")];
+pub(super) const PARAMETERS: &[Parameter] = &[
+    ("cursor", "The `next_cursor` of the last response"),
+    peek::HEADER,
+];
 
 const PAGE_MESSAGES: usize = 2000;
 /// A request ends with the page that reaches one of these limits.
@@ -34,13 +40,15 @@ pub(super) async fn groups(
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
 ) -> Answer<DeadLetterGroups> {
     let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
-    let mut next = Some(0);
+    let (mut next, mut filter) = (Some(0), Filter::default());
     for (name, value) in query.map_err(|error| bad(error.body_text()))?.0 {
-        if name != "cursor" {
-            return Err(peek::unknown_parameter(&name, PARAMETERS));
+        match name.as_str() {
+            "cursor" => next = Some(peek::cursor(&value)?),
+            "header" => filter.header.push(value),
+            _ => return Err(peek::unknown_parameter(&name, PARAMETERS)),
         }
-        next = Some(peek::cursor(&value)?);
     }
+    let filter = filter::read(&state, filter)?;
     let (mut tally, started) = (DeadLetterGroups::default(), Instant::now());
     for _ in 0..PAGES_MAX {
         let has_budget = tally.groups.len() < GROUPS_MAX && started.elapsed() < TIME_MAX;
@@ -52,7 +60,7 @@ pub(super) async fn groups(
             name: queue.name.clone(),
             from,
             limit: PAGE_MESSAGES,
-            filter: Filter::default(),
+            filter: filter.clone(),
             payload_bytes_max: 0,
         };
         let page = browse(&state, request).await?;

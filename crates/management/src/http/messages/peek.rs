@@ -30,10 +30,7 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     ),
     ("state", "Only messages in this state"),
     ("fairness_key", "Only messages with this fairness key"),
-    (
-        "header",
-        "Only messages with this header, as NAME:VALUE; may be repeated",
-    ),
+    HEADER,
     ("contains", "Only messages with this text in the payload"),
     ("reason", "Only dead letters with this reason"),
     (
@@ -43,6 +40,10 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     PAYLOAD_BYTES,
     ENCODING,
 ];
+pub(super) const HEADER: Parameter = (
+    "header",
+    "Only messages with this header, as NAME:VALUE; may be repeated",
+);
 pub(super) const PAYLOAD_BYTES: Parameter = (
     "payload_bytes",
     "The most bytes to return of each payload, by default 4096",
