@@ -75,7 +75,7 @@ async fn finish(
     uri: Uri,
 ) -> Result<Response, Problem> {
     let flow = flow(&state)?;
-    let token = match redeem(&state, flow, &headers, &Query::read(uri.query())?).await {
+    let token = match redeem(&state, flow, peer, &headers, &Query::read(uri.query())?).await {
         Ok(token) => token,
         Err(failure) => return Ok(failure.respond(&state, flow, peer)),
     };
@@ -91,6 +91,7 @@ async fn finish(
 async fn redeem(
     state: &ApiState,
     flow: &CodeFlow,
+    Peer(peer): Peer,
     headers: &HeaderMap,
     query: &Query<'_>,
 ) -> Result<Arc<Token>, Failure> {
@@ -107,7 +108,9 @@ async fn redeem(
             query.text("error").unwrap_or_default().to_owned(),
         ));
     };
-    let token = flow.exchange(code, &verifier).await;
+    let token = flow
+        .exchange(code, &verifier, peer.map(|it| it.addr.ip()))
+        .await;
     let token = token.map_err(|detail| Failure("provider", detail))?;
     let token = state.authenticator.verify_token(token.as_bytes()).await;
     state.authenticator.attempts.count("http", &token);

@@ -2,7 +2,7 @@
 //!
 //! The browser keeps the flow's only state, the [`CodeVerifier`], so any node can finish a login.
 
-use std::{path::Path, sync::Arc};
+use std::{net::IpAddr, path::Path, sync::Arc};
 
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use hyper::{
@@ -18,10 +18,12 @@ use super::{
     pairs,
     provider::{Metadata, Provider},
 };
-use crate::{config::Config, random, secret_file};
+use crate::{config::Config, random, secret_file, users::KeyedSemaphore};
 
 /// Concurrent requests to the token endpoint. Anyone can cause one.
 const EXCHANGES_MAX: usize = 16;
+/// Keeps one address from taking them all.
+const EXCHANGES_PER_ADDRESS_MAX: usize = 2;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -55,6 +57,7 @@ pub struct CodeFlow {
     /// The configured part of the authorization request's query.
     parameters: String,
     exchanges: Semaphore,
+    by_address: KeyedSemaphore<Option<IpAddr>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -90,6 +93,7 @@ impl CodeFlow {
                 .transpose()?,
             parameters: form(extra.chain([("scope", scopes.as_str())])),
             exchanges: Semaphore::new(EXCHANGES_MAX),
+            by_address: KeyedSemaphore::new(EXCHANGES_PER_ADDRESS_MAX),
         }))
     }
 
@@ -117,12 +121,14 @@ impl CodeFlow {
     ///
     /// # Errors
     /// If the provider is unreachable or refuses. The text contains no secret.
-    pub async fn exchange(&self, code: &str, verifier: &CodeVerifier) -> Result<String, String> {
-        let _permit = self
-            .exchanges
-            .try_acquire()
-            .ok()
-            .ok_or("too many logins are in progress")?;
+    pub async fn exchange(
+        &self,
+        code: &str,
+        verifier: &CodeVerifier,
+        browser: Option<IpAddr>,
+    ) -> Result<String, String> {
+        let _turn = self.by_address.acquire(browser).await;
+        let _permit = self.exchanges.acquire().await;
         let url = self.endpoint(|it| it.token_endpoint.clone()).await?;
         let redirect_uri = self.redirect_uri();
         let mut fields = vec![

@@ -41,7 +41,7 @@ pub(super) fn refuses(link: &mut Link, call: &RawRequest) -> bool {
     let queue = first_string(&call.body).unwrap_or_default();
     let (is_allowed, object) = match need_of(call.opcode) {
         RequiredPermission::Nothing => (true, ""),
-        // All queues share one leader, so moving it affects every tenant.
+        // A move can take a whole group along, which affects other tenants.
         RequiredPermission::Queue(_)
             if call.opcode == Opcode::MoveQueueLeader && link.protocol.cluster.is_some() =>
         {
