@@ -9,7 +9,7 @@ WORKSPACE := --workspace --all-features
 export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks bench-workers fuzz soak test-upgrade
-.PHONY: test-rabbitmq bench-migrate
+.PHONY: test-rabbitmq bench-migrate bench-attention
 .PHONY: test-build test-crates test-processes test-clients lint lint-broker lint-sdks lint-containers verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
@@ -183,6 +183,13 @@ bench-workers: $(CLIENTS)/installed ## two tenants' shares of worker time, with 
 	TANDA=$(BUILT)/tanda PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet:$(CURDIR)/sdk/python/src" \
 		$(CLIENTS)/bin/python $(WORKERS)/measure.py $(OPTIONS)
 
+ATTENTION := crates/bench/attention
+
+bench-attention: $(CLIENTS)/installed ## the attention list and deliveries with 100,000 stuck queues; TANDA=FILE skips the build
+	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))
+	TANDA=$(or $(TANDA),$(BUILT)/tanda) PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet" \
+		$(CLIENTS)/bin/python $(ATTENTION)/measure.py $(OPTIONS)
+
 SCRIPTS := .ci/run sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
 	tests/build-release.sh crates/cli/tests/cluster/upgrade/workload.sh
@@ -192,12 +199,13 @@ lint: lint-broker lint-sdks ## format, linters and documentation, warnings are e
 lint-sdks:
 	$(call in_each,$(SDKS) conformance,lint)
 	cd $(WORKERS) && "$(CURDIR)/target/sdk/python/venv/bin/mypy"
+	cd $(ATTENTION) && "$(CURDIR)/target/sdk/python/venv/bin/mypy"
 
 lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
-	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS)
-	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS)
+	$(CLIENTS)/bin/ruff check --no-cache tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS) $(ATTENTION)
+	$(CLIENTS)/bin/ruff format --no-cache --check tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS) $(ATTENTION)
 	npm run --silent --prefix ui check
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
@@ -212,7 +220,7 @@ lint-containers: ## the Helm chart and the Compose files; needs helm and Docker 
 verify: lint test ## what CI runs
 
 fix: clients ## format, and apply the fixes that the linters are sure of
-	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS)
+	$(CLIENTS)/bin/ruff format --no-cache tests/management tests/amaquet tests/queues tests/tokens tests/migration $(WORKERS) $(ATTENTION)
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(CARGO) fmt --all
