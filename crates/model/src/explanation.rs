@@ -148,7 +148,7 @@ pub struct ExplanationDetails {
     pub is_at_unacked_share: bool,
     /// The message that has been leased the longest.
     pub oldest_lease: Option<OldestLease>,
-    /// The ordering groups with the most waiting messages, or the requested message's group.
+    /// Ordering groups with a failed head and then the fullest, or the requested message's group.
     pub groups: Vec<HeldGroup>,
     /// Throttles, and their buckets that hold back the most messages of this queue.
     pub buckets: Vec<(String, BucketStats)>,

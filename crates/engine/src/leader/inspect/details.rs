@@ -62,7 +62,9 @@ impl Inspector<'_> {
         };
         if message.is_none() {
             details.oldest_lease = self.oldest_lease(cx, index);
-            let groups = queue.groups.fullest(VISITS_MAX, NAMED_MAX);
+            let groups = queue
+                .groups
+                .most_held(&queue.entries, VISITS_MAX, NAMED_MAX);
             let groups = groups
                 .into_iter()
                 .filter_map(|it| self.held_group(cx, index, it));

@@ -96,13 +96,18 @@ impl OrderingGroups {
         self.at(group).waiting.into()
     }
 
-    /// The `count` groups with the most waiting messages, among the first `visits`.
-    pub(crate) fn fullest(&self, visits: u32, count: usize) -> Vec<u32> {
+    /// `count` groups with waiting messages, among the first `visits`: those whose head has
+    /// failed, which busy groups must not hide, and then the fullest.
+    pub(crate) fn most_held(&self, entries: &Entries, visits: u32, count: usize) -> Vec<u32> {
         let visited = (0..visits).take(self.groups.len());
         let mut held: Vec<u32> = visited
             .filter(|it| self.behind(*it) > 0 && self.head(*it).is_some())
             .collect();
-        held.sort_unstable_by_key(|it| (core::cmp::Reverse(self.behind(*it)), *it));
+        held.sort_by_cached_key(|group| {
+            let head = self.head(*group).map(|it| entries.at(it));
+            let has_failed = head.is_some_and(|it| it.failures > 0 || it.deliveries > 1);
+            core::cmp::Reverse((has_failed, self.behind(*group)))
+        });
         held.truncate(count);
         held
     }
