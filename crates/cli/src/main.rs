@@ -119,7 +119,7 @@ enum Command {
     /// List consumers with their messages in flight.
     #[command(subcommand)]
     Consumer(consumer::ConsumerCommand),
-    /// Show the nodes of a cluster, drain or remove one, and move the leadership.
+    /// Show the nodes of a cluster, drain or remove one, and move queues.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Back up a running broker to a file.

@@ -34,9 +34,9 @@ pub(crate) enum ClusterCommand {
     /// Show the nodes, groups and queues as one node sees them; this needs no quorum.
     #[command(visible_alias = "status")]
     Show(StatusArgs),
-    /// Move the leadership off a node and keep it away, before you stop the node.
+    /// Move all leaders off a node and keep them away, before you stop the node.
     Drain(DrainArgs),
-    /// Move the leadership of a queue to a node.
+    /// Move a queue to a group that the given node leads.
     Move(MoveArgs),
     /// Allow or stop the automatic moves of queues, replicas and leaders between nodes.
     #[command(subcommand)]

@@ -272,13 +272,13 @@ options! {
     cluster_init: bool = "cluster.init", "false";
     /// `HOST:PORT` of other nodes' cluster listeners, through which a new node joins.
     cluster_join: Vec<String> = "cluster.join", "";
-    /// Number of nodes that vote; a confirm waits for a majority of them. Further nodes keep a copy
-    /// and serve clients, but do not vote. The highest value among the members applies.
+    /// Number of replicas of each queue; a confirm waits for a majority of them. The highest value
+    /// among the members applies.
     cluster_replication: u32 = "cluster.replication", "3", "1" ..= "9";
     /// Name of the rack or availability zone of this node, of at most 63 letters, digits, `.`, `_`
-    /// and `-`. The cluster spreads its voters over the zones.
+    /// and `-`. The cluster spreads replicas over the zones.
     cluster_zone: String = "cluster.zone", "";
-    /// Time after which a voter that is unreachable loses its vote to a node that has none.
+    /// Time after which other nodes take over the replicas of an unreachable node.
     cluster_replace_after: Duration = "cluster.replace_after", "30s", "3s" ..= "365d";
     /// Maximum bytes of log that are kept for a node that is down; a running node gets four times
     /// as much. The number of records is limited to one per 2 KiB, or 524,288 if that is more. A
@@ -429,9 +429,9 @@ options! {
     /// that is more. The default is capped at an eighth of `memory.limit`. A value above half of
     /// `memory.limit` is lowered to an eighth, with a warning.
     memory_log_cache: ByteSize = "memory.log_cache", "64MiB", "1MiB" ..= "64GiB";
-    /// Memory limit for queues, deliveries, buffers and the log cache. Near it, the largest users
-    /// are restricted; above it, new messages are rejected. 0B: 60% of the memory of the machine or
-    /// the process's control group.
+    /// Memory limit for queues, deliveries, buffers and the log cache. Near it, the queues and
+    /// virtual hosts that use the most stop accepting messages; above it, all do. 0B: 60% of the
+    /// memory of the machine or the process's control group.
     memory_limit: ByteSize = "memory.limit", "0B", "0B" ..= "16TiB";
     /// Bytes of log written between snapshots, and so roughly the most that startup replays. The
     /// default is lower on a small volume.

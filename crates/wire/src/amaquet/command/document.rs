@@ -1,6 +1,6 @@
 //! Renders the command table as the `server.commands` result and as the documentation page.
 
-use core::fmt::Write as _;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::COMMANDS;
 use super::queue::MESSAGE;
@@ -55,17 +55,18 @@ the table and run `TANDA_WRITE_DOCS=1 cargo test -p tanda-wire amaquet::docs`. -
 
 # Commands of the Amaquet protocol
 
-See [the guide to Tanda's dialect](amaquet-tanda.md) for how to use them.
+These are the commands of [Tanda's dialect](amaquet-tanda.md). `tanda amaquet help COMMAND` gives \
+the type, default and meaning of each argument and result, and needs no broker. `server.commands` \
+describes them in JSON, where an array of objects or with `null` has the type `object`.
 
 A request of the opcode COMMAND is `{\"command\":\"<family>.<verb>\", ...arguments}`; its response \
 is `{\"ok\":true,\"result\":{}}` or \
 `{\"ok\":false,\"error\":{\"code\",\"message\"}}`. Arguments in italics may be left out, or be \
-`null`. Arguments that are not known are ignored; one that is missing, of another type or beyond \
-what is allowed is BAD_REQUEST, and the message names it.
+`null`. Unknown arguments are ignored, and a missing or invalid one is BAD_REQUEST. A command \
+needs its grant on every key or queue that it names.
 
-Permissions: `r` = consume, `w` = produce, `a` = admin, on the names in the arguments that are \
-listed with it; `-` = none. The command `server.commands` returns this page as JSON; there \
-an array of objects, and an array with `null` in it, has the type `object`.
+| command | result | grant | description |
+|---|---|---|---|
 ";
 
 const TAIL: &str = "
@@ -81,60 +82,67 @@ within a payload, and never rounded. A request may be 120 arrays and objects dee
 /// Renders the documentation page.
 #[must_use]
 pub fn document() -> String {
-    let mut page = String::from(HEAD);
-    let mut family = "";
-    for spec in COMMANDS {
-        if spec.family() != family {
-            family = spec.family();
-            add(&mut page, format_args!("\n## {family}\n"));
-        }
-        add_command(&mut page, spec);
-    }
-    page.push_str("\n## Messages\n\nEach message of `queue.push` is an object:\n\n");
-    add_arguments(&mut page, MESSAGE);
-    page.push_str(TAIL);
-    page
+    format!(
+        "{HEAD}{}\nEach message of `queue.push` is an object with {}.\n\n\
+         ## Limits of arguments\n\n| arguments | allowed |\n|---|---|\n{}{TAIL}",
+        COMMANDS.iter().map(command_row).collect::<String>(),
+        names(MESSAGE),
+        limit_rows(),
+    )
 }
 
-fn add(page: &mut String, text: core::fmt::Arguments<'_>) {
-    let written = page.write_fmt(text);
-    debug_assert!(written.is_ok(), "writing to a String cannot fail");
-}
-
-fn add_command(page: &mut String, spec: &Spec) {
-    add(
-        page,
-        format_args!("\n### {}\n\n{}\n\n", spec.name, spec.summary),
-    );
-    let on = match (spec.permission, spec.on) {
-        (Permission::Nothing, _) => String::new(),
-        (Permission::Read, []) => "; returns only keys the caller may read".to_owned(),
-        (Permission::Write | Permission::Admin, []) => " on `*`".to_owned(),
-        (Permission::Read | Permission::Write | Permission::Admin, on) => {
-            let on: Vec<String> = on.iter().map(|name| format!("`{name}`")).collect();
-            format!(" on {}", on.join(" and "))
-        }
+fn command_row(spec: &Spec) -> String {
+    let grant = match (spec.permission, spec.on) {
+        (Permission::Nothing, _) => "none",
+        (Permission::Read, _) => "`consume`",
+        (Permission::Write, []) => "`produce:*`",
+        (Permission::Write, _) => "`produce`",
+        (Permission::Admin, []) => "`admin:*`",
+        (Permission::Admin, _) => "`admin`",
     };
-    let letter = spec.permission.letter();
-    add(page, format_args!("Permission: `{letter}`{on}.\n\n"));
-    if !spec.arguments.is_empty() {
-        add_arguments(page, spec.arguments);
-        page.push('\n');
-    }
-    page.push_str("| result | type | |\n|---|---|---|\n");
-    for result in spec.result {
-        let (name, of, summary) = (result.name, result.value_type.name(), result.summary);
-        add(page, format_args!("| `{name}` | {of} | {summary} |\n"));
-    }
+    let result: Vec<_> = spec.result.iter().map(|it| it.name).collect();
+    let (arguments, result) = (names(spec.arguments), result.join("`, `"));
+    let (name, summary) = (spec.name, spec.summary);
+    format!("| **`{name}`** {arguments} | `{result}` | {grant} | {summary} |\n")
 }
 
-fn add_arguments(page: &mut String, arguments: &[ArgumentSpec]) {
-    page.push_str("| argument | type | allowed | |\n|---|---|---|---|\n");
-    for argument in arguments {
-        let mark = if argument.required { "" } else { "*" };
-        let (name, of) = (argument.name, argument.value_type.name());
-        let (limits, summary) = (argument.limits, argument.summary);
-        let line = format_args!("| {mark}`{name}`{mark} | {of} | {limits} | {summary} |\n");
-        add(page, line);
+fn names(arguments: &[ArgumentSpec]) -> String {
+    let names = arguments.iter().map(|it| {
+        let mark = if it.required { "" } else { "*" };
+        format!("{mark}`{}`{mark}", it.name)
+    });
+    names.collect::<Vec<_>>().join(", ")
+}
+
+/// One row for each limit. An argument names its families if its limit is not the same in all.
+fn limit_rows() -> String {
+    let lists = COMMANDS.iter().map(|it| (it.family(), it.arguments));
+    let all: Vec<_> = lists
+        .chain([("queue", MESSAGE)])
+        .flat_map(|(family, list)| list.iter().map(move |it| (family, it)))
+        .collect();
+    let mut rows: BTreeMap<&str, BTreeMap<&str, BTreeSet<&str>>> = BTreeMap::new();
+    for (family, it) in all.iter().filter(|(_, it)| !it.limits.is_empty()) {
+        let families = rows
+            .entry(it.limits)
+            .or_default()
+            .entry(it.name)
+            .or_default();
+        if all
+            .iter()
+            .any(|(_, other)| other.name == it.name && other.limits != it.limits)
+        {
+            families.insert(family);
+        }
     }
+    let row = |(limits, arguments): (&str, BTreeMap<_, BTreeSet<&str>>)| {
+        let names = arguments.into_iter().map(|(name, families)| {
+            match Vec::from_iter(families).as_slice() {
+                [] => format!("`{name}`"),
+                families => format!("`{name}` ({})", families.join(", ")),
+            }
+        });
+        format!("| {} | {limits} |\n", names.collect::<Vec<_>>().join(", "))
+    };
+    rows.into_iter().map(row).collect()
 }
