@@ -37,6 +37,7 @@ unpack() {
     rm -rf "$work"
 }
 
+command -v curl >/dev/null || install_packages curl || missing curl
 unpack promtool prometheus
 unpack rabbitmqadmin rabbitmq-server
 unpack haproxy haproxy usr/sbin

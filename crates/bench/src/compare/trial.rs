@@ -25,7 +25,7 @@ const PACE: Duration = Duration::from_millis(1);
 /// The pause between attempts to use a broker that is not ready.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// What the clients do. `docs/comparison.md` describes each.
+/// What the clients do. `docs/internals/benchmarking.md` describes each.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Scenario {
     Confirm {

@@ -1,6 +1,6 @@
 //! A publish that follows a confirmed bind or unbind sees it, on any node.
 //!
-//! Source: `docs/guarantees.md`, "Clusters".
+//! Source: `docs/internals/invariants.md`, "Clusters".
 
 use tanda_engine::PublishResult;
 

@@ -3,6 +3,7 @@
 mod page;
 mod run;
 mod samples;
+mod syntax;
 mod text;
 
 use std::{
@@ -13,9 +14,13 @@ use std::{
 
 use page::Page;
 
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
 /// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = root();
     let mut paths = vec![root.join("README.md"), root.join("docs")];
     let mut pages = Vec::new();
     while let Some(path) = paths.pop() {

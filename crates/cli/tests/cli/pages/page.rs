@@ -1,8 +1,9 @@
 //! Extracts the runnable steps of a page.
 //!
 //! A `console` block holds commands after `$ `, continued after `> `, each followed by its output.
-//! Commands in a `console worker` block run in the background until the end of the page. A block
-//! with a file name after its language is written to that file. Other blocks are ignored.
+//! Commands in a `console worker` block run in the background until the end of the page, or until
+//! their output is complete if it ends with the line `^C`. A block with a file name after its
+//! language is written to that file. Other blocks are ignored.
 
 /// A page's steps, in order.
 #[derive(Debug)]

@@ -5,20 +5,23 @@ use std::{
     os::unix::{fs::symlink, process::CommandExt},
     path::{Path, PathBuf},
     process::{Child, Command as Process, Stdio},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use tanda_test_support::PATIENCE;
+use tanda_test_support::{PATIENCE, temp_path};
 
 use super::{
     page::{Command, Page, Step},
+    root,
     text::matches,
 };
-use crate::cli::broker::{Broker, TANDA};
+use crate::cli::broker::{Broker, TANDA, serve};
 
 /// These are retried until their output matches the page, since background workers take time.
-const READ_ONLY_COMMANDS: [&str; 6] = [
+const READ_ONLY_COMMANDS: [&str; 8] = [
+    "tanda status",
+    "tanda queue dead-letters",
     "tanda queue explain",
     "tanda queue show",
     "tanda queue list",
@@ -27,8 +30,23 @@ const READ_ONLY_COMMANDS: [&str; 6] = [
     "tanda acl show",
 ];
 
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+const DEFAULT_PORTS: [(&str, u16); 6] = [
+    ("amqp", 5672),
+    ("fila", 5555),
+    ("firemq", 5673),
+    ("amaquet", 7272),
+    ("amaquet-native", 13378),
+    ("http", 15672),
+];
+
 pub(super) fn run(page: &Page) {
-    let broker = Broker::start();
+    let data_dir = temp_path();
+    let mut command = serve(&data_dir);
+    command.env("TANDA_ATTENTION_THRESHOLD", "1s");
+    command.env("TANDA_AMAQUET_NATIVE", "127.0.0.1:0");
+    let broker = Broker::spawn(command, data_dir);
     let folder = folder(broker.data_dir());
     let mut shell = Shell {
         workers: Vec::new(),
@@ -37,12 +55,16 @@ pub(super) fn run(page: &Page) {
     };
     for step in &page.steps {
         match step {
-            Step::File { name, text } => fs::write(shell.folder.join(name), text).unwrap(),
+            Step::File { name, text } => {
+                fs::write(shell.folder.join(name), shell.with_test_ports(text)).unwrap();
+            }
             Step::Run(command) => shell.run(&page.path, command),
-            Step::Start(command) => shell.start(command),
+            Step::Start(command) => shell.start(&page.path, command),
         }
     }
-    shell.stop(&page.path);
+    for worker in &shell.workers {
+        worker.wait_for_output(&page.path);
+    }
 }
 
 /// An empty folder, with the binary in a sibling folder.
@@ -50,6 +72,9 @@ fn folder(data_dir: &Path) -> PathBuf {
     let bin = data_dir.join("page-bin");
     fs::create_dir_all(&bin).unwrap();
     symlink(TANDA, bin.join("tanda")).unwrap();
+    // A shell's background job ignores SIGINT, and Python would inherit that from the tests.
+    let startup = "import signal\nsignal.signal(signal.SIGINT, signal.default_int_handler)\n";
+    fs::write(bin.join("sitecustomize.py"), startup).unwrap();
     let folder = data_dir.join("page");
     fs::create_dir_all(&folder).unwrap();
     folder
@@ -72,15 +97,39 @@ struct Worker {
 }
 
 impl Shell {
+    /// Replaces the default ports in `127.0.0.1:PORT` and in Python's `("127.0.0.1", PORT)`.
+    fn with_test_ports(&self, text: &str) -> String {
+        let mut parts = text.split("127.0.0.1");
+        let first = parts.next().unwrap().to_owned();
+        parts.fold(first, |done, part| {
+            let rest = part.trim_start_matches([':', '"', ',', ' ']);
+            let port = rest.split(|c: char| !c.is_ascii_digit()).next().unwrap();
+            // Any other port could belong to a broker that the test did not start.
+            let found = DEFAULT_PORTS.iter().find(|it| port.parse() == Ok(it.1));
+            let (listener, _) = found.unwrap_or_else(|| panic!("name a default port in {text:?}"));
+            let actual = self.broker.process.address(listener).port().to_string();
+            done + "127.0.0.1" + &part.replacen(port, &actual, 1)
+        })
+    }
+
     fn process(&self, line: &str, output: &Path) -> Process {
         let bin = self.broker.data_dir().join("page-bin");
+        let clients = root().join("target/clients/bin");
         let path = std::env::var("PATH").unwrap();
+        let imports = [bin.clone(), root().join("sdk/python/src")];
         let mut process = self.broker.command_of("sh");
         let file = File::create(output).unwrap();
         process
             .arg("-c")
-            .arg(line)
-            .env("PATH", format!("{}:{path}", bin.display()))
+            .arg(self.with_test_ports(line))
+            .env(
+                "PATH",
+                format!("{}:{}:{path}", bin.display(), clients.display()),
+            )
+            .env("PYTHONPATH", std::env::join_paths(imports).unwrap())
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .env("no_proxy", "127.0.0.1")
+            .env("PYTHONUNBUFFERED", "1")
             .env("TANDA_AMAQUET", self.broker.address("amaquet"))
             .current_dir(&self.folder)
             .stdin(Stdio::null())
@@ -119,48 +168,70 @@ impl Shell {
         (status.success(), fs::read_to_string(output).unwrap())
     }
 
-    fn start(&mut self, command: &Command) {
+    fn start(&mut self, page: &str, command: &Command) {
         let name = format!("page-worker-{}", self.workers.len());
         let output = self.broker.data_dir().join(name);
+        let interrupted = command.shown.strip_suffix("^C\n");
+        // Without `exec`, the shell could exit before the command that SIGINT stops.
+        let line = [interrupted.map_or("", |_| "exec "), &command.line].concat();
         // A separate process group, so that everything the line starts can be killed.
         let child = self
-            .process(&command.line, &output)
+            .process(&line, &output)
             .process_group(0)
             .spawn()
             .unwrap();
-        self.workers.push(Worker {
+        let worker = Worker {
             line: command.line.clone(),
-            expected: command.shown.clone(),
+            expected: interrupted.unwrap_or(&command.shown).to_owned(),
             output,
             child,
-        });
+        };
+        if interrupted.is_some() {
+            worker.interrupt(page);
+        } else {
+            self.workers.push(worker);
+        }
+    }
+}
+
+impl Worker {
+    fn wait_for_output(&self, page: &str) {
+        let begun = Instant::now();
+        loop {
+            let shown = fs::read_to_string(&self.output).unwrap();
+            if self.expected.is_empty() || matches(&self.expected, &shown) {
+                return;
+            }
+            assert!(
+                begun.elapsed() < PATIENCE,
+                "{page}: $ {}\n--- the page shows\n{}--- the worker shows\n{shown}---",
+                self.line,
+                self.expected,
+            );
+            std::thread::sleep(POLL_INTERVAL);
+        }
     }
 
-    /// Stops the workers once their output matches the page.
-    fn stop(mut self, page: &str) {
-        for worker in &mut self.workers {
-            let begun = Instant::now();
-            loop {
-                let shown = fs::read_to_string(&worker.output).unwrap();
-                if worker.expected.is_empty() || matches(&worker.expected, &shown) {
-                    break;
-                }
-                assert!(
-                    begun.elapsed() < PATIENCE,
-                    "{page}: $ {}\n--- the page shows\n{}--- the worker shows\n{shown}---",
-                    worker.line,
-                    worker.expected,
-                );
-                std::thread::yield_now();
-            }
+    /// Sends SIGINT once the output is complete, and lets the worker settle its messages.
+    fn interrupt(mut self, page: &str) {
+        self.wait_for_output(page);
+        let group = Pid::from_child(&self.child);
+        kill_process_group(group, Signal::INT).unwrap();
+        let begun = Instant::now();
+        while self.child.try_wait().unwrap().is_none() {
+            assert!(
+                begun.elapsed() < PATIENCE,
+                "{page}: $ {} ignores Ctrl-C",
+                self.line
+            );
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        let id = i32::try_from(self.child.id()).unwrap();
-        let group = Pid::from_raw(id).unwrap();
+        let group = Pid::from_child(&self.child);
         // The first signal makes `tanda consume` finish running commands, the second kills them.
         // Its parent shell may exit first.
         while kill_process_group(group, Signal::TERM).is_ok() {

@@ -1,4 +1,4 @@
-//! Every configuration sample in the README and under `docs/` is accepted.
+//! Every configuration sample and script in the README and under `docs/` is accepted.
 
 use std::process::Command;
 
@@ -64,6 +64,23 @@ fn every_serve_command_is_accepted() {
         }
     }
     assert!(count >= 3, "only {count} commands were found");
+}
+
+#[test]
+fn every_enqueue_script_without_a_file_name_accepts_a_message() {
+    let (folder, broker) = (TempDir::new(), Broker::start());
+    let text: String = pages().into_iter().map(|(_, text)| text).collect();
+    for (index, block) in text.split("```lua\n").skip(1).enumerate() {
+        let (script, _) = block.split_once("```").unwrap();
+        let file = folder.write("script.lua", script);
+        for line in [
+            format!("queue create q{index} --on-enqueue {file}"),
+            format!("send q{index} hello"),
+        ] {
+            let ran = run(broker.command(&line), b"");
+            assert_eq!(ran.code, 0, "{script}: {}", ran.err);
+        }
+    }
 }
 
 /// Such as `--limits-max-body 64MiB`, `TANDA_LIMITS_MAX_BODY=64MiB` and `auth.guest = false`.
