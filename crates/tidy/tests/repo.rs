@@ -156,6 +156,12 @@ fn no_link_is_broken() {
 }
 
 #[test]
+fn the_tests_of_the_invariants_exist() {
+    let (files, path) = (files(), "docs/internals/invariants.md");
+    assert_none(&docs::missing_tests(path, text(&files, path), &files));
+}
+
+#[test]
 fn every_decision_is_listed() {
     assert_none(&docs::adr_index(&files()));
 }
