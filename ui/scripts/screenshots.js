@@ -1,36 +1,63 @@
 // Takes a screenshot of every page under the load of `tanda demo`, in light and dark and at
-// desktop and phone width. Usage: npm run screenshots -- [FOLDER]
+// desktop and phone width, and checks its width and accessibility.
+// Usage: npm run screenshots -- [FOLDER]
 
 import { once } from "node:events";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Broker } from "../tests/broker.js";
+import { violations } from "../tests/accessibility.js";
+import { Broker, ROOT_KEY } from "../tests/broker.js";
 import { launch } from "../tests/browser.js";
 import { Ui } from "../tests/ui.js";
 
 const folder = process.argv[2] ?? "screenshots";
-/** The charts of a queue start empty, and fill while its page is open. */
-const CHART_MS = 62_000;
-const SIZES = { desktop: { width: 1360, height: 860 }, phone: { width: 390, height: 800 } };
+const IMAGES = join(import.meta.dirname, "../../docs/images");
+/** The time for the charts to fill, and for queues to need attention. */
+const LOAD_MS = 75_000;
+const SIZES = { desktop: { width: 1360, height: 970 }, phone: { width: 390, height: 800 } };
 
-const [broker, browser] = await Promise.all([Broker.start(), launch()]);
+const [broker, browser] = await Promise.all([
+  Broker.start({ options: ["--attention-threshold", "20s"] }),
+  launch(),
+]);
 const demo = broker.spawn("demo", "--keep");
 try {
   await addObjects();
   const ui = await Ui.open(browser, broker.url);
   await shoot(ui, "login");
   await ui.logIn("admin", "secret");
-  await ui.link("tanda-demo.jobs").click();
-  await sleep(CHART_MS);
-  await shoot(ui, "queue");
+  await sleep(LOAD_MS);
   for (const [name, open] of Object.entries(pages(ui))) {
     await open();
     await shoot(ui, name);
+    if (name === "overview" || name === "queue")
+      await ui.page.screenshot({ path: join(IMAGES, `${name}.png`) });
   }
+  demo.kill("SIGKILL");
+  ui.problems.push(...(await shootCluster()));
   if (ui.problems.length > 0) throw new Error(ui.problems.join("\n"));
 } finally {
   demo.kill("SIGKILL");
   await Promise.all([browser.close(), broker.stop()]);
+}
+
+/** Takes the pages that differ in a cluster, and returns their problems. */
+async function shootCluster() {
+  const nodes = await Broker.startCluster();
+  const load = nodes[0].spawn("demo", "--keep");
+  try {
+    const ui = await Ui.open(browser, nodes[0].url);
+    await ui.logInWithKey(ROOT_KEY);
+    await ui.link("Cluster").click();
+    await ui.link("tanda-demo.jobs").waitFor();
+    await shoot(ui, "cluster-nodes");
+    await ui.go("connections");
+    await shoot(ui, "cluster-connections");
+    return ui.problems;
+  } finally {
+    load.kill("SIGKILL");
+    await Promise.all(nodes.map((it) => it.stop()));
+  }
 }
 
 /** Adds what the demo does not create. */
@@ -65,22 +92,22 @@ function pages(ui) {
   /** @param {string} name @param {string[]} tab */
   const queue = (name, ...tab) => ui.go("queues", "/", `tanda-demo.${name}`, ...tab);
   return {
+    overview: () => ui.go(""),
+    queue: () => queue("reports"),
+    consumer: () => ui.region("Consumers").getByRole("link").first().click(),
+    tenant: () => queue("reports", "tenants", "initech"),
+    "tenant-limit": () => ui.button("Limit and weight").click(),
     "queue-throttled": () => queue("webhooks"),
     "queue-settings": () => queue("orders", "settings"),
     "queue-bindings": () => queue("audit", "bindings"),
     "queue-publish": () => ui.button("Publish").click(),
-    "queue-messages": async () => {
-      await queue("orders.dlq", "messages");
-      await ui.page.locator("summary").first().click();
-    },
-    "queue-redrive": async () => {
-      await queue("orders.dlq", "redrive");
-      await ui.button("Dry run").click();
-      await ui.button("Redrive").waitFor();
-    },
+    "queue-messages": () => queue("orders.dlq", "messages"),
+    message: () => ui.region("Messages").locator("a[href*='/messages/']").first().click(),
+    "queue-redrive": () => queue("orders.dlq", "redrive"),
+    "queue-redrive-group": () => ui.button("Redrive").click(),
     "queue-missing": () => queue("missing"),
-    overview: () => ui.go(""),
     queues: () => ui.go("queues"),
+    "queue-create": () => ui.button("Create queue").click(),
     exchanges: () => ui.go("exchanges"),
     exchange: async () => {
       await ui.link("tanda-demo.events").click();
@@ -95,10 +122,14 @@ function pages(ui) {
     "stored-key": () => ui.link("customer:acme").click(),
     cluster: () => ui.go("cluster"),
     policies: () => ui.go("policies"),
+    policy: () => ui.link("audit-retention").click(),
+    "policy-edit": () => ui.button("Edit").click(),
     users: () => ui.go("users"),
     user: () => ui.link("admin").click(),
     vhosts: () => ui.go("vhosts"),
+    vhost: () => ui.link("/").click(),
     "api-keys": () => ui.go("api-keys"),
+    "api-key": () => ui.link("checkout").click(),
     definitions: () => ui.go("definitions"),
   };
 }
@@ -122,4 +153,5 @@ async function shoot({ page, problems }, name) {
     }
   }
   await page.setViewportSize(SIZES.desktop);
+  problems.push(...(await violations(page)));
 }

@@ -18,6 +18,8 @@ export function launch() {
     executablePath,
     args: [
       "--disable-background-networking",
+      // Emulating a GPU takes more CPU time than drawing without one.
+      "--disable-gpu",
       "--no-proxy-server",
       `--host-resolver-rules=${hosts}`,
     ],

@@ -311,16 +311,36 @@ test("a consumer's connection is opened from its queue and closed", async () => 
   const consumer = broker.spawn("consume", "many-100", "--ack");
   try {
     await ui.go("queues", "/", "many-100");
-    const link = ui.region("Consumers").getByRole("link");
-    const name = (await link.textContent()) ?? "";
+    const link = ui.region("Consumers").getByRole("link").last();
+    await link.waitFor();
+    const [{ name }] = await broker.api("GET", "/api/connections");
     await link.click();
     await ui.act("Close connection");
     await ui.heading("Connections");
-    await ui.link(name).waitFor({ state: "detached" });
+    await page.getByText(name).waitFor({ state: "detached" });
     await assert.rejects(broker.api("GET", `/api/connections/${encodeURIComponent(name)}`), /404/);
   } finally {
     consumer.kill();
   }
+});
+
+test("all warnings are visible, and a tenant's page counts only its own messages", async () => {
+  for (const flags of [[], ["--fairness-key", "acme", "second"]]) {
+    await once(broker.spawn("send", "many-110", "first", "--delay", "1h", ...flags), "exit");
+  }
+  for (const body of [{}, { fairness_key: "acme" }]) {
+    await broker.api("PUT", `${queuePath("many-110")}/pause`, body);
+  }
+  await ui.go("queues", "/", "many-110");
+  for (const subject of ["The queue", '"acme"'])
+    await page.getByText(`${subject} was paused`).waitFor();
+  await ui.link("Open the tenant").click();
+  await page.locator(".stat", { hasText: /^Backlog2$/ }).waitFor();
+  await ui.go("queues", "/", "many-110", "tenants", "");
+  await page.locator(".stat", { hasText: /^Backlog1$/ }).waitFor();
+  await ui.act("Remove messages");
+  await ui.region("Oldest waiting messages").getByText("No messages").waitFor();
+  assert.equal(await depth("many-110"), 2);
 });
 
 test("exported definitions restore a deleted queue", async () => {

@@ -16,7 +16,8 @@ type Body<P extends keyof paths, M extends Method> =
   Operation<P, M> extends { requestBody?: infer B } ? Json<NonNullable<B>> : never;
 type Names<P> = P extends `${string}{${infer Name}}${infer Rest}` ? Name | Names<Rest> : never;
 export type Params<P> = Record<Names<P>, string>;
-export type Query = Record<string, string | number | boolean | undefined>;
+/** An empty or undefined value is left out, and null sends an empty value. */
+export type Query = Record<string, string | number | boolean | null | undefined>;
 
 export class ApiError extends Error {
   /** `status` is 0 when the broker did not answer. */
@@ -44,7 +45,7 @@ export function urlOf(path: string, params: Record<string, string>, query: Query
   const filled = path.replace(/\{(\w+)\}/g, (_, name) => encodeURIComponent(params[name] ?? ""));
   const fields = Object.entries(query)
     .filter(([, value]) => value !== undefined && value !== "")
-    .map(([key, value]) => `${key}=${encodeURIComponent(String(value))}`);
+    .map(([key, value]) => `${key}=${encodeURIComponent(String(value ?? ""))}`);
   return filled.slice(1) + (fields.length ? `?${fields.join("&")}` : "");
 }
 

@@ -512,6 +512,59 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/consumers/{vhost}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    columns?: string;
+                    name?: string;
+                    page?: string;
+                    page_size?: string;
+                    sort?: string;
+                    sort_reverse?: string;
+                    use_regex?: string;
+                };
+                header?: never;
+                path: {
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        "x-tanda-partial"?: string;
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Listing3"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RabbitError"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/definitions": {
         parameters: {
             query?: never;
@@ -2628,6 +2681,202 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/queues/{vhost}/{name}/limit": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        fairness_key?: string;
+                        limit?: number | null;
+                        weight?: number | null;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RabbitError"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/queues/{vhost}/{name}/pause": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        duration_ms?: number | null;
+                        fairness_key?: string;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RabbitError"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/queues/{vhost}/{name}/resume": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        fairness_key?: string;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RabbitError"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/attention": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    limit?: string;
+                    queue?: string;
+                    vhost?: string;
+                };
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Attention"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/cluster": {
         parameters: {
             query?: never;
@@ -4680,6 +4929,53 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/controls": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    fairness_key?: string;
+                };
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Controls"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/vhosts/{vhost}/queues/{name}/dead-letters": {
         parameters: {
             query?: never;
@@ -4691,6 +4987,7 @@ export interface paths {
             parameters: {
                 query?: {
                     cursor?: string;
+                    header?: string;
                 };
                 header?: never;
                 path: {
@@ -6066,13 +6363,45 @@ export interface components {
             name: string;
             vhost?: string | null;
         };
+        Attention: {
+            counts: components["schemas"]["AttentionCounts"];
+            items: components["schemas"]["AttentionItem"][];
+            omitted: number;
+            sampled_at_ms: number | null;
+            status: components["schemas"]["AttentionStatus"];
+            threshold_ms: number;
+            warnings: string[];
+        };
         AttentionCounts: {
             failing: number;
             growing: number;
             stuck: number;
             unavailable: number;
         };
+        AttentionItem: {
+            advice: string;
+            cause: string;
+            code: string;
+            messages: number;
+            queue: string;
+            since_ms: number;
+            state: components["schemas"]["AttentionState"];
+            subject: components["schemas"]["AttentionSubject"];
+            vhost: string;
+        };
         AttentionState: ("unavailable" | "stuck" | "failing" | "growing") | string;
+        AttentionStatus: ("ok" | "attention" | "unknown") | string;
+        AttentionSubject: {
+            client_name?: string | null;
+            connection?: string | null;
+            consumer?: string | null;
+            dead_letter_queue?: string | null;
+            fairness_key?: string | null;
+            message_id?: string | null;
+            pause?: components["schemas"]["Pause"] | null;
+            source_queue?: string | null;
+            throttle?: string | null;
+        };
         AttentionSummary: {
             code: string;
             since_ms: number;
@@ -6243,6 +6572,14 @@ export interface components {
             node: string;
             path: string;
             port: string;
+        };
+        Controls: {
+            fairness_keys: components["schemas"]["KeyControls"][];
+            max_in_flight: number | null;
+            max_in_flight_per_key: number | null;
+            messages_held: number;
+            pause: components["schemas"]["Pause"] | null;
+            vhost: string;
         };
         Counts: {
             active_consumers: number;
@@ -6509,6 +6846,15 @@ export interface components {
             state: components["schemas"]["State2"];
             total: number;
         };
+        KeyControls: {
+            in_flight: number;
+            key: string;
+            limit: number | null;
+            max_in_flight: number | null;
+            pause: components["schemas"]["Pause"] | null;
+            waiting: number;
+            weight: number | null;
+        };
         KeyKind: ("header" | "fairness_key" | "attribute" | "idempotency_key" | "payload" | "all_headers") | string;
         KeyPart: {
             kind: components["schemas"]["KeyKind"];
@@ -6554,6 +6900,7 @@ export interface components {
         };
         Listing: components["schemas"]["Connection"][] | components["schemas"]["Page"];
         Listing2: components["schemas"]["Channel"][] | components["schemas"]["Page2"];
+        Listing3: components["schemas"]["Consumer"][] | components["schemas"]["Page3"];
         Listing4: components["schemas"]["ApiKey"][] | components["schemas"]["Page4"];
         Listing5: components["schemas"]["Node"][] | components["schemas"]["Page6"];
         Listing6: components["schemas"]["ListedQueue"][] | components["schemas"]["Page7"];
@@ -6865,6 +7212,16 @@ export interface components {
             page_size: number;
             total_count: number;
         };
+        Page3: {
+            filtered_count: number;
+            item_count: number;
+            items: components["schemas"]["Consumer"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
+            page: number;
+            page_count: number;
+            page_size: number;
+            total_count: number;
+        };
         Page4: {
             filtered_count: number;
             item_count: number;
@@ -6957,6 +7314,10 @@ export interface components {
             error: string | null;
             next_try_at_ms: number | null;
             tries: number;
+        };
+        Pause: {
+            ends_at_ms: number | null;
+            started_at_ms: number;
         };
         Permission: {
             configure: string;

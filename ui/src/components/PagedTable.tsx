@@ -1,18 +1,23 @@
 // A list of the management API, which the server filters, sorts and pages.
 
-import { useEffect, useState } from "preact/hooks";
-import type { Params, PathOf, Reply } from "../api/client";
+import type { ComponentChildren } from "preact";
+import { useEffect } from "preact/hooks";
+import type { Params, PathOf, Query, Reply } from "../api/client";
 import { itemsOf, useApi } from "../api/polling";
 import * as format from "../format";
+import { setFilters, useFilters } from "../state/route";
 import { Card } from "./layout";
 import { Pager, Search } from "./paging";
 import { Empty, Loaded } from "./status";
-import { type Order, Table, type TableProps } from "./Table";
+import { Table, type TableProps } from "./Table";
 
 const PAGE_SIZE = 50;
 
 type ItemOf<Listing> = Listing extends (infer Item)[] ? Item : never;
 
+const setPage = (page: number) => setFilters({ page: page > 1 ? String(page) : "" });
+
+/** The filter, order and page are in the URL, so a page can have only one such table. */
 export function PagedTable<P extends PathOf<"get">>(
   props: TableProps<ItemOf<Reply<P>>> & {
     path: P;
@@ -20,13 +25,17 @@ export function PagedTable<P extends PathOf<"get">>(
     /** The singular name of an item. */
     noun: string;
     title?: string;
+    query?: Query;
+    toolbar?: ComponentChildren;
   },
 ) {
   type Item = ItemOf<Reply<P>>;
-  const [page, setPage] = useState(1);
-  const [name, setName] = useState("");
-  const [order, setOrder] = useState<Order>();
+  const filters = useFilters();
+  const { name = "", sort } = filters;
+  const page = Math.max(Math.trunc(Number(filters.page)) || 1, 1);
+  const order = sort ? { sort: sort.replace(/^-/, ""), reverse: sort.startsWith("-") } : undefined;
   const query = {
+    ...props.query,
     page,
     page_size: PAGE_SIZE,
     name,
@@ -49,11 +58,10 @@ export function PagedTable<P extends PathOf<"get">>(
       <div class="toolbar">
         <Search
           label="Filter by name"
-          onSearch={(text) => {
-            setName(text);
-            setPage(1);
-          }}
+          value={name}
+          onSearch={(text) => setFilters({ name: text, page: "" })}
         />
+        {props.toolbar}
         {listing && <span class="muted">{format.plural(total, props.noun)}</span>}
       </div>
       <Loaded from={list}>
@@ -62,10 +70,7 @@ export function PagedTable<P extends PathOf<"get">>(
             {...props}
             rows={itemsOf(listing)}
             order={order}
-            onOrder={(next) => {
-              setOrder(next);
-              setPage(1);
-            }}
+            onOrder={(it) => setFilters({ sort: (it.reverse ? "-" : "") + it.sort, page: "" })}
             empty={name ? <Empty icon="info" title={`No name contains “${name}”`} /> : props.empty}
           />
         )}

@@ -9,6 +9,8 @@ export interface Column<T> {
   minor?: boolean;
   /** The field that the server sorts by. */
   sort?: string;
+  /** The first click sorts in descending order, as for a numeric column. */
+  descending?: boolean;
 }
 
 export interface Order {
@@ -30,7 +32,7 @@ export function Table<T>(
   if (rows.length === 0) return <>{props.empty}</>;
   const columns = props.columns.filter((column) => !!column);
   const heading = (column: Column<T>) => {
-    const { label, sort, numeric = false } = column;
+    const { label, sort, numeric = false, descending = numeric } = column;
     const isSorted = order && order.sort === sort;
     const direction = order?.reverse ? "descending" : "ascending";
     return (
@@ -38,7 +40,7 @@ export function Table<T>(
         {sort && onOrder ? (
           <button
             type="button"
-            onClick={() => onOrder({ sort, reverse: isSorted ? !order.reverse : numeric })}
+            onClick={() => onOrder({ sort, reverse: isSorted ? !order.reverse : descending })}
           >
             {label}
           </button>

@@ -4,17 +4,23 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { IconButton } from "./Icon";
 
 /** Reports its text once the user stops typing. */
-export function Search(props: { label: string; onSearch(text: string): void }) {
+export function Search(props: { label: string; value: string; onSearch(text: string): void }) {
   const timer = useRef(0);
+  const [typed, setTyped] = useState<string>();
   useEffect(() => () => clearTimeout(timer.current), []);
   return (
     <input
       type="search"
       aria-label={props.label}
       placeholder={props.label}
+      value={typed ?? props.value}
       onInput={({ currentTarget: { value } }) => {
         clearTimeout(timer.current);
-        timer.current = window.setTimeout(() => props.onSearch(value), 200);
+        setTyped(value);
+        timer.current = window.setTimeout(() => {
+          props.onSearch(value);
+          setTyped(undefined);
+        }, 200);
       }}
     />
   );

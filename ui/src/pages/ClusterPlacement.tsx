@@ -4,6 +4,7 @@ import { Action } from "../components/dialog";
 import { Input } from "../components/fields";
 import type { Values } from "../components/form";
 import { Card } from "../components/layout";
+import { QueueLink } from "../components/links";
 import { Empty, Loaded } from "../components/status";
 import { Table } from "../components/Table";
 import { Badge, Count } from "../components/values";
@@ -63,7 +64,7 @@ function Queues({ cluster }: { cluster: Cluster }) {
                 label: "Queue",
                 cell: (it) => (
                   <>
-                    <span class="name">{it.name}</span>
+                    <QueueLink vhost={it.vhost} name={it.name} />
                     <p class="muted small">{it.vhost}</p>
                   </>
                 ),

@@ -15,13 +15,12 @@ import { ConnectionState } from "./Connections";
 export function Connection({ name }: { name: string }) {
   const connection = useApi("/api/connections/{name}", { name });
   const { data } = connection;
-  const mayClose = data && (account().is_administrator || account().name === data.user);
   return (
     <Page
-      title={name}
+      title={data?.user_provided_name || name}
       parent={["Connections", "connections"]}
       subtitle={data && <ConnectionState connection={data} />}
-      actions={mayClose && <Close name={name} />}
+      actions={data && <CloseConnection name={name} user={data.user} next={["connections"]} />}
     >
       <Loaded from={connection}>
         {(data) => (
@@ -47,6 +46,7 @@ function Details({ connection: it }: { connection: Schemas["Connection"] }) {
       <Card title="Connection">
         <Facts
           rows={[
+            ["Name", it.user_provided_name && it.name],
             ["Node", it.node],
             ["Protocol", it.protocol],
             ["User", it.user],
@@ -110,18 +110,25 @@ function Channels({ name }: { name: string }) {
   );
 }
 
-function Close({ name }: { name: string }) {
+/** `next` is the route to open afterwards. */
+export function CloseConnection(props: { name: string; user: string; next: string[] }) {
+  const { name, user, next } = props;
+  if (!account().is_administrator && account().name !== user) return null;
   const run = async (values: Values) => {
     // A header holds bytes, and the broker reads them as UTF-8.
     const reason = String.fromCharCode(...new TextEncoder().encode(values.text("reason")));
     const init = { method: "DELETE", headers: { "x-reason": reason } };
     await request(urlOf("/api/connections/{name}", { name }), init);
-    navigate("connections");
+    navigate(...next);
     return "The connection was closed.";
   };
   return (
     <Action label="Close connection" title="Close this connection?" run={run} danger>
-      <p>Its messages in flight will be delivered again. Most clients reconnect by themselves.</p>
+      <p>
+        Its messages in flight will be delivered again. The broker deletes its exclusive queues, and
+        auto-delete queues that lose their last consumer, with their messages. Most clients
+        reconnect by themselves.
+      </p>
       <Input name="reason" label="Reason for the client" initial="Closed by an operator" required />
     </Action>
   );

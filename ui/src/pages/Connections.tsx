@@ -1,8 +1,9 @@
 import type { Schemas } from "../api/client";
 import { Page } from "../components/layout";
+import { ConnectionLink } from "../components/links";
 import { PagedTable } from "../components/PagedTable";
 import { Empty } from "../components/status";
-import { Badge, Count, Link, Time } from "../components/values";
+import { Badge, Count, Time } from "../components/values";
 import { scoped, useIsCluster, useVhostColumn } from "./scope";
 
 export function Connections() {
@@ -19,8 +20,8 @@ export function Connections() {
             sort: "name",
             cell: (it) => (
               <>
-                <Link to={["connections", it.name]} />
-                <p class="muted small">{it.user_provided_name}</p>
+                <ConnectionLink name={it.name} client={it.user_provided_name} user={it.user} />
+                <p class="muted small">{it.user_provided_name && it.name}</p>
               </>
             ),
           },

@@ -1,4 +1,3 @@
-import { useState } from "preact/hooks";
 import { useApi } from "../api/polling";
 import { Card, Page } from "../components/layout";
 import { Search, useCursor } from "../components/paging";
@@ -7,12 +6,13 @@ import { Table } from "../components/Table";
 import { Badge, Link } from "../components/values";
 import * as format from "../format";
 import { scope, vhostNames } from "../state/preferences";
+import { setFilters, useFilters } from "../state/route";
 import { useStore } from "../state/store";
 
 export function StoredKeys() {
   const [first] = useStore(vhostNames);
   const vhost = scope.value || first;
-  const [text, setText] = useState("");
+  const text = useFilters().name ?? "";
   const { cursor, reset, pager } = useCursor();
   const query = { cursor, match: /[*?]|^$/.test(text) ? text : `*${text}*` };
   const path = "/api/tanda/vhosts/{vhost}/store";
@@ -30,8 +30,9 @@ export function StoredKeys() {
         <div class="toolbar">
           <Search
             label="Filter by name or glob"
+            value={text}
             onSearch={(next) => {
-              setText(next);
+              setFilters({ name: next });
               reset();
             }}
           />

@@ -1,10 +1,12 @@
 import type { Schemas } from "../api/client";
 import { useApi } from "../api/polling";
 import { Card, Page } from "../components/layout";
+import { QueueLink } from "../components/links";
 import { Empty, Loaded } from "../components/status";
 import { type Column, Table } from "../components/Table";
 import { Badge, Bar, Count, Stat } from "../components/values";
 import * as format from "../format";
+import { hrefWith } from "../state/route";
 import { keyText, limitText } from "./Throttles";
 
 export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
@@ -27,7 +29,9 @@ export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
             <Card title="Applies to">
               <div class="badges">
                 {data.queues.map((queue, index) => (
-                  <Badge key={index}>{queue}</Badge>
+                  <Badge key={index}>
+                    <AffectedQueue vhost={data.throttle.vhost} name={queue} />
+                  </Badge>
                 ))}
               </div>
             </Card>
@@ -35,6 +39,15 @@ export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
         )}
       </Loaded>
     </Page>
+  );
+}
+
+/** A broker-wide throttle does not name the virtual hosts of its queues, so the link searches. */
+function AffectedQueue({ vhost, name }: { vhost: string | null; name: string }) {
+  return vhost ? (
+    <QueueLink vhost={vhost} name={name} />
+  ) : (
+    <a href={hrefWith(["queues"], { name })}>{name}</a>
   );
 }
 

@@ -1,10 +1,10 @@
 import type { Schemas } from "../api/client";
 import { useApi } from "../api/polling";
 import { Card, Page } from "../components/layout";
+import { ThrottleLink } from "../components/links";
 import { useCursor } from "../components/paging";
 import { Empty, Loaded } from "../components/status";
 import { Table } from "../components/Table";
-import { Link } from "../components/values";
 import * as format from "../format";
 
 const WINDOWS: Record<number, string> = { 1000: "second", 60000: "minute", 3600000: "hour" };
@@ -32,9 +32,7 @@ export function Throttles() {
               columns={[
                 {
                   label: "Name",
-                  cell: (it) => (
-                    <Link to={["throttles", ...(it.vhost ? [it.vhost] : []), it.name]} />
-                  ),
+                  cell: (it) => <ThrottleLink vhost={it.vhost} name={it.name} />,
                 },
                 { label: "Virtual host", cell: (it) => it.vhost ?? "all" },
                 { label: "Limits", cell: (it) => it.limits.map(limitText).join(", ") },

@@ -3,7 +3,7 @@ import { messageOf } from "../api/client";
 import { itemsOf, useApi } from "../api/polling";
 import { Icon, IconButton } from "../components/Icon";
 import { toast } from "../components/toast";
-import { scope, systemTheme, theme, vhostNames } from "../state/preferences";
+import { chooseScope, scope, systemTheme, theme, vhostNames } from "../state/preferences";
 import { href, route } from "../state/route";
 import { type Account, logOut } from "../state/session";
 import { useStore } from "../state/store";
@@ -57,13 +57,13 @@ function ScopeSelect() {
     if (!data) return;
     const names = itemsOf(data).map((vhost) => vhost.name);
     vhostNames.set(names);
-    if (!names.includes(scope.value)) scope.set("");
+    if (scope.value && !names.includes(scope.value)) chooseScope("");
   }, [data]);
   return (
     <select
       aria-label="Limit lists to a virtual host"
       value={useStore(scope)}
-      onChange={(event) => scope.set(event.currentTarget.value)}
+      onChange={(event) => chooseScope(event.currentTarget.value)}
     >
       <option value="">All virtual hosts</option>
       {itemsOf(data).map(({ name }) => (

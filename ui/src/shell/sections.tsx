@@ -24,6 +24,7 @@ import { StoredKey } from "../pages/StoredKey";
 import { StoredKeys } from "../pages/StoredKeys";
 import { Throttle } from "../pages/Throttle";
 import { Throttles } from "../pages/Throttles";
+import { Vhost } from "../pages/Vhost";
 import type { Account } from "../state/session";
 
 interface Section {
@@ -106,12 +107,7 @@ const SECTIONS: Section[] = [
     label: "Virtual hosts",
     icon: "vhost",
     ...ADMIN,
-    page: (name) =>
-      name ? (
-        <QuotaPage kind="vhost" name={name} parent={["Virtual hosts", "vhosts"]} />
-      ) : (
-        <Vhosts />
-      ),
+    page: (name) => (name ? <Vhost name={name} /> : <Vhosts />),
   },
   {
     path: "api-keys",

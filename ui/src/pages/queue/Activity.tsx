@@ -5,9 +5,9 @@ import { Chart } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import * as format from "../../format";
 import { RATES, STATES } from "../states";
+import { Tenants } from "../tenant/Tenants";
 import { Consumers } from "./Consumers";
 import { useHistory } from "./history";
-import { Tenants } from "./Tenants";
 
 export function Activity(props: { queue: QueueInfo; mayInspect: boolean }) {
   const { queue } = props;
@@ -26,7 +26,10 @@ export function Activity(props: { queue: QueueInfo; mayInspect: boolean }) {
             stacked
           />
         </Card>
-        <Card title="Message rates" aside={age != null && `oldest ready: ${format.duration(age)}`}>
+        <Card
+          title="Message rates"
+          aside={age != null && `oldest waiting: ${format.duration(age)}`}
+        >
           <Chart label="Rates over time" series={RATES} samples={rates} unit={format.rate} />
         </Card>
       </div>

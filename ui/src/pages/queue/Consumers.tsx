@@ -1,11 +1,15 @@
+import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
 import { Card } from "../../components/layout";
+import { ConnectionLink, ConsumerLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
-import { Badge, Count, Link, type Tone } from "../../components/values";
+import { Badge, Count, type Tone } from "../../components/values";
 import * as format from "../../format";
 import { isClusterNode } from "../scope";
 import type { QueueId } from "./Queue";
+
+type Consumer = Schemas["Consumer"];
 
 const SHOWN = 50;
 const TONES: Record<string, Tone> = { ready: "ok", not_reading: "critical" };
@@ -17,53 +21,70 @@ export function Consumers({ queue }: { queue: QueueId }) {
   const aside = total > SHOWN && `the first ${SHOWN} of ${format.count(total)}`;
   return (
     <Card title="Consumers" aside={aside} flush>
-      <Loaded from={list}>
-        {({ consumers }) => (
-          <Table
-            rows={consumers}
-            rowKey={(it) => String(consumers.indexOf(it))}
-            columns={[
-              {
-                label: "Connection",
-                cell: ({ channel_details: { connection_name: name } }) =>
-                  name ? (
-                    <Link to={["connections", name]} />
-                  ) : (
-                    <span class="muted">on another node</span>
-                  ),
-              },
-              consumers.some((it) => isClusterNode(it.channel_details.node)) && {
-                label: "Node",
-                minor: true,
-                cell: (it) => it.channel_details.node || "–",
-              },
-              { label: "Tag", minor: true, cell: (it) => <p>{it.consumer_tag}</p> },
-              {
-                label: "State",
-                cell: (it) => <Badge tone={TONES[it.state]}>{format.words(it.state)}</Badge>,
-              },
-              {
-                label: "In flight",
-                numeric: true,
-                cell: (it) => <Count value={it.messages_unacknowledged} />,
-              },
-              {
-                label: "Prefetch",
-                numeric: true,
-                minor: true,
-                cell: (it) => it.prefetch_count || "–",
-              },
-              {
-                label: "Oldest in flight",
-                numeric: true,
-                minor: true,
-                cell: ({ oldest_unacknowledged: it }) => (it ? format.duration(it.age_ms) : "–"),
-              },
-            ]}
-            empty={<Empty icon="connection" title="No consumers" />}
-          />
-        )}
-      </Loaded>
+      <Loaded from={list}>{({ consumers }) => <ConsumerTable consumers={consumers} />}</Loaded>
     </Card>
+  );
+}
+
+export function ConsumerTable({ consumers }: { consumers: Consumer[] }) {
+  return (
+    <Table
+      rows={consumers}
+      rowKey={(it) => String(consumers.indexOf(it))}
+      columns={[
+        {
+          label: "Tag",
+          cell: (it) => (
+            <ConsumerLink
+              queue={it.queue}
+              tag={it.consumer_tag}
+              connection={it.channel_details.connection_name}
+            />
+          ),
+        },
+        { label: "Connection", cell: (it) => <ConsumerConnection consumer={it} /> },
+        consumers.some((it) => isClusterNode(it.channel_details.node)) && {
+          label: "Node",
+          minor: true,
+          cell: (it) => it.channel_details.node || "–",
+        },
+        {
+          label: "State",
+          minor: true,
+          cell: (it) => <ConsumerState consumer={it} />,
+        },
+        {
+          label: "In flight",
+          numeric: true,
+          cell: (it) => <Count value={it.messages_unacknowledged} />,
+        },
+        {
+          label: "Prefetch",
+          numeric: true,
+          minor: true,
+          cell: (it) => it.prefetch_count || "–",
+        },
+        {
+          label: "Oldest in flight",
+          numeric: true,
+          minor: true,
+          cell: ({ oldest_unacknowledged: it }) => (it ? format.duration(it.age_ms) : "–"),
+        },
+      ]}
+      empty={<Empty icon="connection" title="No consumers" />}
+    />
+  );
+}
+
+export function ConsumerState({ consumer: { state } }: { consumer: Consumer }) {
+  return <Badge tone={TONES[state]}>{format.words(state)}</Badge>;
+}
+
+export function ConsumerConnection({ consumer }: { consumer: Consumer }) {
+  const { connection_name: name, client_name, user } = consumer.channel_details;
+  return name ? (
+    <ConnectionLink name={name} client={client_name} user={user} />
+  ) : (
+    <span class="muted">unknown</span>
   );
 }

@@ -3,65 +3,84 @@
 import { useState } from "preact/hooks";
 import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
+import { consumerHref, queueHref } from "../../components/links";
 import { Loaded, Notice } from "../../components/status";
 import { Prose, type Tone } from "../../components/values";
-import * as format from "../../format";
 import { href } from "../../state/route";
+import { account } from "../../state/session";
+import { useAccess } from "./access";
 import type { QueueId } from "./Queue";
 
-const SHOWN = 1;
-const TONES: Record<string, Tone> = { ok: "ok", warning: "warning", critical: "critical" };
+type Finding = Schemas["Finding"];
 
+const TONES: Record<string, Tone> = { ok: "ok", warning: "warning", critical: "critical" };
+const isWarning = (it: Finding) => it.severity === "warning" || it.severity === "critical";
+
+/** Shows every warning and throttle, and the most important of the other findings. */
 export function Findings({ queue, message }: { queue: QueueId; message?: string }) {
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/explain";
   const explanation = useApi(path, queue, { query: { message }, everyMs: 4000 });
+  const mayRead = Boolean(useAccess(queue)?.read);
   const [showsAll, setShowsAll] = useState(false);
+  const all = explanation.data?.findings ?? [];
+  const folded = all.filter((it) => !isWarning(it) && it.object?.kind !== "throttle").slice(1);
   return (
     <section class="findings" aria-label="Explanation">
       <Loaded from={explanation}>
-        {({ findings }) => (
-          <>
-            {findings.slice(0, showsAll ? undefined : SHOWN).map((finding, index) => (
-              <Finding key={index} finding={finding} queue={queue} />
-            ))}
-            {findings.length > SHOWN && (
-              <button type="button" class="link" onClick={() => setShowsAll(!showsAll)}>
-                {showsAll ? "Show less" : `Show all ${format.plural(findings.length, "finding")}`}
-              </button>
-            )}
-          </>
-        )}
+        {() =>
+          all
+            .filter((it) => showsAll || !folded.includes(it))
+            .map((it, index) => (
+              <FindingNotice key={index} finding={it} link={linkOf(it, queue, mayRead)} />
+            ))
+        }
       </Loaded>
+      {folded.length > 0 && (
+        <button type="button" class="link" onClick={() => setShowsAll(!showsAll)}>
+          {showsAll ? "Show fewer" : `Show all findings (${folded.length} more)`}
+        </button>
+      )}
     </section>
   );
 }
 
 /** Backticks mark commands only in the advice, because the other sentences quote clients' text. */
-function Finding({ finding, queue }: { finding: Schemas["Finding"]; queue: QueueId }) {
-  const { cause, ends, advice, object } = finding;
+export function FindingNotice(props: {
+  finding: Pick<Finding, "severity" | "cause" | "ends" | "advice">;
+  /** A label and an address. */
+  link?: [string, string];
+}) {
+  const { severity, cause, ends, advice } = props.finding;
   const [headline = "", ...details] = cause.split(/(?<=\.) (?=[A-Z])/);
-  const target = object && routeOf(object, queue);
+  const [label, to] = props.link ?? [];
+  const link = to && to !== location.hash && <a href={to}>{label}</a>;
   return (
-    <Notice tone={TONES[finding.severity] ?? "info"} title={headline}>
+    <Notice tone={TONES[severity] ?? "info"} title={headline}>
       <p>{[...details, ends].join(" ")}</p>
-      {(advice || target) && (
+      {(advice || link) && (
         <p class="muted">
-          {advice && <Prose text={advice} />}{" "}
-          {target && <a href={href(...target)}>Open the {object.kind}</a>}
+          {advice && <Prose text={advice} />} {link}
         </p>
       )}
     </Notice>
   );
 }
 
-function routeOf({ kind, name }: Schemas["Object"], queue: QueueId): string[] | undefined {
-  const routes: Record<string, string[] | undefined> = {
-    queue: name === queue.name ? undefined : ["queues", queue.vhost, name],
-    exchange: ["exchanges", queue.vhost, name || "amq.default"],
-    connection: ["connections", name],
-    throttle: ["throttles", queue.vhost, name],
-    policy: ["policies"],
-    redrive: ["queues", queue.vhost, queue.name, "redrive"],
+function linkOf(finding: Finding, queue: QueueId, mayRead: boolean): [string, string] | undefined {
+  const { message_id: head } = finding;
+  const { kind = "", name = "" } = head ? { kind: "message", name: head } : (finding.object ?? {});
+  const { can_monitor, can_set_policies } = account();
+  const noun = kind === "fairness_key" ? "tenant" : kind;
+  const pages: Record<string, string | false | undefined> = {
+    queue: name !== queue.name && href("queues", queue.vhost, name),
+    exchange: href("exchanges", queue.vhost, name || "amq.default"),
+    tenant: queueHref(queue, "tenants", name),
+    consumer: consumerHref(queue, name),
+    message: mayRead && queueHref(queue, "messages", name),
+    redrive: mayRead && queueHref(queue, "redrive"),
+    connection: href("connections", name),
+    throttle: can_monitor && href("throttles", queue.vhost, name),
+    policy: can_set_policies && href("policies", queue.vhost, name),
   };
-  return routes[kind];
+  return pages[noun] ? [`Open the ${noun}`, pages[noun]] : undefined;
 }

@@ -1,18 +1,22 @@
 // The page of one queue: the explanation, then a tab for each task.
 
 import type { Schemas } from "../../api/client";
-import { isRunning, type QueueInfo } from "../../api/objects";
+import { isRunning, type ListedQueue, type QueueInfo } from "../../api/objects";
 import { itemsOf, useApi } from "../../api/polling";
 import { Card, Page, Tabs } from "../../components/layout";
+import { PolicyLink, QueueLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Prose } from "../../components/values";
-import { account } from "../../state/session";
 import { Bind, bindingColumns, bindingKey } from "../Bindings";
 import { Publish } from "../Publish";
 import { Activity } from "./Activity";
+import { type QueueAccess, useAccess } from "./access";
 import { Findings } from "./Findings";
 import { Messages } from "./Messages";
+import { PauseOrResume } from "./Pause";
+import { isUnexplained, QueueAttention } from "./QueueAttention";
+import { QueueState } from "./QueueState";
 import { RedriveTab } from "./RedriveTab";
 import { Delete, Purge } from "./removals";
 import { Settings } from "./Settings";
@@ -22,42 +26,34 @@ export type QueueId = { vhost: string; name: string };
 export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   const id = { vhost, name };
   const resource = useApi("/api/queues/{vhost}/{name}", id, { everyMs: 1000 });
-  const access = useApi("/api/tanda/vhosts/{vhost}/access/{name}", id, { everyMs: 0 }).data;
+  const access = useAccess(id);
   const queue = isRunning(resource.data) ? resource.data : undefined;
-  const mayInspect = Boolean(access?.configure || account().can_monitor);
+  const mayInspect = Boolean(access?.inspect);
   const report = useApi(
     "/api/tanda/vhosts/{vhost}/queues/{name}/settings",
     mayInspect && queue ? id : null,
     { everyMs: 5000 },
   );
-  const isOrdinary = !access?.automatic_dead_letter_queue;
   // Only its own connection may read, bind or delete an exclusive queue.
   const isShared = !queue?.exclusive;
   const mayRead = access?.read && isShared;
   const tabs = ["Activity", mayRead && "Messages", mayRead && "Redrive", "Bindings", "Settings"];
-  const actions = queue && access && (
-    <>
-      {access.configure && isOrdinary && isShared && <Delete queue={queue} />}
-      {mayRead && <Purge queue={queue} />}
-      {access.publish_to_queue && isOrdinary && <Publish vhost={vhost} queue={name} />}
-    </>
-  );
   return (
     <Page
       title={name}
       parent={["Queues", "queues"]}
       subtitle={queue && <Traits queue={queue} report={report.data} />}
-      actions={actions}
+      actions={queue && access && <Actions queue={queue} access={access} />}
     >
       <Loaded from={resource}>
         {(queue) =>
           !isRunning(queue) ? (
-            <Empty icon="warning" title="The queue is unavailable">
-              Its messages cannot be counted or delivered, because <Prose text={queue.reason} />.
-              Its replicas are on {queue.members.join(", ") || "unknown nodes"}.
-            </Empty>
+            <Unavailable queue={queue} />
           ) : (
             <>
+              {access && queue.attention && (
+                <QueueAttention queue={id} when={(it) => !mayInspect || isUnexplained(it)} />
+              )}
               {mayInspect && <Findings queue={id} />}
               <Tabs
                 base={["queues", vhost, name]}
@@ -94,17 +90,53 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   );
 }
 
+function Actions({ queue, access }: { queue: QueueInfo; access: QueueAccess }) {
+  const { vhost, name, exclusive } = queue;
+  const isOrdinary = !access.automatic_dead_letter_queue;
+  return (
+    <>
+      {access.configure && isOrdinary && !exclusive && <Delete queue={queue} />}
+      {access.read && !exclusive && <Purge queue={queue} />}
+      {access.configure && <PauseOrResume queue={queue} isPaused={queue.state === "paused"} />}
+      {access.publish_to_queue && isOrdinary && <Publish vhost={vhost} queue={name} />}
+    </>
+  );
+}
+
+function Unavailable({ queue }: { queue: Exclude<ListedQueue, QueueInfo> }) {
+  return (
+    <Empty icon="warning" title="The queue is unavailable">
+      Its messages cannot be counted or delivered, because <Prose text={queue.reason} />. Its
+      replicas are on {queue.members.join(", ") || "unknown nodes"}.
+    </Empty>
+  );
+}
+
 function Traits({ queue, report }: { queue: QueueInfo; report?: Schemas["Settings"] }) {
   return (
-    <span class="badges">
+    <div class="badges">
+      <QueueState queue={queue} />
       <Badge>virtual host {queue.vhost}</Badge>
       <Badge>{String(report?.settings["queue-type"]?.value ?? queue.type)}</Badge>
-      {report?.parent && <Badge>dead letters of {report.parent}</Badge>}
+      {report?.parent && (
+        <Badge>
+          dead letters of <QueueLink vhost={queue.vhost} name={report.parent} />
+        </Badge>
+      )}
       <Badge>{queue.durable ? "durable" : "transient"}</Badge>
       {queue.exclusive && <Badge>exclusive</Badge>}
       {queue.auto_delete && <Badge>auto-delete</Badge>}
-      {queue.policy && <Badge tone="info">policy {queue.policy}</Badge>}
-    </span>
+      {queue.policy && (
+        <Badge tone="info">
+          policy <PolicyLink vhost={queue.vhost} name={queue.policy} />
+        </Badge>
+      )}
+      {queue.operator_policy && (
+        <Badge tone="info">
+          operator policy <PolicyLink vhost={queue.vhost} name={queue.operator_policy} operator />
+        </Badge>
+      )}
+    </div>
   );
 }
 

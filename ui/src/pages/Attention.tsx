@@ -1,0 +1,135 @@
+// The queues that are unavailable, stuck, failing or growing, each with a link to its remedy.
+
+import type { Schemas } from "../api/client";
+import { type Resource, useApi } from "../api/polling";
+import { Icon } from "../components/Icon";
+import { Card } from "../components/layout";
+import { consumerHref, QueueLink, queueHref } from "../components/links";
+import { Loaded } from "../components/status";
+import { Badge, Prose, type Tone } from "../components/values";
+import * as format from "../format";
+import { vhostNames } from "../state/preferences";
+import { href, hrefWith, setFilters, useFilters } from "../state/route";
+import { account } from "../state/session";
+import { useStore } from "../state/store";
+import { type QueueAccess, useAccess } from "./queue/access";
+
+type Attention = Schemas["Attention"];
+type Item = Schemas["AttentionItem"];
+
+const STATES = ["unavailable", "stuck", "failing", "growing"] as const;
+const SHOWN = 5;
+const SHOWN_MAX = 50;
+
+export function toneOf(state: string): Tone {
+  return state === "unavailable" || state === "stuck" ? "critical" : "warning";
+}
+
+/** An empty `vhost` selects all virtual hosts. */
+export function useAttention(vhost: string): Resource<Attention> {
+  const limit = useFilters().attention ? SHOWN_MAX : SHOWN;
+  return useApi("/api/tanda/attention", {}, { query: { vhost, limit } });
+}
+
+export function AttentionCard({ from, vhost }: { from: Resource<Attention>; vhost: string }) {
+  const counts = from.data?.counts;
+  const aside = STATES.flatMap((it) =>
+    counts?.[it] ? `${format.count(counts[it])} ${it}` : [],
+  ).join(" · ");
+  const stale = from.error ? [`This list is out of date. ${from.error.message}`] : [];
+  return (
+    <Card title="Needs attention" aside={aside} flush>
+      <Loaded from={from}>
+        {({ status, items, warnings, omitted }) => (
+          <ul class="attention">
+            {[...stale, ...warnings].map((text) => (
+              <li key={text} class="remark warning">
+                <Icon name="warning" />
+                {text}
+              </li>
+            ))}
+            {status === "ok" && !from.error && (
+              <li class="remark ok">
+                <Icon name="ok" />
+                No queue is stuck, failing or growing.
+              </li>
+            )}
+            {items.map((it) => (
+              <Row key={href(it.vhost, it.queue)} item={it} />
+            ))}
+            {(omitted > 0 || items.length > SHOWN) && <More omitted={omitted} vhost={vhost} />}
+          </ul>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function More({ omitted, vhost }: { omitted: number; vhost: string }) {
+  const isLong = Boolean(useFilters().attention);
+  const toggle = () => setFilters({ attention: isLong ? "" : "more" });
+  return (
+    <li class="remark">
+      <button type="button" class="link" onClick={toggle}>
+        {isLong ? "Show fewer" : `Show ${Math.min(omitted, SHOWN_MAX - SHOWN)} more`}
+      </button>
+      {isLong && omitted > 0 && (
+        <a href={hrefWith(["queues"], { vhost, sort: "-attention" })}>
+          {format.count(omitted)} more in the list of queues
+        </a>
+      )}
+    </li>
+  );
+}
+
+function Row({ item }: { item: Item }) {
+  const queue = { vhost: item.vhost, name: item.queue };
+  const access = useAccess(queue);
+  const [label, to] = (access && remedyOf(item, access)) ?? ["Open the queue", queueHref(queue)];
+  const hasVhosts = useStore(vhostNames).length > 1;
+  return (
+    <li>
+      <div>
+        <div class="actions">
+          <Badge tone={toneOf(item.state)}>{item.state}</Badge>
+          <QueueLink {...queue} />
+          <span class="muted small">
+            <Since at={item.since_ms} />
+            {hasVhosts && ` · virtual host ${item.vhost}`}
+          </span>
+        </div>
+        <p>{item.cause}</p>
+        <p class="muted small">
+          <Prose text={item.advice} />
+        </p>
+      </div>
+      {access && (
+        <a class="button" href={to}>
+          {label}
+        </a>
+      )}
+    </li>
+  );
+}
+
+export function Since({ at }: { at: number }) {
+  const lasted = format.duration(Math.max(Date.now() - at, 1000));
+  return <time title={`since ${format.time(at)}`}>for {lasted}</time>;
+}
+
+/** The label and address of the page that has the remedy, unless that is the queue's own page. */
+export function remedyOf(item: Item, access: QueueAccess): [string, string] | undefined {
+  const queue = { vhost: item.vhost, name: item.queue };
+  const { consumer, connection, message_id, fairness_key, throttle } = item.subject;
+  if (item.code === "dead_letters" && access.read) {
+    return ["Open the dead letters", queueHref(queue, "redrive")];
+  }
+  if (consumer != null) return ["Open the consumer", consumerHref(queue, consumer, connection)];
+  if (message_id && access.read) {
+    return ["Open the message", queueHref(queue, "messages", message_id)];
+  }
+  if (fairness_key != null) return ["Open the tenant", queueHref(queue, "tenants", fairness_key)];
+  if (!account().can_monitor) return undefined;
+  if (throttle) return ["Open the throttle", href("throttles", item.vhost, throttle)];
+  return item.state === "unavailable" ? ["Open the cluster", href("cluster")] : undefined;
+}

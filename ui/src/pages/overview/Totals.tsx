@@ -1,0 +1,56 @@
+import type { Schemas } from "../../api/client";
+import { itemsOf, type Resource, useApi } from "../../api/polling";
+import { Stat } from "../../components/values";
+import * as format from "../../format";
+
+export function Totals({ overview }: { overview: Schemas["Overview"] }) {
+  const { queues, consumers, exchanges, connections } = overview.object_totals;
+  const unavailable = overview.object_totals.unavailable_queues;
+  return (
+    <div class="card stats">
+      <Stat
+        label={unavailable ? "Messages, at least" : "Messages"}
+        value={format.count(overview.queue_totals.messages)}
+      />
+      <Stat label="Published" value={format.rate(overview.message_stats.publish_details?.rate)} />
+      {unavailable ? (
+        <Stat
+          label="Unavailable queues"
+          value={`${format.count(unavailable)} of ${format.count(queues)}`}
+        />
+      ) : (
+        <Stat label="Queues" value={format.count(queues)} />
+      )}
+      <Stat label="Exchanges" value={format.count(exchanges)} />
+      <Stat label="Consumers" value={format.count(consumers)} />
+      {connections != null && <Stat label="Connections" value={format.count(connections)} />}
+    </div>
+  );
+}
+
+export function VhostTotals({ vhost }: { vhost: string }) {
+  const everyMs = 5000;
+  const totals = itemsOf(useApi("/api/vhosts", {}, { everyMs }).data).find(
+    (it) => it.name === vhost,
+  );
+  const options = { query: { page: 1, page_size: 1 }, everyMs };
+  const counts = {
+    [totals?.unavailable_queues ? "Messages, at least" : "Messages"]: totals?.messages,
+    "In flight": totals?.messages_unacknowledged,
+    Queues: lengthOf(useApi("/api/queues/{vhost}", { vhost }, options)),
+    Exchanges: lengthOf(useApi("/api/exchanges/{vhost}", { vhost }, options)),
+    Consumers: lengthOf(useApi("/api/consumers/{vhost}", { vhost }, options)),
+    Connections: lengthOf(useApi("/api/vhosts/{name}/connections", { name: vhost }, options)),
+  };
+  return (
+    <div class="card stats">
+      {Object.entries(counts).map(([label, value]) => (
+        <Stat key={label} label={label} value={value === undefined ? "–" : format.count(value)} />
+      ))}
+    </div>
+  );
+}
+
+function lengthOf({ data }: Resource<unknown[] | { filtered_count: number }>) {
+  return Array.isArray(data) ? data.length : data?.filtered_count;
+}

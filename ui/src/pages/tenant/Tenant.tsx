@@ -1,0 +1,166 @@
+// The page of one fairness key in one queue.
+
+import { type Schemas, send } from "../../api/client";
+import { isRunning } from "../../api/objects";
+import { useApi } from "../../api/polling";
+import { Action } from "../../components/dialog";
+import { Input } from "../../components/fields";
+import type { Values } from "../../components/form";
+import { Page } from "../../components/layout";
+import { queueHref } from "../../components/links";
+import { Loaded, Notice } from "../../components/status";
+import { Badge, Stat } from "../../components/values";
+import * as format from "../../format";
+import { useAccess } from "../queue/access";
+import { JobAction } from "../queue/JobAction";
+import { REMOVAL } from "../queue/jobs";
+import { PauseOrResume } from "../queue/Pause";
+import type { QueueId } from "../queue/Queue";
+import { QueueAttention } from "../queue/QueueAttention";
+import { useControls, useWorkerShares } from "./controls";
+import { type Summary, summaryOf } from "./summary";
+import { TenantMessages, useTenantMessages } from "./TenantMessages";
+import { inFlightText } from "./Tenants";
+
+/** A key has an entry for each priority. `top` also lists a key that has only deliveries. */
+const PRIORITIES = 256;
+
+export function Tenant({ queue, name }: { queue: QueueId; name: string }) {
+  const access = useAccess(queue);
+  const info = useApi("/api/queues/{vhost}/{name}", queue, { everyMs: 10_000 }).data;
+  const inspected = access?.inspect ? queue : null;
+  const read = access?.read && isRunning(info) && !info.exclusive ? queue : null;
+  const query = { fairness_key: name || null };
+  const stats = useApi("/api/tanda/vhosts/{vhost}/queues/{name}/stats", inspected, {
+    query: { ...query, top: PRIORITIES },
+  });
+  const controls = useControls(inspected, query).data;
+  const workerShare = useWorkerShares(controls)(name);
+  const oldest = useTenantMessages(read, name);
+  const leased = useTenantMessages(read, name, "leased");
+  const tenant = stats.data && controls && summaryOf(name, stats.data, controls);
+  const pause = tenant?.control?.pause;
+  const actions = (
+    <>
+      {read && Boolean(oldest.data?.length) && <Remove queue={queue} tenant={name} />}
+      {access?.configure && tenant && (
+        <>
+          <Limit queue={queue} tenant={tenant} />
+          <PauseOrResume queue={queue} tenant={name} isPaused={Boolean(pause)} />
+        </>
+      )}
+    </>
+  );
+  return (
+    <Page
+      title={name || "Messages without a fairness key"}
+      parent={[queue.name, "queues", queue.vhost, queue.name]}
+      subtitle={<Traits tenant={tenant} />}
+      actions={actions}
+    >
+      <QueueAttention
+        queue={queue}
+        when={(it) => it.code !== "paused" && it.subject.fairness_key === name}
+      />
+      {controls?.pause && <Paused pause={controls.pause} queue={queue} />}
+      {pause && <Paused pause={pause} />}
+      {inspected && (
+        <Loaded from={{ data: tenant, error: stats.error }}>
+          {(it) => <Totals tenant={it} workerShare={workerShare} oldest={oldest.data?.[0]} />}
+        </Loaded>
+      )}
+      {access && !inspected && (
+        <p class="muted">A tenant's metrics need the configure permission or the monitoring tag.</p>
+      )}
+      {read && <TenantMessages queue={queue} tenant={name} from={leased} state="leased" />}
+      {read && <TenantMessages queue={queue} tenant={name} from={oldest} />}
+      {access && !access.read && <p class="muted">A tenant's messages need the read permission.</p>}
+    </Page>
+  );
+}
+
+function Traits({ tenant }: { tenant?: Summary }) {
+  return (
+    <span class="badges">
+      <Badge>tenant</Badge>
+      {tenant?.weight ? <Badge>weight {format.count(tenant.weight)}</Badge> : null}
+      {tenant?.limit && <Badge tone="info">at most {format.count(tenant.limit)} in flight</Badge>}
+    </span>
+  );
+}
+
+/** With `queue`, the pause is that of the whole queue. */
+function Paused({ pause, queue }: { pause: Schemas["Pause"]; queue?: QueueId }) {
+  const { started_at_ms: start, ends_at_ms: end } = pause;
+  return (
+    <Notice tone="warning" title={`The ${queue ? "whole queue" : "tenant"} is paused.`}>
+      <p>
+        The pause began {format.relative(start)}, and ends{" "}
+        {end ? format.relative(end) : "only with a resume"}.{" "}
+        {queue && <a href={queueHref(queue)}>Open the queue</a>}
+      </p>
+    </Notice>
+  );
+}
+
+function Totals(props: { tenant: Summary; workerShare: number; oldest?: Schemas["Message"] }) {
+  const { tenant, oldest } = props;
+  const age = oldest ? format.duration(Date.now() - oldest.enqueued_at_ms) : "–";
+  return (
+    <div class="card stats">
+      <Stat label="Backlog" value={format.count(tenant.backlog)} />
+      <Stat label="Oldest waiting" value={age} />
+      <Stat label="In flight" value={inFlightText(tenant)} />
+      <Stat label="Share of worker time" value={format.percent(props.workerShare)} />
+      <Stat label="Share of deliveries" value={format.percent(tenant.deliveryShare)} />
+      <Stat label="Delivered" value={format.rate(tenant.deliveryRate)} />
+    </div>
+  );
+}
+
+function Remove({ queue, tenant }: { queue: QueueId; tenant: string }) {
+  return (
+    <JobAction
+      label="Remove messages"
+      title={`Remove the messages of ${tenant || "this tenant"}?`}
+      kind={REMOVAL}
+      queue={queue}
+      filter={{ fairness_key: tenant }}
+    >
+      <p>Messages in flight stay. Pause the tenant first, so that consumers take no more.</p>
+    </JobAction>
+  );
+}
+
+function Limit({ queue, tenant }: { queue: QueueId; tenant: Summary }) {
+  const run = async (values: Values) => {
+    const body = {
+      fairness_key: tenant.key,
+      limit: values.number("limit") ?? null,
+      weight: values.number("weight") ?? null,
+    };
+    await send("put", "/api/queues/{vhost}/{name}/limit", queue, { body });
+    return "The limit and weight were saved.";
+  };
+  const title = `Limit and weight of ${tenant.key || "this tenant"}`;
+  return (
+    <Action label="Limit and weight" title={title} submit="Save" run={run}>
+      <Input
+        name="limit"
+        type="number"
+        label="Most messages in flight"
+        initial={tenant.control?.limit ?? undefined}
+        placeholder="the queue's max-in-flight-per-key"
+        hint={`Consumers hold ${format.count(tenant.inFlight)} now. A limit interrupts no job.`}
+      />
+      <Input
+        name="weight"
+        type="number"
+        label="Weight"
+        initial={tenant.control?.weight ?? undefined}
+        placeholder="the weight of its messages"
+        hint="A tenant with weight 2 gets twice the share of a tenant with weight 1."
+      />
+    </Action>
+  );
+}

@@ -1,0 +1,23 @@
+import type { Schemas } from "../../api/client";
+import { sum } from "./controls";
+
+export type Summary = ReturnType<typeof summaryOf>;
+
+/** What the statistics and the controls say about one fairness key. Either may lack the key. */
+export function summaryOf(key: string, stats: Schemas["Stats"], controls?: Schemas["Controls"]) {
+  // The statistics have an entry for each priority.
+  const entries = stats.fairness_keys.filter((it) => it.key === key);
+  const control = controls?.fairness_keys.find((it) => it.key === key);
+  const ready = sum(entries.map((it) => it.pending));
+  return {
+    key,
+    ready,
+    backlog: control?.waiting ?? ready,
+    inFlight: control?.in_flight ?? 0,
+    limit: control?.max_in_flight ?? controls?.max_in_flight_per_key,
+    weight: control?.weight ?? entries[0]?.weight,
+    deliveryShare: entries[0]?.share ?? 0,
+    deliveryRate: entries[0]?.delivery_rate ?? 0,
+    control,
+  };
+}
