@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, afterEach, test } from "node:test";
+import { connect } from "amqplib";
 import { violations } from "./accessibility.js";
 import { Broker, ROOT_KEY } from "./broker.js";
 import { launch } from "./browser.js";
@@ -188,6 +189,47 @@ test("a removal from a shared target spares other queues, live messages and late
   await confirm("Remove");
   await page.locator("article", { hasText: "1 message removed" }).waitFor();
   assert.deepEqual(await payloads("shared"), ["late", "live", "other"]);
+});
+
+test("a group that may include live messages cannot be removed", async () => {
+  await create("wait", { "queue-type": "classic" });
+  await create("inbox", { "queue-type": "classic", "dead-letter-queue": "wait" });
+  await broker.api("PATCH", `${pathOf("wait")}/settings`, {
+    "message-ttl": 0,
+    "dead-letter-queue": "inbox",
+  });
+  await publish("wait", "back from the delay queue");
+  for (const name of ["s1", "s2", "s3", "s4", "s5"]) {
+    await create(name, { "queue-type": "classic", "max-length": 0, "dead-letter-queue": "inbox" });
+    await publish(name, name);
+  }
+  while ((await peek("inbox")).length < 6) {
+    // Dead letters move after the reply.
+  }
+  await ui.go("queues", "/", "inbox", "redrive");
+  await group("s5").getByRole("button", { name: "Redrive" }).waitFor();
+  assert.deepEqual([await group("expired").count(), await ui.button("Remove").count()], [0, 0]);
+});
+
+test("an exclusive queue cannot be unbound, and counts when its connection closes", async () => {
+  await broker.api("PUT", "/api/users/app", { password: "secret", tags: "" });
+  await broker.api("PUT", "/api/permissions/%2F/app", { configure: ".*", write: ".*", read: ".*" });
+  const client = await connect(`amqp://app:secret@${broker.addresses.amqp}`, {
+    clientProperties: { connection_name: "billing" },
+  });
+  client.on("error", () => {});
+  const channel = await client.createChannel();
+  await channel.assertQueue("a-reply", { exclusive: true });
+  for (const it of ["a-reply", "inbox"]) await channel.bindQueue(it, "amq.direct", it);
+  await publish("a-reply", "x");
+  await ui.go("exchanges", "/", "amq.direct");
+  await page.getByRole("row", { name: "inbox" }).getByText("Unbind").waitFor();
+  assert.equal(await page.getByText("Unbind").count(), 1);
+  await page.goto(`${broker.url}/#/connections?name=bill`);
+  await ui.link("billing").click();
+  await ui.button("Close connection").click();
+  await dialog.getByText("1 message", { exact: true }).waitFor();
+  await confirm("Close connection");
 });
 
 test("a lower limit states its losses, and a changed field needs a new preview", async () => {

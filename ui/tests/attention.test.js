@@ -144,6 +144,8 @@ test("the overview follows the virtual host in its URL", async () => {
 });
 
 test("a read-only user sees the causes, and is offered no action", async (context) => {
+  // This page polls least, which leaves the CPU to the second browser.
+  await ui.go("definitions");
   await addUser("watcher", "monitoring", {});
   const user = await Ui.open(browser, second.url);
   context.after(() => user.page.close());

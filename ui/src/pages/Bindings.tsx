@@ -2,6 +2,8 @@
 
 import { useMay } from "../api/access";
 import { type Schemas, send } from "../api/client";
+import { isRunning } from "../api/objects";
+import { useApi } from "../api/polling";
 import { Action } from "../components/dialog";
 import { Input, Select, TextArea } from "../components/fields";
 import type { Values } from "../components/form";
@@ -77,7 +79,12 @@ function Unbind({ vhost, binding }: { vhost: string; binding: Binding }) {
   const { source, destination, destination_type, properties_key } = binding;
   const mayRead = useMay("read", vhost, [source]);
   const mayWrite = useMay("write", vhost, [destination]);
-  if (!mayRead || !mayWrite) return null;
+  const isQueue = destination_type === "queue";
+  const id = isQueue && mayWrite ? { vhost, name: destination } : null;
+  const queue = useApi("/api/queues/{vhost}/{name}", id, { everyMs: 0 }).data;
+  // Only its own connection may unbind an exclusive queue.
+  const isShared = !isQueue || (isRunning(queue) && !queue.exclusive);
+  if (!mayRead || !mayWrite || !isShared) return null;
   const run = async () => {
     const path =
       destination_type === "exchange"

@@ -75,6 +75,7 @@ function Queues({ cluster }: { cluster: Cluster }) {
                   <>
                     {it.group}{" "}
                     {it.moving_to != null && <Badge tone="warning">moving to {it.moving_to}</Badge>}
+                    {it.move_progress && <Progress of={it.move_progress} />}
                   </>
                 ),
               },
@@ -88,6 +89,15 @@ function Queues({ cluster }: { cluster: Cluster }) {
         </Card>
       )}
     </Loaded>
+  );
+}
+
+function Progress({ of: it }: { of: Schemas["MoveProgress"] }) {
+  return (
+    <p class="muted small">
+      {format.count(it.messages_copied)} of {format.plural(it.messages, "message")} copied
+      {it.paused && "; the queue is paused"}
+    </p>
   );
 }
 

@@ -1,15 +1,11 @@
-import { request, type Schemas, urlOf } from "../api/client";
+import type { Schemas } from "../api/client";
 import { itemsOf, useApi } from "../api/polling";
-import { Action } from "../components/dialog";
-import { Input } from "../components/fields";
-import type { Values } from "../components/form";
 import { Card, Page } from "../components/layout";
 import { Empty, Loaded, Notice } from "../components/status";
 import { Table } from "../components/Table";
 import { Count, Facts } from "../components/values";
 import * as format from "../format";
-import { navigate } from "../state/route";
-import { account } from "../state/session";
+import { CloseConnection } from "./CloseConnection";
 import { ConnectionState } from "./Connections";
 
 export function Connection({ name }: { name: string }) {
@@ -20,7 +16,11 @@ export function Connection({ name }: { name: string }) {
       title={data?.user_provided_name || name}
       parent={["Connections", "connections"]}
       subtitle={data && <ConnectionState connection={data} />}
-      actions={data && <CloseConnection name={name} user={data.user} next={["connections"]} />}
+      actions={
+        data && (
+          <CloseConnection name={name} user={data.user} vhost={data.vhost} next={["connections"]} />
+        )
+      }
     >
       <Loaded from={connection}>
         {(data) => (
@@ -107,29 +107,5 @@ function Channels({ name }: { name: string }) {
         )}
       </Loaded>
     </Card>
-  );
-}
-
-/** `next` is the route to open afterwards. */
-export function CloseConnection(props: { name: string; user: string; next: string[] }) {
-  const { name, user, next } = props;
-  if (!account().is_administrator && account().name !== user) return null;
-  const run = async (values: Values) => {
-    // A header holds bytes, and the broker reads them as UTF-8.
-    const reason = String.fromCharCode(...new TextEncoder().encode(values.text("reason")));
-    const init = { method: "DELETE", headers: { "x-reason": reason } };
-    await request(urlOf("/api/connections/{name}", { name }), init);
-    navigate(...next);
-    return "The connection was closed.";
-  };
-  return (
-    <Action label="Close connection" title="Close this connection?" run={run} danger>
-      <p>
-        Its messages in flight will be delivered again. The broker deletes its exclusive queues, and
-        auto-delete queues that lose their last consumer, with their messages. Most clients
-        reconnect by themselves.
-      </p>
-      <Input name="reason" label="Reason for the client" initial="Closed by an operator" required />
-    </Action>
   );
 }

@@ -8,7 +8,7 @@ import { Empty, Loaded } from "../../components/status";
 import { Facts, Pairs, Stat } from "../../components/values";
 import * as format from "../../format";
 import { useFilters } from "../../state/route";
-import { CloseConnection } from "../Connection";
+import { CloseConnection } from "../CloseConnection";
 import { useAccess } from "./access";
 import { ConsumerConnection, ConsumerState, ConsumerTable } from "./Consumers";
 import type { QueueId } from "./Queue";
@@ -30,7 +30,12 @@ export function Consumer({ queue, tag }: { queue: QueueId; tag: string }) {
       parent={[queue.name, ...parent]}
       actions={
         channel?.connection_name && (
-          <CloseConnection name={channel.connection_name} user={channel.user} next={parent} />
+          <CloseConnection
+            name={channel.connection_name}
+            user={channel.user}
+            vhost={queue.vhost}
+            next={parent}
+          />
         )
       }
     >

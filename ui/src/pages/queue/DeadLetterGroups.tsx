@@ -12,7 +12,7 @@ import { type Column, Table } from "../../components/Table";
 import { Time } from "../../components/values";
 import * as format from "../../format";
 import { hrefWith } from "../../state/route";
-import { originFilter, type Source } from "./deadLetters";
+import { cameBack, originFilter, type Source } from "./deadLetters";
 import { JobAction } from "./JobAction";
 import { REDRIVE, REMOVAL } from "./jobs";
 import type { QueueId } from "./Queue";
@@ -23,6 +23,8 @@ type Group = GroupPage["groups"][number];
 type Scope = { queue: QueueId; header?: string };
 
 const GROUPS_MAX = 100;
+/** The broker lists no more origins of a group. */
+const ORIGINS_MAX = 5;
 const keyOf = (it: Group) => JSON.stringify([it.reason, it.error]);
 const sum = (values: number[]) => values.reduce((a, b) => a + b, 0);
 
@@ -44,17 +46,26 @@ function merge(pages: GroupPage[]): Group[] {
 export function DeadLetterGroups(props: {
   vhost: string;
   source: Source;
+  routed?: string[];
   children: ComponentChildren;
 }) {
-  const { vhost, source } = props;
+  const { vhost, source, routed } = props;
   const queue = { vhost, name: source.name };
   const header = source.kind === "target" ? source.origins.map(originFilter)[0] : undefined;
   const url = urlOf("/api/tanda/vhosts/{vhost}/queues/{name}/dead-letters", queue, { header });
   const scan = useScan<GroupPage>(url, () => true);
   const pages = scan.data ?? [];
+  const liveOrigins = ({ queues, reason }: Group) =>
+    source.kind === "self"
+      ? queues.filter((it) => cameBack({ queue: it, reason }, queue.name, routed))
+      : [];
+  const mayBeLive = (it: Group) =>
+    source.kind === "self" &&
+    (liveOrigins(it).length > 0 ||
+      it.queues.length >= ORIGINS_MAX ||
+      (it.reason === "expired" && !routed));
   const groups = merge(pages)
-    // A message that is back in the queue that dead-lettered it is live.
-    .filter((it) => source.kind === "dlq" || it.queues.some((name) => name !== queue.name))
+    .filter((it) => source.kind === "dlq" || liveOrigins(it).length < it.queues.length)
     .slice(0, GROUPS_MAX);
   const examined = sum(pages.map((it) => it.examined));
   const others = examined - sum(groups.map((it) => it.count));
@@ -79,7 +90,11 @@ export function DeadLetterGroups(props: {
           <Table
             rows={groups}
             rowKey={keyOf}
-            columns={columnsOf({ queue, header }, source.kind !== "self" || scan.isComplete)}
+            columns={columnsOf(
+              { queue, header },
+              source.kind !== "self" || scan.isComplete,
+              mayBeLive,
+            )}
             empty={scan.isComplete && <Empty icon="ok" title="No dead letters" />}
           />
         )}
@@ -89,7 +104,11 @@ export function DeadLetterGroups(props: {
 }
 
 /** In a queue with live messages, only a complete count shows which groups include some. */
-function columnsOf({ queue, header }: Scope, hasActions: boolean): Column<Group>[] {
+function columnsOf(
+  { queue, header }: Scope,
+  hasActions: boolean,
+  mayBeLive: (group: Group) => boolean,
+): Column<Group>[] {
   const messagesOf = ({ reason, error }: Group) =>
     hrefWith(["queues", queue.vhost, queue.name, "messages"], {
       header,
@@ -114,7 +133,13 @@ function columnsOf({ queue, header }: Scope, hasActions: boolean): Column<Group>
       numeric: true,
       cell: (it) => <a href={messagesOf(it)}>{format.count(it.count)}</a>,
     },
-    { label: "", cell: (it) => hasActions && <Actions group={it} queue={queue} header={header} /> },
+    {
+      label: "",
+      cell: (it) =>
+        hasActions && (
+          <Actions group={it} queue={queue} header={header} mayRemove={!mayBeLive(it)} />
+        ),
+    },
   ];
 }
 
@@ -133,10 +158,14 @@ function Cause({ group, queue }: { group: Group; queue: QueueId }) {
   );
 }
 
-function Actions({ group, queue, header }: Scope & { group: Group }) {
+function Actions({
+  group,
+  queue,
+  header,
+  mayRemove,
+}: Scope & { group: Group; mayRemove: boolean }) {
   const origins = group.queues.filter((it) => it !== queue.name);
   const mayRedrive = useMay("write", queue.vhost, origins);
-  const hasLiveMessages = origins.length > 0 && origins.length < group.queues.length;
   const filter = { reason: group.reason, error: group.error, header: header ? [header] : [] };
   const job = { queue, filter, children: <Cause group={group} queue={queue} /> };
   return (
@@ -144,9 +173,7 @@ function Actions({ group, queue, header }: Scope & { group: Group }) {
       {mayRedrive && (
         <JobAction label="Redrive" title="Redrive this group?" kind={REDRIVE} {...job} />
       )}
-      {!hasLiveMessages && (
-        <JobAction label="Remove" title="Remove this group?" kind={REMOVAL} {...job} />
-      )}
+      {mayRemove && <JobAction label="Remove" title="Remove this group?" kind={REMOVAL} {...job} />}
     </>
   );
 }

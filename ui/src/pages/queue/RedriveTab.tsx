@@ -41,16 +41,16 @@ export function RedriveTab({ queue }: { queue: QueueInfo }) {
 
   return (
     <Loaded from={found}>
-      {({ sources, isPartial, route }) => {
+      {({ sources, isPartial, route, routed }) => {
         const source = sources.find((it) => it.name === selected) ?? sources[0];
         if (!source) {
           const self: Source = { name: queue.name, kind: "self", origins: [] };
-          const onSearch = () => setFound({ data: { sources: [self], isPartial } });
+          const onSearch = () => setFound({ data: { sources: [self], isPartial, routed } });
           return <NoSource queue={queue} route={route} isPartial={isPartial} onSearch={onSearch} />;
         }
         return (
           <>
-            <DeadLetterGroups vhost={queue.vhost} source={source}>
+            <DeadLetterGroups routed={routed} vhost={queue.vhost} source={source}>
               {sources.length > 1 && (
                 <div
                   onChange={(event) =>

@@ -25,6 +25,8 @@ export interface Sources {
   /** Whether the user lacks a permission to look for further sources. */
   isPartial: boolean;
   route?: Route;
+  /** The queues that the route may reach; undefined without access to its exchange. */
+  routed?: string[];
 }
 
 const SUFFIX = ".dlq";
@@ -32,6 +34,15 @@ const TARGETS_MAX = 20;
 const QUEUE = "/api/tanda/vhosts/{vhost}/queues/{name}";
 
 export const originFilter = (queue: string) => `x-last-death-queue:${queue}`;
+
+/** A message that came back by a redrive, or from a delay queue, is live despite its history. */
+export function cameBack(
+  death: { queue: string; reason: string },
+  to: string,
+  routed: string[] = [],
+) {
+  return death.queue === to || (death.reason === "expired" && routed.includes(death.queue));
+}
 
 /** A dead-letter exchange. The default exchange reaches the queue that `key` names. */
 export interface Route {
@@ -69,9 +80,8 @@ export async function findSources(queue: QueueInfo): Promise<Sources> {
   ]);
   const sources: Source[] = [];
   if (dlq.letters) sources.push({ name: dlq.name, kind: "dlq", origins: [] });
-  // A message that came back by a redrive, or from a delay queue, is live despite its history.
   const origins = (own.letters ?? [])
-    .filter((it) => it.queue !== name && !(it.reason === "expired" && targets.includes(it.queue)))
+    .filter((it) => !cameBack(it, name, routed))
     .map((it) => it.queue);
   const self: Source = { name, kind: "self", origins: [...new Set(origins)] };
   if (origins.length > 0) sources.push(self);
@@ -80,7 +90,12 @@ export async function findSources(queue: QueueInfo): Promise<Sources> {
     if (it.letters) sources.push({ name: it.name, kind: "target", origins: [name] });
   }
   if (origins.length === 0 && jobs.redrives.length > 0) sources.push(self);
-  return { sources, route, isPartial: !routed || [dlq, ...others].some((it) => !it.mayRead) };
+  return {
+    sources,
+    route,
+    routed,
+    isPartial: !routed || [dlq, ...others].some((it) => !it.mayRead),
+  };
 }
 
 /** The queues that the dead-letter exchange may route to; undefined without access to it. */
