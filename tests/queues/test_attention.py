@@ -120,6 +120,47 @@ def test_a_consumer_that_never_acks(clients: Clients, prefetch: int, is_alone: b
         assert consumer["channel_details"]["client_name"] == "Billing worker"
 
 
+def test_fuller_groups_do_not_hide_a_poison_message(clients: Clients) -> None:
+    backoff = {"retry-backoff": "fixed", "retry-initial-ms": HOUR_MS, "retry-max-ms": HOUR_MS}
+    clients.create("jobs", {"ordering-key": "account", **backoff})
+    for account in "aa" + "bcde" * 3:
+        clients.send("jobs", "x", {"account": account})
+    head = clients.fail("jobs")["id"]
+    assert listed(clients.broker, "poison_message")["subject"] == {"message_id": head}
+
+
+@pytest.mark.parametrize("eta", ["2020-01-01T00:00:00.123456+02:00", "2020-01-01T00:00:00", "1"])
+def test_a_past_eta_does_not_excuse_a_consumer(clients: Clients, eta: str) -> None:
+    clients.create("celery", {})
+    clients.amqp.basic_consume("celery", print)
+    clients.publish("celery", "x", headers={"eta": eta})
+    assert listed(clients.broker, "consumer_not_acking")["queue"] == "celery"
+
+
+def test_a_queue_that_had_a_consumer_is_no_delay_queue(clients: Clients) -> None:
+    forward = {"x-message-ttl": HOUR_MS, "x-dead-letter-exchange": "amq.fanout"}
+    clients.amqp.queue_declare("jobs", arguments=forward)
+    clients.publish("jobs", "x")
+    worker = clients.amqp.connection.channel()
+    worker.basic_consume("jobs", print)
+    listed(clients.broker, "consumer_not_acking")
+    worker.close()
+    assert listed(clients.broker, "no_consumer")["queue"] == "jobs"
+
+
+def test_a_long_backoff_does_not_end_a_period_of_failures(clients: Clients) -> None:
+    def fail_another() -> None:
+        clients.send("jobs", "x")
+        clients.fail("jobs")
+
+    backoff = {"retry-backoff": "fixed", "retry-initial-ms": HOUR_MS, "retry-max-ms": HOUR_MS}
+    clients.create("jobs", backoff)
+    listed(clients.broker, "retrying", fail_another)
+    end = now_ms() + 4 * THRESHOLD_MS
+    until(lambda: clients.broker.api("GET", "attention")["sampled_at_ms"] > end, "time has passed")
+    assert clients.broker.api("GET", "attention")["items"] == [having(code="retrying")]
+
+
 def test_a_slow_tenant(clients: Clients) -> None:
     clients.create("jobs", {})
     for key in ["slow", "fast"] * 10:

@@ -15,6 +15,7 @@ use tanda_engine::{
     },
     settings::{SETTINGS_VERSION, Setting},
 };
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
     condition::{Cause, Condition, Subject},
@@ -44,7 +45,7 @@ pub(super) struct Inspection {
     pub(super) overdue: Option<Condition>,
     /// The consumer with the oldest delivery.
     pub(super) holder: Option<Arc<Subject>>,
-    /// That delivery has an `eta`, until which a Celery worker holds it on purpose.
+    /// That delivery has a future or recent `eta`, until which a Celery worker holds it on purpose.
     pub(super) holds_scheduled_task: bool,
     pub(super) has_unsent_dead_letters: bool,
     pub(super) throttle: Option<String>,
@@ -320,11 +321,17 @@ impl Inspector<'_> {
         };
         let message = client.ask(request).await.ok()?.ok()?.message?;
         let eta = Content::new(message.form, message.content.as_deref()?).header(b"eta")?;
-        eta.first().map(u8::is_ascii_digit)
+        // A time without an offset counts as UTC.
+        let eta = String::from_utf8_lossy(&eta);
+        let parse = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok();
+        let eta = parse(&eta).or_else(|| parse(&format!("{eta}Z")))?;
+        let due_at = Millis(u64::try_from(eta.unix_timestamp()).ok()? * 1000);
+        let running_ms = due_at.until(self.state.clock.wall_now());
+        Some(running_ms < LONG_JOB_THRESHOLDS * self.state.attention.threshold_ms)
     }
 
     async fn purpose(&self) -> Option<Purpose> {
-        let (details, was_consumed) = (&self.queue.details, self.trend.totals.completed > 0);
+        let (details, was_consumed) = (&self.queue.details, self.trend.was_consumed);
         if !was_consumed && details.dead_letter_exchange.is_some() && self.is_delay_queue().await? {
             return Some(Purpose::Delay);
         }

@@ -127,6 +127,7 @@ struct Selection {
     principal: Principal,
     counts: AttentionCounts,
     undecided: u64,
+    uninspected: u64,
     /// Up to the limit.
     entries: Vec<Entry>,
 }
@@ -134,7 +135,7 @@ struct Selection {
 impl Selection {
     async fn of(state: &ApiState, principal: &Principal, options: Options) -> Option<Self> {
         let (snapshot, principal) = (state.attention.snapshot(), principal.clone());
-        let queues = snapshot.entries.len() + snapshot.undecided.len();
+        let queues = snapshot.entries.len() + snapshot.undecided.len() + snapshot.uninspected.len();
         offload(queues, move || Self::new(snapshot, principal, &options)).await
     }
 
@@ -159,16 +160,14 @@ impl Selection {
                 entries.push(entry.clone());
             }
         }
-        let undecided = snapshot
-            .undecided
-            .iter()
-            .filter(|it| is_selected(it))
-            .count() as u64;
+        let [undecided, uninspected] = [&snapshot.undecided, &snapshot.uninspected]
+            .map(|queues| queues.iter().filter(|it| is_selected(it)).count() as u64);
         Self {
             snapshot,
             principal,
             counts,
             undecided,
+            uninspected,
             entries,
         }
     }
@@ -206,6 +205,12 @@ impl Selection {
             warnings.extend(snapshot.missing_groups.keys().map(|group| {
                 format!("Group {group} did not answer, so the state of its queues is unknown.")
             }));
+        }
+        if self.uninspected > 0 {
+            let queues = counted(self.uninspected, "queue");
+            warnings.push(format!(
+                "This node cannot inspect {queues}, so a cause may be missing."
+            ));
         }
         if self.undecided > 0 {
             warnings.push(format!(

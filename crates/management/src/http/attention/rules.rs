@@ -69,7 +69,7 @@ impl Rules<'_> {
         match self.inspected(|it| &it.purpose) {
             _ if !trend.is_unattended() => Purpose::Work,
             Some(purpose) => purpose,
-            None if trend.forwards_expired && trend.totals.completed == 0 => Purpose::Delay,
+            None if trend.forwards_expired && !trend.was_consumed => Purpose::Delay,
             None => Purpose::of_name(&trend.name),
         }
     }

@@ -24,6 +24,8 @@ pub(in crate::http) struct Snapshot {
     pub(super) missing_groups: BTreeMap<GroupId, Millis>,
     /// The queues that this node has not watched for long enough.
     pub(super) undecided: Vec<QueueName>,
+    /// The queues whose inspections keep failing.
+    pub(super) uninspected: Vec<QueueName>,
     /// Worst first.
     pub(super) entries: Vec<Entry>,
     /// Each queue's index in `entries`.

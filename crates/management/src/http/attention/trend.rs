@@ -24,6 +24,8 @@ pub(super) struct Trend {
     pub(super) seen_at: Millis,
     /// The arguments or the policy have a TTL and a dead-letter exchange.
     pub(super) forwards_expired: bool,
+    /// It has had a consumer, possibly under an earlier leader, so it is no delay queue.
+    pub(super) was_consumed: bool,
     pub(super) stall: Option<Stall>,
     /// Messages have been ready, or waiting for their ordering group.
     pub(super) waiting_since: Option<Millis>,
@@ -34,6 +36,8 @@ pub(super) struct Trend {
     pub(super) failures: Option<(Millis, Millis)>,
     pub(super) growth: Growth,
     pub(super) inspection: Option<Arc<Inspection>>,
+    /// The number of inspections that have failed in a row, and the time of the last.
+    pub(super) failed_inspections: Option<(u32, Millis)>,
 }
 
 /// Counters of the queue's leader.
@@ -82,6 +86,7 @@ impl Trend {
             forwards_expired: [Setting::MessageTtl, Setting::DeadLetterExchange]
                 .into_iter()
                 .all(|it| mentions(sample, it)),
+            was_consumed: false,
             stall: None,
             waiting_since: None,
             parked_since: None,
@@ -89,6 +94,7 @@ impl Trend {
             failures: None,
             growth: Growth::new(now, backlog(&sample.depths)),
             inspection: None,
+            failed_inspections: None,
         };
         trend.update_periods(trend.occupied_since);
         trend.stall = trend.stall.map(|it| Stall { may_be_older, ..it });
@@ -116,6 +122,12 @@ impl Trend {
         self.failures = match self.failures {
             _ if completed > failed => None,
             period if failed > 0 => Some((period.map_or(now, |it| it.0), now)),
+            // A long backoff ends no listed period.
+            Some((first, last))
+                if sample.depths.delayed > 0 && first.until(last) >= threshold_ms =>
+            {
+                Some((first, last))
+            }
             period => period.filter(|it| it.1.until(now) <= 2 * threshold_ms),
         };
         self.growth
@@ -125,9 +137,19 @@ impl Trend {
         self.update_periods(now);
     }
 
+    /// `None` is a failed inspection.
+    pub(super) fn on_inspected(&mut self, inspection: Option<Inspection>) {
+        let failures = self.failed_inspections.take().map_or(0, |it| it.0);
+        match inspection {
+            Some(it) => self.inspection = Some(Arc::new(it)),
+            None => self.failed_inspections = Some((failures.saturating_add(1), self.seen_at)),
+        }
+    }
+
     /// Starts or ends each period, according to the depths.
     fn update_periods(&mut self, since: Millis) {
         let depths = &self.depths;
+        self.was_consumed |= self.totals.completed + depths.consumers > 0;
         for (period, messages) in [
             (&mut self.waiting_since, depths.ready + depths.behind),
             (&mut self.parked_since, depths.parked),

@@ -7,7 +7,7 @@ use std::{
 };
 
 use tanda_engine::{GroupId, Millis, QueueId, VhostId, manage::monitor::QueueSample};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     AttentionMonitor, Snapshot, condition::Cause, inspection::Inspection, offload, rules::Rules,
@@ -48,19 +48,20 @@ impl Updater {
         let monitor = Arc::clone(&state.attention);
         let due = offload(round.queues, move || due_inspections(&monitor, started_at)).await?;
         let mut inspections = Vec::new();
-        let inspect = async {
-            for (key, trend) in &due {
-                // One slow queue must not use the time of all.
-                let found = timeout(
-                    INSPECTIONS_TIME_MAX / 2,
-                    Inspection::run(state, *key, trend),
-                );
-                inspections.extend(found.await.ok().flatten().map(|it| (*key, it)));
-                sleep(INSPECTION_PAUSE).await;
-            }
-        };
+        let end = Instant::now() + INSPECTIONS_TIME_MAX;
         // The remaining queues are the first of the next round.
-        timeout(INSPECTIONS_TIME_MAX, inspect).await.ok();
+        for (key, trend) in &due {
+            if Instant::now() >= end {
+                break;
+            }
+            // One slow queue must not use the time of all.
+            let found = timeout(
+                INSPECTIONS_TIME_MAX / 2,
+                Inspection::run(state, *key, trend),
+            );
+            inspections.push((*key, found.await.ok().flatten()));
+            sleep(INSPECTION_PAUSE).await;
+        }
 
         let scan = QueueScan::begin(&state.client).await;
         let unavailable = scan.unavailable_queues(None).await.ok()?;
@@ -114,7 +115,10 @@ fn due_inspections(monitor: &AttentionMonitor, round_at: Millis) -> Vec<(QueueKe
             Some(last) if is_inert => last.at.after_ms(threshold_ms),
             Some(last) => last.at,
         };
-        if due_at <= trend.seen_at && (has_condition || depths.messages > depths.delayed) {
+        let failed_at = trend.failed_inspections.map(|it| it.1);
+        let due_at = failed_at.unwrap_or(due_at);
+        let is_needed = has_condition || failed_at.is_some() || depths.messages > depths.delayed;
+        if due_at <= trend.seen_at && is_needed {
             let is_stalled = trend.stall.is_some_and(|it| it.since < trend.seen_at);
             let class = (key.0, has_condition, is_inert, is_stalled);
             classes.entry(class).or_default().push((due_at, *key));
@@ -137,7 +141,7 @@ fn due_inspections(monitor: &AttentionMonitor, round_at: Millis) -> Vec<(QueueKe
 fn fill(
     snapshot: &mut Snapshot,
     monitor: &AttentionMonitor,
-    inspections: Vec<(QueueKey, Inspection)>,
+    inspections: Vec<(QueueKey, Option<Inspection>)>,
     unavailable: Vec<QueueSample>,
 ) {
     let mut leaderless = BTreeSet::new();
@@ -154,7 +158,7 @@ fn fill(
     let (mut trends, threshold_ms) = (monitor.trends.lock(), monitor.threshold_ms);
     for (key, inspection) in inspections {
         if let Some(trend) = trends.get_mut(&key) {
-            trend.inspection = Some(Arc::new(inspection));
+            trend.on_inspected(inspection);
         }
     }
     for ((vhost, _), trend) in trends.iter().filter(|it| !leaderless.contains(&it.1.group)) {
@@ -173,6 +177,9 @@ fn fill(
             });
         } else if rules.is_undecided() {
             snapshot.undecided.push(queue);
+        } else if trend.failed_inspections.is_some_and(|it| it.0 > 1) {
+            // One failure may only mean that the queue was deleted after its sample.
+            snapshot.uninspected.push(queue);
         }
     }
     drop(trends);
