@@ -22,7 +22,7 @@ struct ListenerAddress {
 
 impl Config {
     /// Returns one message per conflict, with its fix.
-    pub(super) fn contradictions(&self) -> Vec<String> {
+    pub(super) fn contradictions(&self, changed_keys: &[&str]) -> Vec<String> {
         let mut problems = Vec::new();
         let listeners = self.listeners();
         problems.extend(
@@ -54,7 +54,7 @@ impl Config {
         problems.extend(self.incomplete_tls());
         problems.extend(self.incomplete_proxy_protocol(&listeners));
         problems.extend(self.contradicting_keys());
-        problems.extend(super::oauth::contradictions(self));
+        problems.extend(super::oauth::contradictions(self, changed_keys));
         problems.extend(
             self.default_user
                 .iter()

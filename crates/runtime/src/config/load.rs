@@ -104,6 +104,15 @@ impl Layers {
         self.values.keys().cloned().collect()
     }
 
+    /// The options that are set to something other than their default. A template may set them all.
+    fn changed_keys(&self) -> Vec<&'static str> {
+        let is_changed = |spec: &&OptionSpec| {
+            let value = self.values.get(spec.key);
+            value.is_some_and(|(text, _)| spec.kind.trim(text) != spec.default)
+        };
+        OPTIONS.iter().filter(is_changed).map(|it| it.key).collect()
+    }
+
     /// Parses one option, adding any error to `mistakes`.
     pub(super) fn read<T: Setting>(
         &self,
@@ -173,7 +182,7 @@ pub fn load(sources: &Sources) -> Result<Loaded, ConfigErrors> {
         address::follow_bind(config, &mut layers);
         mistakes.extend(
             config
-                .contradictions()
+                .contradictions(&layers.changed_keys())
                 .into_iter()
                 .map(|problem| ConfigError {
                     source: Source::Default,

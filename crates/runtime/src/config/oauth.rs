@@ -23,17 +23,17 @@ impl Config {
     }
 }
 
-pub(super) fn contradictions(config: &Config) -> Vec<String> {
+pub(super) fn contradictions(config: &Config, changed_keys: &[&str]) -> Vec<String> {
     if !config.accepts_tokens() {
         let sources = ["oauth.issuer", "oauth.jwks_uri", "oauth.signing_keys"];
-        let keys = config.set_keys.iter();
-        let unused = keys.filter(|it| it.starts_with("oauth.") && !sources.contains(&it.as_str()));
+        let keys = changed_keys.iter();
+        let unused = keys.filter(|it| it.starts_with("oauth.") && !sources.contains(it));
         return unused
             .map(|key| format!("{key} needs one of {}", sources.join(", ")))
             .collect();
     }
     let mut problems = [
-        missing_options(config),
+        missing_options(config, changed_keys),
         invalid_urls(config),
         invalid_lists(config),
     ]
@@ -44,7 +44,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<String> {
     problems
 }
 
-fn missing_options(config: &Config) -> Vec<String> {
+fn missing_options(config: &Config, changed_keys: &[&str]) -> Vec<String> {
     let (has_client, has_issuer) = (
         config.oauth_client_id.is_some(),
         config.oauth_issuer.is_some(),
@@ -56,8 +56,7 @@ fn missing_options(config: &Config) -> Vec<String> {
             "token login needs oauth.resource_server_id, the audience of the tokens".to_owned(),
         );
     }
-    for key in config
-        .set_keys
+    for key in changed_keys
         .iter()
         .filter_map(|it| it.strip_prefix("oauth."))
     {
