@@ -36,7 +36,7 @@ pub(crate) struct Write {
 pub(crate) enum WriteState {
     /// The write takes effect before the next one, or never.
     Unconfirmed,
-    /// A cluster may execute the write at any later time.
+    /// The broker may execute the write at any later time.
     Delayed,
     Confirmed(u64),
 }
@@ -65,13 +65,19 @@ impl FamilyHistory {
     }
 
     pub(crate) fn on_write_lost(&mut self, is_cluster: bool) {
-        // A late creation finds the queue, and changes nothing.
         if let Some(write) = self.writes.last_mut()
-            && is_cluster
-            && matches!(
-                write.operation,
-                Operation::Update(_) | Operation::Policy(..)
-            )
+            && match &write.operation {
+                // Other requests continue while the script host checks a script.
+                Operation::Update(it) => {
+                    is_cluster || it.values().iter().any(|it| it.0.is_script())
+                }
+                Operation::Policy(..) => is_cluster,
+                // A late creation finds the queue, and changes nothing.
+                Operation::Create
+                | Operation::Declare(_)
+                | Operation::Define(_)
+                | Operation::Bind => false,
+            }
         {
             write.state = WriteState::Delayed;
         }
