@@ -7,7 +7,7 @@ import pytest
 
 from migration import QUORUM, Migration, numbered
 from mocks import Request, Response, http_api
-from servers import until
+from servers import RABBITMQ, until
 
 BODIES = [b"%03d" % it * 100 for it in range(20)]
 
@@ -61,8 +61,13 @@ def test_a_refusal_that_no_check_finds_needs_retry(migration: Migration) -> None
     target.api("PUT", f"policies/{vhost}/p", policy)
     for flags in ([], [], ["--retry"], [], ["--retry"]):
         assert "pass --retry" in migration.finish(*flags, code=1)
-    first, *others = delivery_counts(migration)
-    assert first == 3 and len(others) == 3 and max(others) <= 1
+    counts = delivery_counts(migration)
+    if RABBITMQ:
+        # A message that is requeued again goes behind the other requeued ones.
+        assert len(counts) == 4 and 3 <= sum(counts) <= len(counts) + 2
+    else:
+        first, *others = counts
+        assert first == 3 and len(others) == 3 and max(others) <= 1
 
 
 def test_lost_responses_duplicate_at_most_one_window(migration: Migration) -> None:

@@ -47,6 +47,20 @@ impl Migration {
     }
 
     pub(super) async fn run(mut self) -> Result<Summary, Error> {
+        let summary = self.move_and_compare().await?;
+        // A quorum queue reports no messages while it recovers, but the comparison waits for it.
+        let context = &self.context;
+        if context.is_finishing
+            && context.source.is_rabbitmq()
+            && !context.retries.is_stopping()
+            && summary.has_movable_messages(&self.progress)
+        {
+            return self.move_and_compare().await;
+        }
+        Ok(summary)
+    }
+
+    async fn move_and_compare(&mut self) -> Result<Summary, Error> {
         let result = match self.context.is_finishing {
             true => self.finish().await,
             false => self.follow_consumers().await,

@@ -72,6 +72,16 @@ impl Summary {
         }
     }
 
+    /// Whether a queue that no error has stopped may have messages left at the source.
+    pub(super) fn has_movable_messages(&self, progress: &Progress) -> bool {
+        let mut left = self.queues.iter().filter(|it| it.at_source != Some(0));
+        left.any(|row| {
+            progress
+                .get(&row.id)
+                .is_some_and(|it| it.error.get().is_none())
+        })
+    }
+
     pub(super) fn print(&self, out: &mut Output) -> Result<(), Failure> {
         let mut table = Table::new(&["VHOST", "QUEUE"], &["MOVED", "AT SOURCE", "ON TANDA"]);
         for it in self
