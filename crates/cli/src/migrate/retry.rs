@@ -36,6 +36,11 @@ impl Retries {
         self.is_stopping.get()
     }
 
+    /// Whether a broker has been unavailable during this run.
+    pub(super) const fn has_waited(&self) -> bool {
+        self.noted_at.get().is_some()
+    }
+
     /// Repeats `attempt` while it fails with [`Error::Unavailable`]. The timeout stops the command.
     pub(super) async fn run<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, Error>
     where

@@ -171,7 +171,8 @@ impl Row {
                     let listed = queue.messages.filter(|_| context.is_finishing);
                     self.at_source = listed.max(Some(counts.ready));
                     self.has_consumers_at_source = counts.consumers > 0;
-                    if queue.messages.is_none() && counts.consumers > 0 {
+                    let may_be_recovering = queue.kind == "quorum" && context.retries.has_waited();
+                    if queue.messages.is_none() && (counts.consumers > 0 || may_be_recovering) {
                         self.at_source = None;
                     }
                 }
