@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from broker import AUTHENTICATION, Broker
-from checks import unique
+from checks import unique, until
 from signing import PUBLIC_KEYS
 
 LISTENERS = ["fila", "amqp", "firemq", "amaquet", "amaquet-native", "http"]
@@ -15,6 +15,11 @@ LISTENERS = ["fila", "amqp", "firemq", "amaquet", "amaquet-native", "http"]
 
 class TokenBroker(Broker):
     listeners = tuple(f"--{it}=127.0.0.1:0" for it in LISTENERS)
+
+
+def wait_for_log(broker: Broker, text: str) -> None:
+    """The broker writes its log on another thread."""
+    until(lambda: text in (broker.directory / "log").read_text(), f"the log has {text!r}")
 
 
 @contextmanager
@@ -30,10 +35,10 @@ def running(directory: Path, *flags: str) -> Iterator[Broker]:
     try:
         broker.wait_until_ready()
         yield broker
+        wait_for_log(broker, "audit:")
     finally:
         broker.remove()
-    log = (directory / "log").read_text()
-    assert "audit:" in log and "eyJ" not in log, "the log must have refusals, but no token"
+    assert "eyJ" not in (directory / "log").read_text(), "the log must have no token"
 
 
 @pytest.fixture(scope="session")

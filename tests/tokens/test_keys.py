@@ -12,7 +12,7 @@ import trustme
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 import signing
-from conftest import running
+from conftest import running, wait_for_log
 from connections import Refused, http
 from signing import ED, RSA, encode, token
 
@@ -68,7 +68,7 @@ def test_limits_of_a_fetch(jwks_flag: str, tmp_path: Path, path: str, cause: str
     with running(tmp_path, jwks_flag + path) as broker:
         with pytest.raises(Refused, match="503"):
             http(broker, token(kid="fetched"), "whoami")
-        assert cause in (tmp_path / "log").read_text()
+        wait_for_log(broker, cause)
 
 
 def test_jwks_uri_works_although_discovery_fails(jwks_flag: str, tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ import trustme
 from broker import BINARY, ENVIRONMENT, ROOT
 from checks import until
 from client import TIMEOUT_S
-from conftest import running
+from conftest import running, wait_for_log
 from connections import PROTOCOLS, Amqp, Refused, http
 from signing import token
 
@@ -97,7 +97,7 @@ def test_the_providers_certificate_is_verified(provider: Provider, tmp_path: Pat
     with running(tmp_path, f"--oauth-jwks-uri={provider.issuer}/jwks") as broker:
         with pytest.raises(Refused, match="503"):
             http(broker, provider.token(), "whoami")
-        assert "invalid peer certificate" in (tmp_path / "log").read_text()
+        wait_for_log(broker, "invalid peer certificate")
 
 
 @pytest.mark.parametrize(

@@ -74,4 +74,3 @@ def test_one_address_cannot_block_the_logins_of_others(provider: Provider, tmp_p
         with call_back(broker.ports["http"], "127.0.0.1", "valid") as browser:
             assert browser.getresponse().headers["Location"] == "http://localhost/"
         assert len(provider.held) < CALLBACKS
-        until(lambda: "audit:" in (tmp_path / "log").read_text(), "the login is logged")
