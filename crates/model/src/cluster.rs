@@ -6,7 +6,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 /// The newest cluster version of this release (docs/formats/replication.md).
-pub const CLUSTER_VERSION: u16 = 2;
+pub const CLUSTER_VERSION: u16 = 3;
 
 /// The number of a node. It starts at 1 and is never reused.
 #[derive(

@@ -21,7 +21,7 @@ from ._errors import (
 from ._future import Future
 from ._options import Options, State
 
-__version__ = "0.1.2"
+__version__ = "0.1.3"
 
 __all__ = [
     "ClosedError",
