@@ -94,8 +94,8 @@ OPTIMIZED_IO := $(foreach crate,runtime server,--config profile.test.package.tan
 soak: ## three nodes under load and faults: make soak DURATION=30m; needs Linux
 	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::,$(OPTIMIZED_IO))
 
-# The commit of release 0.1.1.
-PREVIOUS_COMMIT := 5efdc5ee
+# The commit of release 0.1.2.
+PREVIOUS_COMMIT := 4da516a2
 PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
 
 test-upgrade: $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary

@@ -34,7 +34,7 @@ pub struct Account {
     pub configure_vhosts: Option<Vec<String>>,
     /// The virtual host in which the grants of API keys apply.
     pub grants_vhost: String,
-    /// The cluster refuses this release's new features until `tanda cluster finalize`.
+    /// The cluster refuses some actions of the web UI until `tanda cluster finalize`.
     #[serde(default)]
     pub needs_finalize: bool,
 }

@@ -160,14 +160,9 @@ pub(crate) fn check_version(own: &NodeInfo, version: u16) -> Result<(), String> 
     if own.supports(version) {
         return Ok(());
     }
-    let advice = if version > own.version {
-        "upgrade this node to the release of the others"
-    } else {
-        "upgrade one release at a time, and run `tanda cluster finalize` after each"
-    };
     Err(format!(
         "the cluster runs version {version}, and this node's release {} is for version {}; \
-         {advice}",
+         upgrade this node to the release of the others",
         own.release, own.version
     ))
 }

@@ -33,7 +33,7 @@ pub struct NodeInfo {
     pub replication: u32,
     /// The node's release, such as `0.2.0`.
     pub release: String,
-    /// The newest cluster version that the release supports. It also supports the one before.
+    /// The newest cluster version that the release supports. It also supports the earlier ones.
     pub version: u16,
     /// The number of data groups that the node should lead.
     pub shards: u8,
@@ -52,7 +52,7 @@ impl NodeInfo {
     /// Whether the node can be a member of a cluster that runs this version.
     #[must_use]
     pub fn supports(&self, version: u16) -> bool {
-        (self.version.saturating_sub(1)..=self.version).contains(&version)
+        (1..=self.version).contains(&version)
     }
 }
 

@@ -10,6 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use tanda_engine::CLUSTER_VERSION;
 use tanda_node::NodeConfig;
 use tanda_wal::{Disk, stored_segment_bytes};
 
@@ -22,12 +23,13 @@ use crate::{
 
 /// First line of the identity file.
 const HEADER: &str = "tanda data directory, version 1";
-/// The first line once the node's cluster has left version 1.
-const FINALIZED_HEADER: &str = "tanda data directory, version 5";
-const _: () = assert!(
-    HEADER.len() == FINALIZED_HEADER.len(),
-    "one overwrites the other"
-);
+/// The first line at each cluster version. The lines have one length, because each overwrites an
+/// earlier one.
+const HEADERS: [&str; CLUSTER_VERSION as usize] = [
+    HEADER,
+    "tanda data directory, version 5",
+    "tanda data directory, version 6",
+];
 const IDENTITY: &str = "identity";
 const NODE_KEY: &str = "node-key";
 const SHARD: &str = "shard-0";
@@ -278,12 +280,18 @@ pub(crate) fn replace_file(path: &Path, name: &str, text: &str) -> io::Result<()
     File::open(path)?.sync_all()
 }
 
-/// Makes release 0.1.1 refuse the directory. It would take a newer snapshot for damage, and move
-/// the log aside. One byte changes in place, because a new file would lack the lock.
-pub(crate) fn mark_finalized(path: &Path) -> io::Result<()> {
+/// Makes the releases that lack `version` refuse the directory. They would take a newer snapshot
+/// for damage, and move the log aside. One byte changes in place, because a new file would lack
+/// the lock.
+pub(crate) fn mark_cluster_version(path: &Path, version: u16) -> io::Result<()> {
     let file = open_identity(&path.join(IDENTITY))?;
-    if io::read_to_string(&file)?.starts_with(HEADER) {
-        file.write_all_at(FINALIZED_HEADER.as_bytes(), 0)?;
+    let text = io::read_to_string(&file)?;
+    let mut headers = HEADERS.iter().take(version.into());
+    // A node that replays its log passes through earlier versions, which must not lower the mark.
+    if let Some(header) = headers.next_back()
+        && headers.any(|earlier| text.starts_with(earlier))
+    {
+        file.write_all_at(header.as_bytes(), 0)?;
     }
     file.sync_all()
 }
@@ -369,7 +377,7 @@ fn write_new(path: &Path, disk: &RealDisk, name: &str, text: &str) -> io::Result
 fn parse(text: &str) -> Result<u128, String> {
     let mut lines = text.lines();
     let header = lines.next().unwrap_or_default();
-    if header != HEADER && header != FINALIZED_HEADER {
+    if !HEADERS.contains(&header) {
         return Err(format!(
             "its first line is {header:?}, expected {HEADER:?}: not a data directory, or of \
              another version"
@@ -379,4 +387,25 @@ fn parse(text: &str) -> Result<u128, String> {
     line.strip_prefix("log ")
         .and_then(|hex| u128::from_str_radix(hex, 16).ok())
         .ok_or_else(|| format!("its second line is {line:?}, expected \"log\" and 32 hex digits"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_in_the_identity_rises_with_the_cluster_version_and_never_falls() {
+        for steps in [[(1, 1), (2, 5), (3, 6)], [(3, 6), (2, 6), (1, 6)]] {
+            let dir = tanda_test_support::TempDir::new();
+            let log_id = DataDir::open(dir.path()).unwrap().log_id();
+            for (cluster_version, format) in steps {
+                mark_cluster_version(dir.path(), cluster_version).unwrap();
+                assert_eq!(
+                    fs::read_to_string(dir.path().join(IDENTITY)).unwrap(),
+                    format!("tanda data directory, version {format}\nlog {log_id:032x}\n")
+                );
+                assert_eq!(read_identity(dir.path()), Ok(log_id));
+            }
+        }
+    }
 }

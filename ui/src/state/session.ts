@@ -31,5 +31,5 @@ export async function logOut() {
   navigate("");
 }
 
-/** False during the upgrade of a cluster, which refuses the new release's features. */
+/** False at cluster version 1, which refuses some of the UI's actions. */
 export const isFinalized = () => !account().needs_finalize;

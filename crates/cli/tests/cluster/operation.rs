@@ -82,7 +82,7 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
         let status = node.ok("cluster status");
         status.contains("rebalancing is paused").then_some(())
     });
-    assert!(node.ok("cluster finalize").contains("version 2 already"));
+    assert!(node.ok("cluster finalize").contains("version 3 already"));
     wait_for_new_identity(&cluster);
     assert!(
         node.ok("cluster status")
@@ -148,10 +148,10 @@ fn a_single_node_says_that_it_is_no_cluster() {
 }
 
 fn wait_for_new_identity(cluster: &Cluster) {
-    wait_for("a directory that release 0.1.1 refuses", || {
+    wait_for("a directory that earlier releases refuse", || {
         let identity = std::fs::read_to_string(cluster.data_dir(0).join("identity")).unwrap();
         identity
-            .starts_with("tanda data directory, version 5\nlog ")
+            .starts_with("tanda data directory, version 6\nlog ")
             .then_some(())
     });
 }

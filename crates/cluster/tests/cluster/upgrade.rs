@@ -52,20 +52,36 @@ fn an_upgrade_can_be_undone_until_it_is_finalized() {
 }
 
 #[test]
-fn a_release_that_is_too_old_or_too_new_neither_joins_nor_restarts() {
-    for (version, advice) in [
-        (CLUSTER_VERSION - 1, "upgrade this node"),
-        (NEXT + 1, "one release at a time"),
-    ] {
-        let mut net = Net::formed();
-        net.pass(1_000);
-        net.crash(2);
-        net.hosts[2].config.info.version = version;
-        assert!(net.try_start(2).unwrap_err().to_string().contains(advice));
-        net.wipe(2);
-        net.start(2);
-        net.until(|net| net.member(2).failed().is_some());
-        assert!(net.member(2).failed().unwrap().contains(advice));
-        net.create(0);
+fn a_release_that_is_too_old_neither_joins_nor_restarts() {
+    let advice = "upgrade this node";
+    let mut net = Net::formed();
+    net.pass(1_000);
+    net.crash(2);
+    net.hosts[2].config.info.version = CLUSTER_VERSION - 1;
+    assert!(net.try_start(2).unwrap_err().to_string().contains(advice));
+    net.wipe(2);
+    net.start(2);
+    net.until(|net| net.member(2).failed().is_some());
+    assert!(net.member(2).failed().unwrap().contains(advice));
+    net.create(0);
+}
+
+#[test]
+fn a_stopped_cluster_can_skip_a_version() {
+    let mut net = Net::formed();
+    net.create(0);
+    net.publish(0, 0..4);
+    (0..3).for_each(|host| net.crash(host));
+    for host in 0..3 {
+        net.hosts[host].config.info.version = NEXT + 1;
+        net.start(host);
     }
+    net.assert_converges();
+    net.pass(1_000);
+    assert_eq!(net.view(0).version, CLUSTER_VERSION);
+
+    assert_eq!(net.change(0, ClusterChange::Finalize), Ok(()));
+    net.pass(1_000);
+    assert!((0..3).all(|host| net.view(host).version == NEXT + 1));
+    net.assert_holds(2, 0..4);
 }

@@ -12,7 +12,7 @@ use tokio::{sync::watch, task::spawn_blocking};
 use super::ClusterFile;
 use crate::{
     config::Config,
-    data_dir::{DataDir, DataDirError, damaged_path, mark_finalized},
+    data_dir::{DataDir, DataDirError, damaged_path, mark_cluster_version},
 };
 
 /// Moves the log aside if the node has peers from which to copy the data. Returns whether it did.
@@ -44,15 +44,17 @@ pub async fn follow(
 ) {
     let earlier_id = stored.as_ref().map(|it| it.cluster_id);
     let mut has_damaged = damaged_path(&data_dir).exists();
-    let mut is_marked = false;
+    let mut marked_version = 1;
     views.mark_changed();
     while views.changed().await.is_ok() {
         let view = Arc::clone(&views.borrow_and_update());
         let Some(own) = view.own_id.and_then(|id| view.node(id)) else {
             continue;
         };
-        if view.version > 1 && !std::mem::replace(&mut is_marked, true) {
-            run(&data_dir, "record the cluster's version", mark_finalized).await;
+        if view.version > marked_version {
+            marked_version = view.version;
+            let mark = move |it: &Path| mark_cluster_version(it, marked_version);
+            run(&data_dir, "record the cluster's version", mark).await;
         }
         let newest = ClusterFile::of(&view);
         // Only a current node's membership is known to be on its disk.
