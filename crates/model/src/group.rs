@@ -363,6 +363,7 @@ impl AdminRequest {
                 Import(manage::import::Request::CheckImport(it)) => (it.vhost, &it.name),
                 ChangeSettings(it) => (it.vhost, &it.name),
                 Monitor(monitor::Request::SampleQueue(it)) => (it.vhost, &it.name),
+                Monitor(monitor::Request::ReadLedger(it)) => (it.vhost, &it.name),
                 _ => return None,
             },
             _ => return None,

@@ -26,6 +26,7 @@ pub mod group;
 pub mod ids;
 pub mod key_hash;
 pub mod kv;
+pub mod ledger;
 pub mod limit;
 pub mod local_routes;
 pub mod manage;
@@ -107,6 +108,7 @@ pub use group::{
 pub use ids::{ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId};
 pub use key_hash::idempotency_hash;
 pub use kv::{KeyScan, KvOp, KvRequest};
+pub use ledger::{DepartureReason, LEDGER_VERSION, Ledger, QueueLedger};
 pub use limit::Limit;
 pub use memory::{MemoryUser, QueueMemory, Restriction, Size};
 pub use meter::{Meter, Reading};

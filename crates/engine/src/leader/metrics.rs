@@ -7,7 +7,7 @@ use crate::leader::deferred::{DIVERTED, UNDECIDED};
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::{Activity, Meters};
 use crate::manage::monitor::{BrokerReadings, Counter};
-use crate::{DeadLetterReason, DeliveryBatch, Meter, Millis, PublishBatch, PublishResult};
+use crate::{DeadLetterReason, DeliveryBatch, Ledger, Meter, Millis, PublishBatch, PublishResult};
 
 /// The counters of the broker. Each event of a queue is also counted here, so that the totals
 /// outlive the queue.
@@ -16,6 +16,8 @@ pub(crate) struct Metrics {
     /// The time of the current step.
     pub(crate) now: Millis,
     pub(crate) started_at: Millis,
+    /// The departures, refusals and duplicates of all queues.
+    pub(crate) totals: Ledger,
     hasher: RandomState,
     queues: Meters,
     publish: Meter,
@@ -32,6 +34,7 @@ impl Metrics {
         Self {
             now,
             started_at: now,
+            totals: Ledger::EMPTY,
             hasher,
             queues: Meters::default(),
             publish: Meter::default(),
@@ -124,6 +127,12 @@ impl Metrics {
 
     pub(crate) fn on_deleted(&mut self) {
         self.deleted.add(self.now, 1);
+    }
+
+    pub(crate) fn ledger_totals(&self) -> Ledger {
+        let mut totals = self.totals.clone();
+        totals.arrived = self.queues.read(self.now)[Counter::Enqueue].total;
+        totals
     }
 
     pub(crate) fn read(&self) -> BrokerReadings {

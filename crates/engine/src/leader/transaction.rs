@@ -182,14 +182,20 @@ impl Transaction<'_> {
         let all = indexes.len();
         indexes.retain(|index| !self.route_effects().divert(batch, *at, *index));
         let diverted = all - indexes.len();
-        self.admitter().check_pressure(cx, batch, &indexes)?;
+        self.admitter()
+            .check_pressure(cx, batch, &indexes)
+            .inspect_err(|_| self.store.ledgers().on_refused(&indexes, 1))?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());
         let new = Incoming::new(item, &batch.data);
-        room.take_message(&new, &self.store.state.queues, indexes.iter().copied())?;
+        room.take_message(&new, &self.store.state.queues, indexes.iter().copied())
+            .inspect_err(|_| self.store.ledgers().on_refused(&indexes, 1))?;
         let targets = indexes.into_iter().map(|index| {
-            let target = self.admitter().target(cx, index, &new, planned)?;
+            let target = self
+                .admitter()
+                .target(cx, index, &new, planned)
+                .inspect_err(|_| self.store.ledgers().on_refused(&[index], 1))?;
             // Count earlier messages of this transaction, which are not stored yet.
             let before = coming.entry(index).or_default();
             let queue = self.store.queue(index);
@@ -197,6 +203,7 @@ impl Transaction<'_> {
             if (rejects && queue.is_full_for(new.form, new.content, *before))
                 || queue.is_full_of_dead_letters(&new, *before)
             {
+                self.store.ledgers().on_refused(&[index], 1);
                 return Err(PublishError::QueueFull);
             }
             *before += 1;
@@ -225,7 +232,7 @@ impl Transaction<'_> {
                     .find_route(batch, item, route);
                 route.queues()?.to_vec()
             }
-            PublishTarget::Name(name) => vec![last.find(self.store, name, batch)?],
+            PublishTarget::Name(name) => vec![last.admit(self.store, name, batch)?],
             PublishTarget::Queues(routes) => {
                 let ids = routes_of(batch, routes).iter();
                 let found = ids.map(|id| {

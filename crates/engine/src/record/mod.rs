@@ -11,6 +11,7 @@ pub(crate) mod clients;
 pub(crate) mod control;
 pub(crate) mod definition;
 pub(crate) mod image;
+pub(crate) mod ledger;
 pub(crate) mod orphan;
 pub(crate) mod page;
 pub(crate) mod parameter;
@@ -109,6 +110,8 @@ pub(crate) enum Kind {
     BoundApiKey = 39,
     /// A runtime configuration entry of any virtual host was set or removed.
     VhostConfig = 40,
+    /// All counts of a queue's ledger.
+    Ledger = 45,
 }
 
 impl Kind {
@@ -152,6 +155,7 @@ impl Kind {
             37 => Self::Control,
             39 => Self::BoundApiKey,
             40 => Self::VhostConfig,
+            45 => Self::Ledger,
             _ => return None,
         })
     }
@@ -168,6 +172,9 @@ pub(crate) enum MoveReason {
     /// To the dead-letter queue, without counting a failure.
     Undelivered = 3,
 }
+
+/// Set in the byte of a [`MoveReason`] if a departure reason follows it.
+pub(crate) const MOVE_HAS_DEPARTURE: u8 = 0x80;
 
 /// Starts a record in `out`.
 pub(crate) fn begin(out: &mut Vec<u8>, kind: Kind, queue: QueueId, now: Millis) {

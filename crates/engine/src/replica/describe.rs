@@ -17,6 +17,7 @@ use tanda_model::settings::QueueSettings;
 /// applied the same log give the same lines, since these leave out:
 ///
 /// - log addresses, and throttles, of which the log holds only bounds;
+/// - ledgers, which also count transient and refused messages;
 /// - body lengths that only a policy needs, which paging drops once it is removed;
 /// - what has ended by `now` without a record: delays and deduplication windows;
 /// - what the leader applies without logging it: leases that end with their connection, the
@@ -77,7 +78,7 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
                 (record.next_position, record.dead_letters_next_position) = (0, 0);
                 lines.push(format!("{record:?}"));
             }
-            (Kind::Throttle, _) => {}
+            (Kind::Throttle | Kind::Ledger, _) => {}
             (Kind::Vhost, _) if body.first() == Some(&VHOST_COUNTERS) => {}
             _ => lines.push(format!("{kind:?} {queue} {body:?}")),
         }

@@ -3,10 +3,10 @@
 use ahash::RandomState;
 
 use super::{ReadPage, Replica};
-use crate::record::Kind;
 use crate::record::atomic::HEADER;
 use crate::record::image::{Image, KeyImage};
 use crate::record::reader::{Header, Reader};
+use crate::record::{Kind, ledger};
 use crate::{Lsn, ReplayError, expand_state};
 
 /// Reads the content at an address.
@@ -53,6 +53,11 @@ fn hash_record(record: &[u8], read: &mut ReadContent<'_>) -> Result<u64, ReplayE
                 .is_none()
                 .then(|| hasher.hash_one((queue, it.key, it.id)));
             sum = sum.wrapping_add(hash.unwrap_or(0));
+        }
+    } else if kind == Kind::Ledger {
+        // The snapshot of a former leader may have refusals that it never logged.
+        for (reason, count) in ledger::decode(reader)?.departures() {
+            sum = sum.wrapping_add(hasher.hash_one((queue, reason as u8, count)));
         }
     } else if !matches!(kind, Kind::Throttle | Kind::Weights) {
         sum = hasher.hash_one((kind as u8, queue, record.get(HEADER..)));

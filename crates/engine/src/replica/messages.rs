@@ -7,20 +7,21 @@ use hashbrown::HashMap;
 
 use super::ReplayCounts;
 use super::pages::PageOrigin;
-use crate::record::MoveReason;
 use crate::record::atomic::{absolute, is_relative};
 use crate::record::classified::{Classified, ClassifiedFields};
 use crate::record::image::{Image, ImageContent, KeyImage};
 use crate::record::reader::{Header, Reader};
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
+use crate::record::{MOVE_HAS_DEPARTURE, MoveReason, ledger};
 use crate::state::Change;
 use crate::state::State;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queue::ledger::LedgerChange;
 use crate::state::queues::QueueRole;
 use crate::storage::Storage;
-use crate::{EngineConfig, Lsn, MessageId, Millis, QueueId, ReplayError};
+use crate::{DepartureReason, EngineConfig, Lsn, MessageId, Millis, QueueId, ReplayError};
 use tanda_model::ids::QueueIndex;
 
 /// A queue of a replica.
@@ -182,6 +183,8 @@ impl MessageReplay<'_> {
         reader: &mut Reader<'_>,
     ) -> Result<Vec<MessageId>, ReplayError> {
         let (positions, mut orphans) = (reader.positions()?, Vec::new());
+        let reason = reader.has_more().then(|| ledger::decode_reason(reader));
+        let reason = reason.transpose()?;
         let Some(index) = self.state.queues.index_of(header.queue) else {
             return Ok(orphans);
         };
@@ -196,6 +199,7 @@ impl MessageReplay<'_> {
                 orphans.push(entry.id);
             }
             self.apply(index, MessageChange::Removed(slot, header.time));
+            self.count_departure(index, reason);
         }
         Ok(orphans)
     }
@@ -206,7 +210,10 @@ impl MessageReplay<'_> {
         reader: &mut Reader<'_>,
     ) -> Result<(), ReplayError> {
         let to = QueueId(reader.u32()?);
-        let reason = match reader.u8()? {
+        let byte = reader.u8()?;
+        let departure = (byte & MOVE_HAS_DEPARTURE != 0).then(|| ledger::decode_reason(reader));
+        let departure = departure.transpose()?;
+        let reason = match byte & !MOVE_HAS_DEPARTURE {
             1 => MoveReason::DeadLetter,
             2 => MoveReason::Redrive,
             3 => MoveReason::Undelivered,
@@ -225,6 +232,7 @@ impl MessageReplay<'_> {
                 self.count_unknown(from);
                 continue;
             };
+            self.count_departure(from, departure);
             let to = self.state.queues.index_or_placeholder(to);
             let slot = self.apply(
                 from,
@@ -241,6 +249,25 @@ impl MessageReplay<'_> {
                 .at_mut(to)
                 .by_position
                 .insert(position, slot);
+        }
+        Ok(())
+    }
+
+    fn count_departure(&mut self, index: QueueIndex, reason: Option<DepartureReason>) {
+        self.apply(
+            index,
+            MessageChange::Counted(LedgerChange::Departed(reason, 1)),
+        );
+    }
+
+    pub(super) fn ledger(
+        &mut self,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let recorded = ledger::decode(reader)?;
+        if let Some(index) = self.state.queues.index_of(queue) {
+            self.apply(index, MessageChange::Ledger(&recorded));
         }
         Ok(())
     }

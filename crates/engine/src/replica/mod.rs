@@ -272,6 +272,7 @@ impl Replica {
             Kind::Requeued => self.messages().leases(queue, reader, |_| Ok(Requeued)),
             Kind::Returned => self.messages().leases(queue, reader, |_| Ok(Returned)),
             Kind::Removed => self.replay_removed(header, reader),
+            Kind::Ledger => self.messages().ledger(queue, reader),
             Kind::Moved => self.messages().moved(queue, reader),
             Kind::Classified => self.messages().classified(at, queue, reader),
             Kind::Image => self.messages().images(at, queue, reader),

@@ -1,6 +1,7 @@
 //! The changes of messages, and how each is applied.
 
 use super::queue::entries::{Flags, NIL, Slot};
+use super::queue::ledger::LedgerChange;
 use super::queue::moving::Moving;
 use super::queues::{QueueRole, Queues};
 use crate::record::MoveReason;
@@ -11,7 +12,7 @@ use crate::record::stored::StoredMessage;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
 use crate::storage::segments::SegmentRefs;
-use crate::{MessageId, Millis};
+use crate::{Ledger, MessageId, Millis};
 use tanda_model::ids::QueueIndex;
 
 /// What happens to one message of a queue, or to one page of them.
@@ -27,7 +28,7 @@ pub(crate) enum MessageChange<'a> {
     Lease(Slot, LeaseChange),
     /// If it has new content, the caller then says where that is.
     Classified(Slot, &'a Classified<'a>),
-    /// The message was acknowledged, purged or dropped at this time.
+    /// The message left at this time. The caller counts the departures of this and of `Moved`.
     Removed(Slot, Millis),
     Moved {
         slot: Slot,
@@ -62,6 +63,9 @@ pub(crate) enum MessageChange<'a> {
     Remembered(KeyImage),
     /// The part of `Removed` that replay defers while it does not know the queue's source.
     KeyReleased(MessageId, Millis),
+    Counted(LedgerChange),
+    /// From a `Ledger` record.
+    Ledger(&'a Ledger),
 }
 
 /// The start or end of a delivery attempt.
@@ -99,6 +103,7 @@ impl MessageChange<'_> {
                 message,
                 is_transient,
             } => {
+                queue.count(LedgerChange::Arrived(1));
                 let slot = queue.store(id, position, message, is_transient);
                 if let Some(key) = message.dedup
                     && queue.entries.at(slot).flags.has(Flags::DEDUP)
@@ -107,7 +112,10 @@ impl MessageChange<'_> {
                 }
                 return slot;
             }
-            Self::Image(image) => return queue.restore(image),
+            Self::Image(image) => {
+                queue.count(LedgerChange::Arrived(1));
+                return queue.restore(image);
+            }
             Self::Moved {
                 slot,
                 to,
@@ -149,6 +157,8 @@ impl MessageChange<'_> {
                 slots,
             } => queue.page_in_mixed(page, images, slots),
             Self::MixedPage(page, images) => queue.restore_mixed_page(page, images, segments),
+            Self::Counted(change) => queue.count(change),
+            Self::Ledger(recorded) => queue.replace_ledger(recorded),
             Self::Weight(lane) => queue.set_weight(lane),
             Self::Remembered(image) => queue.restore_key(image),
         }

@@ -13,6 +13,7 @@ use super::queue::snapshot::QueueStage;
 use super::queues::{QueueRole, Queues};
 use super::runtime_config::{ConfigKey, RuntimeConfig};
 use crate::record::catalog::CatalogRecord;
+use crate::record::ledger;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
@@ -50,6 +51,8 @@ enum Stage {
     Buckets(u32),
     /// A queue; `None` before its own record.
     Queue(QueueIndex, Option<QueueStage>),
+    /// The ledgers from this queue on. They replace the counts that replay takes from the messages.
+    Ledgers(QueueIndex),
     /// Orphans after this one. They come last, so that a backup has the dead letters of a queue
     /// that is deleted before its turn.
     Orphans(Option<(QueueId, u64)>),
@@ -130,7 +133,8 @@ impl SnapshotProgress {
                     left = left.saturating_sub(examined as usize);
                     next.map_or(Stage::Queue(0, None), Stage::Buckets)
                 }
-                Stage::Queue(index, None) if index >= state.queues.end() => Stage::Orphans(None),
+                Stage::Queue(index, None) if index >= state.queues.end() => Stage::Ledgers(0),
+                Stage::Ledgers(index) => self.ledger(&mut state.queues, index, out),
                 Stage::Orphans(key) => {
                     self.orphan(state.orphans.after(key).next()?, &mut left, out)
                 }
@@ -165,6 +169,27 @@ impl SnapshotProgress {
         *left = left.saturating_sub(record.len() / 64);
         out.push(record);
         next
+    }
+
+    fn ledger<Q: QueueRole>(
+        &self,
+        queues: &mut Queues<Q>,
+        index: QueueIndex,
+        out: &mut Vec<Vec<u8>>,
+    ) -> Stage {
+        if index >= queues.end() {
+            return Stage::Orphans(None);
+        }
+        if let Some(queue) = queues.get_mut(index).map(Q::state_mut)
+            && let Some(counts) = queue.take_preserved_ledger()
+        {
+            out.extend(ledger::encode_if_needed(
+                &counts,
+                queue.identity().id,
+                self.now,
+            ));
+        }
+        Stage::Ledgers(index + 1)
     }
 
     fn orphan(&self, it: &Orphan, left: &mut usize, out: &mut Vec<Vec<u8>>) -> Stage {

@@ -13,8 +13,11 @@ pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {
     if let AdminRequest::Manage(request) = request {
         let is_gathered = matches!(
             **request,
-            Monitor(monitor::Request::ReadBroker(_) | monitor::Request::ServedKeys(_))
-                | Consumers(consumers::Request::ConsumersOfConnection(_))
+            Monitor(
+                monitor::Request::ReadBroker(_)
+                    | monitor::Request::ReadLedgerTotals(_)
+                    | monitor::Request::ServedKeys(_)
+            ) | Consumers(consumers::Request::ConsumersOfConnection(_))
                 | Throttles(_)
         );
         return is_gathered.then_some(false);
@@ -85,9 +88,10 @@ fn add(sum: &mut AdminReply, group: GroupId, reply: AdminReply) {
 fn add_managed(sum: &mut manage::Reply, group: GroupId, reply: manage::Reply) {
     use consumers::Reply::ConsumersOfConnection;
     use manage::Reply::{Consumers, Monitor, Throttles};
-    use monitor::Reply::{ReadBroker, ServedKeys};
+    use monitor::Reply::{ReadBroker, ReadLedgerTotals, ServedKeys};
     use throttles::Reply::ListThrottles;
     match (sum, reply) {
+        (Monitor(ReadLedgerTotals(sum)), Monitor(ReadLedgerTotals(more))) => *sum += &more,
         (Monitor(ReadBroker(sum)), Monitor(ReadBroker(it))) => sum.add_group(group, &it),
         (Monitor(ServedKeys(all)), Monitor(ServedKeys(more))) => {
             let served = all.iter_mut().zip(more).filter(|(_, it)| it.all.total > 0);
@@ -148,6 +152,7 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     };
     if let Monitor(monitor::Request::SumQueues(monitor::SumQueues { from }))
     | Monitor(monitor::Request::SampleControls(monitor::SampleControls { from, .. }))
+    | Monitor(monitor::Request::SampleLedgers(monitor::SampleLedgers { from, .. }))
     | Monitor(monitor::Request::SampleTemporary(monitor::SampleTemporary { from }))
     | Monitor(monitor::Request::SampleQueues(monitor::SampleQueues { from, .. }))
     | Consumers(consumers::Request::ListConsumers(consumers::ListConsumers {
@@ -179,6 +184,7 @@ pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option
     };
     if let Monitor(monitor::Reply::SumQueues(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleControls(monitor::Slice { next, .. }))
+    | Monitor(monitor::Reply::SampleLedgers(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleTemporary(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleQueues(monitor::Slice { next, .. })) = &mut **reply
     {

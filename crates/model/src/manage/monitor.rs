@@ -7,7 +7,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::browse::Load;
-use crate::{DeadLetterReason, Millis, QueueCounts, QueueId, QueueKind, Reading, VhostId};
+use crate::{
+    DeadLetterReason, Ledger, Millis, QueueCounts, QueueId, QueueKind, QueueLedger, Reading,
+    VhostId,
+};
 
 family! { Monitor:
     /// Reads the counters of the whole broker, which include deleted queues.
@@ -60,10 +63,30 @@ family! { Monitor:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<TemporaryQueue>>;
+    /// Reads the ledger of one queue, if it exists. Needs [`crate::LEDGER_VERSION`].
+    ReadLedger {
+        /// Its virtual host.
+        vhost: VhostId,
+        /// Its name.
+        name: String,
+    } -> Option<QueueLedger>;
+    /// Like [`SampleQueues`], for the ledgers that are not empty. Needs [`crate::LEDGER_VERSION`].
+    SampleLedgers {
+        /// `None` selects every virtual host.
+        vhost: Option<VhostId>,
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<LedgerSample>>;
+    /// Reads the broker's counts since its start, which include deleted queues. Needs
+    /// [`crate::LEDGER_VERSION`].
+    ReadLedgerTotals {} -> Ledger;
 }
 
 /// A queue's virtual host and name, with its controls.
 pub type ControlSample = ((VhostId, Arc<str>), super::controls::ControlSummary);
+
+/// A queue's virtual host and name, with its ledger.
+pub type LedgerSample = ((VhostId, Arc<str>), QueueLedger);
 
 /// In a cluster, the bits of a list's cursor from here on are the group.
 pub const GROUP_SHIFT: u32 = 26;
@@ -83,9 +106,12 @@ impl Reply {
                 slice.part.iter().map(size).sum()
             }
             Self::ServedKeys(queues) => queues.iter().map(|it| it.keys.len() * 64).sum(),
-            Self::ReadBroker(_) | Self::SumQueues(_) | Self::SampleQueue(_) => {
-                size_of::<QueueSample>()
-            }
+            Self::SampleLedgers(slice) => size_of_val(slice.part.as_slice()),
+            Self::ReadLedger(_)
+            | Self::ReadLedgerTotals(_)
+            | Self::ReadBroker(_)
+            | Self::SumQueues(_)
+            | Self::SampleQueue(_) => size_of::<QueueSample>(),
         }
     }
 }

@@ -2,6 +2,7 @@
 //! a higher one by listing it here.
 
 mod emptied;
+mod ledgers;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -10,6 +11,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
 
 use self::emptied::Emptied;
+use self::ledgers::UnloggedLedgers;
 use crate::leader::paging::agenda::PagingAgenda;
 use crate::leader::policy::agenda::PolicyAgenda;
 use crate::leader::queue::Queue;
@@ -19,6 +21,7 @@ use crate::{EngineConfig, Millis, QueueId};
 /// The work that [`Engine::run`](crate::Engine::run) has to do.
 #[derive(Debug, Default)]
 pub(crate) struct Agenda {
+    pub(crate) ledgers: UnloggedLedgers,
     pub(super) timers: BTreeSet<(Millis, QueueIndex)>,
     /// Consumers with an acknowledgement timeout or a limited wait.
     pub(super) ack_timers: BTreeSet<(Millis, u32)>,

@@ -13,7 +13,10 @@ use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::{DeadLetter, Death};
 use crate::record::MoveReason;
 use crate::state::queue::entries::Flags;
-use crate::{Content, DeadLetterCause, DeadLetterFate, DeadLetterProblem, MessageId, Overflow};
+use crate::{
+    Content, DeadLetterCause, DeadLetterFate, DeadLetterProblem, DepartureReason, MessageId,
+    Overflow,
+};
 
 /// Moves one message, which keeps its id, keys and attributes.
 pub(super) struct PairedMove<'a> {
@@ -55,7 +58,9 @@ impl PairedMove<'_> {
             store
                 .messages()
                 .report(from, problem, DeadLetterFate::Dropped, 1);
-            store.messages().remove_all(cx, from, &[slot]);
+            store
+                .messages()
+                .remove_all(cx, from, &[slot], DepartureReason::DeadLetterDropped);
             store.touch(from);
             return Ok(());
         }
@@ -79,9 +84,12 @@ impl PairedMove<'_> {
             true => MoveReason::DeadLetter,
             false => MoveReason::Undelivered,
         };
-        store
-            .messages()
-            .move_all(cx, Move { from, to, reason }, &[slot]);
+        store.messages().move_all(
+            cx,
+            Move { from, to, reason },
+            &[slot],
+            DepartureReason::dead_lettered(waiter.reason.public()),
+        );
         Ok(())
     }
 }

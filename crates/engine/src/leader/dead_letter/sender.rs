@@ -23,7 +23,7 @@ use crate::record::image::{begin_counted, finish_counted};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Flags;
 use crate::throttle::registry::Throttles;
-use crate::{Content, DeadLetterFate, DeadLetterProblem};
+use crate::{Content, DeadLetterFate, DeadLetterProblem, DepartureReason};
 
 /// Work budget of one pass. One unit is one target queue, [`WORK_BYTES`] of content or
 /// [`WORK_STEPS`] routing steps.
@@ -270,9 +270,15 @@ impl DeadLetterSender<'_> {
         let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
         waiting.on_sent(entry.position);
         let new = source.incoming(&addressed.letter);
+        let departure = match addressed.dropped.is_some() && addressed.targets.is_empty() {
+            true => DepartureReason::DeadLetterDropped,
+            false => DepartureReason::dead_lettered(reason.public()),
+        };
         let transfer = |this: &mut Self, cx: &mut Cx<'_>| {
             this.writer().put_in_all(cx, &new, addressed.targets);
-            this.store.messages().remove_all(cx, index, &[slot]);
+            this.store
+                .messages()
+                .remove_all(cx, index, &[slot], departure);
             this.store.atomic.note_touched(index);
         };
         if self.store.atomic.is_open() {

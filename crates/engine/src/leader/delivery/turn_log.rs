@@ -7,7 +7,7 @@ use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::{Kind, begin, put_positions};
 use crate::throttle::registry::Throttles;
-use crate::{Lsn, Millis, Ordering};
+use crate::{DepartureReason, Lsn, Millis, Ordering};
 
 /// Logs what a turn has delivered.
 #[derive(derive_more::Constructor)]
@@ -44,7 +44,12 @@ impl TurnLog<'_> {
                     .lease_log()
                     .journal_removed(cx, index, &pass.gone);
             }
-            self.store.messages().remove_all(cx, index, &pass.gone);
+            self.store.messages().remove_all(
+                cx,
+                index,
+                &pass.gone,
+                DepartureReason::DeliveredNoAck,
+            );
             pass.gone.clear();
         }
         let queue = self.store.queue(index);

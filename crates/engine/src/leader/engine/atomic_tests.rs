@@ -10,8 +10,9 @@ use crate::leader::queue::picks::Taken;
 use crate::record::atomic::records_in;
 use crate::record::{Kind, begin, put_long};
 use crate::{
-    AdminRequest, ConnId, ConnLimits, ConnRequest, ContentRead, Engine, EngineConfig, Journal, Lsn,
-    MaxLength, Millis, Output, Overflow, PageSlot, QueueId, QueueSpec, Replica, ReplyTo, Request,
+    AdminRequest, ConnId, ConnLimits, ConnRequest, ContentRead, DepartureReason, Engine,
+    EngineConfig, Journal, Lsn, MaxLength, Millis, Output, Overflow, PageSlot, QueueId, QueueSpec,
+    Replica, ReplyTo, Request,
 };
 
 /// An in-memory log.
@@ -167,7 +168,10 @@ fn exchanged() -> (Engine, Memory) {
         let Taken::Message(slot) = queue.lanes.take_first(&queue.state.entries, 0) else {
             panic!("nothing is ready");
         };
-        engine.store.messages().remove_all(cx, a, &[slot]);
+        engine
+            .store
+            .messages()
+            .remove_all(cx, a, &[slot], DepartureReason::Purged);
         engine.store.atomic.note_touched(a);
         let body = &mut SharedBody::default();
         for index in [b, a] {

@@ -182,6 +182,7 @@ impl Engine {
     pub fn next_deadline(&self) -> Option<Millis> {
         let times = [
             self.store.agenda.next_timer(),
+            self.store.agenda.ledgers.next_time(),
             self.store.state.keyspaces.next_time(),
             self.consumers.budgets.waiters.next_deadline(),
             self.throttles.next_time(),
@@ -435,5 +436,6 @@ impl Engine {
             self.flow().run_handovers();
         }
         self.timers().trim_emptied(cx);
+        self.store.ledgers().write_due(cx, cx.now);
     }
 }

@@ -40,6 +40,12 @@ impl MessageImporter<'_> {
                     })
                 });
                 self.writer().finish_store(cx);
+                if result.is_err()
+                    && let Some(index) = self.store.find_in(batch.vhost, &it.name)
+                {
+                    // The rest of the batch was not tried.
+                    self.store.ledgers().on_refused(&[index], 1);
+                }
                 Reply::ImportMessages(self.outcome(batch.vhost, &it.name, stored, result))
             }
         };

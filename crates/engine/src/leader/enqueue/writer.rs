@@ -198,6 +198,7 @@ impl Writer<'_> {
                 parked,
             } = target;
             if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
+                self.store.ledgers().on_duplicate(index);
                 placed.duplicate = placed.duplicate.or(Some(id));
                 continue;
             }
@@ -251,6 +252,7 @@ impl Writer<'_> {
         let transient = core::mem::take(&mut open.transient);
         if transient {
             self.store.queue_mut(index).state.close_bodies();
+            self.store.ledgers().write_later(index);
         }
         let last = self.append_stored(cx, index);
         if last.is_none() && !transient {

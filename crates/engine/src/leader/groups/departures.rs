@@ -16,7 +16,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
-use crate::{DeadLetterFate, DeadLetterProblem, GroupId, QueueId};
+use crate::{DeadLetterFate, DeadLetterProblem, DepartureReason, GroupId, QueueId};
 
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
@@ -119,7 +119,8 @@ impl DepartureSender<'_> {
         let at_least_once = self.store.queue(index).keeps_dead_letters();
         for (position, fate) in sent.positions.iter().zip(fates(result)) {
             let pending = &mut self.store.queue_mut(index).pending_dead_letters;
-            let Some(slot) = pending.waiting.at(*position).map(|it| it.slot) else {
+            let Some((slot, reason)) = pending.waiting.at(*position).map(|it| (it.slot, it.reason))
+            else {
                 continue;
             };
             match fate {
@@ -128,7 +129,10 @@ impl DepartureSender<'_> {
                 Fate::Stored | Fate::Failed(_) => {
                     pending.waiting.on_sent(*position);
                     pending.sent += 1;
-                    slots.push(slot);
+                    slots.push(match fate == Fate::Stored {
+                        true => (DepartureReason::dead_lettered(reason.public()), slot),
+                        false => (DepartureReason::DeadLetterDropped, slot),
+                    });
                     if let Fate::Failed(cause) = fate {
                         self.store
                             .messages()
@@ -137,7 +141,7 @@ impl DepartureSender<'_> {
                 }
             }
         }
-        self.store.messages().remove_all(cx, index, &slots);
+        self.store.messages().remove_each(cx, index, &slots);
         let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
         let was_stuck = waiting.set_problem(problem, !slots.is_empty()).is_some();
         let progress = self.departures.queues.entry(sent.queue).or_default();

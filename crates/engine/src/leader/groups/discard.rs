@@ -8,6 +8,7 @@ use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
+use crate::state::queue::ledger::LedgerChange;
 use crate::{Millis, QueueId};
 
 /// The slots, lanes and deduplication keys that one slice visits.
@@ -79,6 +80,8 @@ impl Discarder {
             begin(&mut store.record, Kind::Removed, self.queue, cx.now);
             put_positions(&mut store.record, &positions);
             store.append(cx);
+            let copies = LedgerChange::Departed(None, slots.len() as u64);
+            store.apply(index, MessageChange::Counted(copies));
         }
         for slot in slots {
             store.apply(index, MessageChange::Removed(slot, cx.now));

@@ -1,6 +1,6 @@
 //! Statistics of queues and of the broker.
 
-use super::sampler::{Sampler, Scope};
+use super::sampler::{Sampler, Scope, ledger_of};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
@@ -64,6 +64,19 @@ impl MetricQueries<'_> {
                 let sample = index.map(|index| Box::new(sampler.sample(queues.at(index))));
                 (Reply::SampleQueue(sample), true)
             }
+            Request::ReadLedger(it) => {
+                let index = self.store.find_in(it.vhost, &it.name);
+                let ledger = index.map(|index| ledger_of(self.store.queue(index)));
+                (Reply::ReadLedger(ledger), true)
+            }
+            Request::SampleLedgers(it) => (
+                Reply::SampleLedgers(sampler.ledgers(it.vhost, it.from)),
+                false,
+            ),
+            Request::ReadLedgerTotals(_) => (
+                Reply::ReadLedgerTotals(self.store.metrics.ledger_totals()),
+                false,
+            ),
             Request::ServedKeys(it) => (Reply::ServedKeys(self.served_keys(&it)), false),
         };
         // A list must not show a queue that a crash would undo, so its last reply awaits a sync.

@@ -9,10 +9,12 @@ use crate::leader::queue::oldest::Subset;
 use crate::leader::queue::overhead::{Overhead, Overheads};
 use crate::manage::browse::Load;
 use crate::manage::controls::ControlSummary;
-use crate::manage::monitor::{ControlSample, Depths, QueueSample, Slice, TemporaryQueue};
+use crate::manage::monitor::{
+    ControlSample, Depths, LedgerSample, QueueSample, Slice, TemporaryQueue,
+};
 use crate::state::queues::Queues;
 use crate::storage::Storage;
-use crate::{Journal, Millis, VhostId};
+use crate::{Journal, Ledger, Millis, QueueLedger, VhostId};
 
 /// The work of one slice, about a millisecond, in the units of the costs below.
 const SLICE_BUDGET: usize = 16 * 1024;
@@ -92,6 +94,21 @@ impl<'a> Sampler<'a> {
             };
             if summary != ControlSummary::default() {
                 part.push(((identity.vhost, identity.name.clone()), summary));
+            }
+        });
+        Slice { part, next }
+    }
+
+    pub(crate) fn ledgers(
+        &mut self,
+        vhost: Option<VhostId>,
+        from: u32,
+    ) -> Slice<Vec<LedgerSample>> {
+        let mut part = Vec::new();
+        let next = self.walk(Scope::Held, from, |_, queue| {
+            let identity = queue.identity();
+            if vhost.is_none_or(|it| it == identity.vhost) && *queue.ledger() != Ledger::EMPTY {
+                part.push(((identity.vhost, identity.name.clone()), ledger_of(queue)));
             }
         });
         Slice { part, next }
@@ -241,6 +258,13 @@ impl<'a> Sampler<'a> {
         let found = PageReader { storage, journal }.read(queue, lane, page)?;
         let of_lane = found.iter().filter(|it| it.lane == lane);
         of_lane.map(|it| it.message.id.enqueued_at()).min()
+    }
+}
+
+pub(super) fn ledger_of(queue: &Queue) -> QueueLedger {
+    QueueLedger {
+        length: queue.messages(),
+        ledger: queue.ledger().clone(),
     }
 }
 

@@ -3,6 +3,7 @@
 use tanda_model::ids::QueueIndex;
 
 use crate::AdminReply;
+use crate::DepartureReason;
 use crate::leader::context::Cx;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::READS_MAX;
@@ -79,7 +80,9 @@ impl Purger<'_> {
         let is_over = self.find_purged(cx, index, &mut work.round, work.limit, &mut slots);
         work.round.found += slots.len() as u64;
         work.done += slots.len() as u64;
-        self.store.messages().remove_all(cx, index, &slots);
+        self.store
+            .messages()
+            .remove_all(cx, index, &slots, DepartureReason::Purged);
         self.store.touch(index);
         if !is_over {
             return None;

@@ -23,8 +23,8 @@ use crate::record::classified::FailedTry;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::throttle::registry::Throttles;
 use crate::{
-    AdminReply, Classification, Content, EnqueueCall, MessageId, Millis, Reclassify, Redriven,
-    ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
+    AdminReply, Classification, Content, DepartureReason, EnqueueCall, MessageId, Millis,
+    Reclassify, Redriven, ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
 };
 
 /// A dead letter held by a redrive.
@@ -324,7 +324,9 @@ impl Redriver<'_> {
         }
         Classifier::new(self.store).finish_classified(cx, from, &mut record);
 
-        self.store.messages().move_all(cx, how, &moved);
+        self.store
+            .messages()
+            .move_all(cx, how, &moved, DepartureReason::Redriven);
         let moved = moved.len() as u64;
         work.left = work.left.saturating_sub(moved);
         work.done.redriven += moved;

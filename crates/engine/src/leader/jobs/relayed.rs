@@ -12,7 +12,7 @@ use crate::leader::store::QueueStore;
 use crate::manage::browse::{Load, Skip};
 use crate::manage::messages::EventKind;
 use crate::state::queue::entries::Slot;
-use crate::{DeadLetterProblem, MessageId};
+use crate::{DeadLetterProblem, DepartureReason, MessageId};
 
 #[derive(Debug, Default)]
 pub(super) struct Relayed {
@@ -98,7 +98,9 @@ impl Relayed {
             });
         let outcomes = outcomes.collect();
         store.history(from).record(&gone, EventKind::Redriven);
-        store.messages().remove_all(cx, from, &gone);
+        store
+            .messages()
+            .remove_all(cx, from, &gone, DepartureReason::Redriven);
         store.touch(from);
         outcomes
     }

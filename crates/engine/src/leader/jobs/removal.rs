@@ -14,7 +14,7 @@ use crate::manage::browse::Filter;
 use crate::manage::messages::{EventKind, RemovalProgress, RemovalStep, Reply};
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::throttle::registry::Throttles;
-use crate::{AdminReply, Content, ReplyTo};
+use crate::{AdminReply, Content, DepartureReason, ReplyTo};
 
 #[derive(Debug)]
 pub(crate) struct Removing {
@@ -146,7 +146,9 @@ pub(super) fn cancel(cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex,
         return;
     }
     store.history(index).record(slots, EventKind::Cancelled);
-    store.messages().remove_all(cx, index, slots);
+    store
+        .messages()
+        .remove_all(cx, index, slots, DepartureReason::Cancelled);
     let queue = store.queue_mut(index);
     // The next message of an ordering group must not overtake one that a crash would restore.
     queue.stored_lsn = queue.last_lsn;

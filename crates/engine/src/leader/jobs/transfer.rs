@@ -17,7 +17,7 @@ use crate::manage::browse::Skip;
 use crate::manage::messages::EventKind;
 use crate::state::queue::entries::Slot;
 use crate::throttle::registry::Throttles;
-use crate::{Content, Form, MessageId, Millis, QueueId};
+use crate::{Content, DepartureReason, Form, MessageId, Millis, QueueId};
 
 /// A message as its destination will store it.
 #[derive(Debug)]
@@ -116,7 +116,10 @@ impl Transfer {
             .store
             .history(from)
             .record(&[slot], EventKind::Redriven);
-        parts.store.messages().remove_all(cx, from, &[slot]);
+        parts
+            .store
+            .messages()
+            .remove_all(cx, from, &[slot], DepartureReason::Redriven);
         parts.store.atomic.note_touched(from);
         parts.writer().commit_atomic(step);
     }

@@ -4,14 +4,15 @@
 use tanda_model::ids::QueueIndex;
 
 use super::pager::Pager;
-use crate::ReplayError;
 use crate::leader::context::Cx;
 use crate::leader::queue::placement::Placement;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::Change;
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
+use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::mixed;
+use crate::{DepartureReason, LEDGER_VERSION, ReplayError};
 
 pub(crate) struct PageRecovery<'a> {
     pub(crate) pager: Pager<'a>,
@@ -63,8 +64,10 @@ impl PageRecovery<'_> {
             state,
             storage,
             record,
-            ..
+            config,
         } = &mut self.pager;
+        let reason =
+            (config.cluster_version >= LEDGER_VERSION).then_some(DepartureReason::NotRecovered);
         let queue = state.queues.at(self.index);
         let (spilled, rest): (Vec<_>, _) = slots.into_iter().partition(|it| queue.is_spilled(*it));
         for slots in spilled.chunks(POSITIONS_MAX) {
@@ -76,7 +79,11 @@ impl PageRecovery<'_> {
             positions.sort_unstable();
             begin(record, Kind::Removed, queue.identity().id, cx.now);
             put_positions(record, &positions);
+            record.extend(reason.map(|it| it as u8));
             cx.journal.append(record);
+            let counted =
+                MessageChange::Counted(LedgerChange::Departed(reason, slots.len() as u64));
+            state.apply(Change::Message(self.index, counted), &mut storage.segments);
             for slot in slots {
                 let change = MessageChange::Removed(*slot, cx.now);
                 state.apply(Change::Message(self.index, change), &mut storage.segments);

@@ -49,7 +49,10 @@ impl Fanout<'_> {
         }
         Ok(match queues {
             [] => PublishResult::Unroutable,
-            _ if self.store.space.is_full => return Err(PublishError::Storage),
+            _ if self.store.space.is_full => {
+                self.store.ledgers().on_refused(queues, 1);
+                return Err(PublishError::Storage);
+            }
 
             [index] => self.take_one(cx, *index, new, answer)?,
             several => self.store_in_each(cx, several, new, answer)?,
@@ -57,6 +60,19 @@ impl Fanout<'_> {
     }
 
     pub(super) fn take_one(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        new: BatchItem<'_>,
+        answer: &mut ReplyBuilder,
+    ) -> Result<PublishResult, PublishError> {
+        let result = self.offer(cx, index, new, answer);
+        self.store.ledgers().on_publish(index, &result);
+        result
+    }
+
+    #[inline]
+    fn offer(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -90,7 +106,13 @@ impl Fanout<'_> {
         let incoming = Incoming::new(item, &batch.data);
         let mut targets = Vec::with_capacity(ids.len());
         for id in ids {
-            targets.push(self.admitter().check_target(cx, *id, &incoming)?.0);
+            let checked = self.admitter().check_target(cx, *id, &incoming);
+            if checked.is_err()
+                && let Some(index) = self.store.index_of(*id)
+            {
+                self.store.ledgers().on_refused(&[index], 1);
+            }
+            targets.push(checked?.0);
         }
         if targets.is_empty() {
             return Err(PublishError::QueueNotFound);
@@ -110,10 +132,13 @@ impl Fanout<'_> {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let BatchItem { item, batch, .. } = new;
-        self.admitter().check_pressure(cx, batch, queues)?;
+        self.admitter()
+            .check_pressure(cx, batch, queues)
+            .inspect_err(|_| self.store.ledgers().on_refused(queues, 1))?;
         let incoming = Incoming::new(item, &batch.data);
         let mut room = self.store.atomic_budget();
-        room.take_message(&incoming, &self.store.state.queues, queues.iter().copied())?;
+        room.take_message(&incoming, &self.store.state.queues, queues.iter().copied())
+            .inspect_err(|_| self.store.ledgers().on_refused(queues, 1))?;
         // Use one record: recovery may relocate the newest records, which would break references
         // between them.
         let mut step = self.writer().begin_atomic(cx);
@@ -141,6 +166,7 @@ impl Fanout<'_> {
                 Ok(taken) => taken,
                 Err(error) => {
                     self.admitter().refuse(*index, &incoming, error);
+                    self.store.ledgers().on_refused(&[*index], 1);
                     refused = refused.or(Some(error));
                     continue;
                 }
@@ -153,6 +179,7 @@ impl Fanout<'_> {
                 continue;
             };
             if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
+                self.store.ledgers().on_duplicate(index);
                 duplicate = duplicate.or(Some(id));
                 answer.has_duplicate = true;
                 continue;

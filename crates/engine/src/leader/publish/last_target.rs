@@ -26,6 +26,20 @@ impl LastTarget {
         self.name.is_some_and(|last| last.of(data) == name.of(data))
     }
 
+    /// Like [`Self::find`], and counts the refusal if the queue exists.
+    #[inline]
+    pub(crate) fn admit(
+        &mut self,
+        store: &mut QueueStore,
+        name: Span,
+        batch: &PublishBatch,
+    ) -> Result<QueueIndex, PublishError> {
+        self.find(store, name, batch).inspect_err(|_| {
+            let queue = store.find_in(batch.vhost, name.text(&batch.data));
+            store.ledgers().on_refused(queue.as_slice(), 1);
+        })
+    }
+
     pub(crate) fn find(
         &mut self,
         store: &QueueStore,

@@ -66,7 +66,7 @@ impl Publisher<'_> {
                     stored.unwrap_or_else(PublishResult::Refused)
                 }
                 PublishTarget::Name(name) => {
-                    let index = target.find(self.store, name, batch);
+                    let index = target.admit(self.store, name, batch);
                     if index.is_ok_and(|it| self.route_effects().divert(batch, at, it)) {
                         results.push(DIVERTED);
                         continue;
@@ -208,6 +208,7 @@ impl Publisher<'_> {
     }
 
     /// Whether the script backlogs have capacity for the batch. An empty backlog accepts any batch.
+    /// Counts the messages of a batch that does not fit as refused.
     pub(crate) fn has_script_capacity(&mut self, batch: &PublishBatch) -> bool {
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
         let mut more = BTreeMap::<QueueIndex, (usize, usize)>::new();
@@ -240,7 +241,7 @@ impl Publisher<'_> {
             }
         }
         let limits = &self.store.config.limits;
-        more.into_iter().all(|(index, (messages, bytes))| {
+        let has_capacity = more.iter().all(|(&index, &(messages, bytes))| {
             let Some(hooks) = &self.store.queue(index).hooks else {
                 return true;
             };
@@ -249,7 +250,11 @@ impl Publisher<'_> {
                 || held.messages == 0
                 || (held.messages + messages <= limits.script_waiting_max
                     && held.bytes + bytes <= limits.script_waiting_bytes_max)
-        })
+        });
+        for (index, (messages, _)) in more.into_iter().filter(|_| !has_capacity) {
+            self.store.ledgers().on_refused(&[index], messages);
+        }
+        has_capacity
     }
 
     pub(crate) fn importer(&mut self) -> MessageImporter<'_> {

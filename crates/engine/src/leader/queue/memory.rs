@@ -18,7 +18,7 @@ use super::throttled::Throttled;
 use super::turns::Turns;
 use super::windows::Windows;
 use crate::Millis;
-use crate::state::lazy::part;
+use crate::state::lazy::{Seed, part};
 use crate::state::queue::entries::{NIL, Slot};
 
 /// Approximate per-element overhead of a tree or hash table.
@@ -36,9 +36,10 @@ part!(OrderingGroups, OrderingGroups::new);
 
 part!(Leases, Leases::new);
 
-part!(IncrementalMap<Slot, Option<Millis>>, IncrementalMap::new);
+// No client chooses a slot, so these two tables need no secret seed.
+part!(IncrementalMap<Slot, Option<Millis>>, (), |()| IncrementalMap::new(Seed::default().hasher()));
 
-part!(IncrementalMap<Slot, Millis>, IncrementalMap::new);
+part!(IncrementalMap<Slot, Millis>, (), |()| IncrementalMap::new(Seed::default().hasher()));
 
 part!(Expiry, (), |()| Expiry::new());
 

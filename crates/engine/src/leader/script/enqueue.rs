@@ -108,6 +108,7 @@ impl EnqueueHook<'_> {
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let stored = self.store_as_decided(cx, index, &item, result, version);
+            self.store.ledgers().on_publish(index, &stored);
             decided.push((
                 item.pending_item,
                 stored.unwrap_or_else(PublishResult::Refused),

@@ -21,8 +21,8 @@ use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::Slot;
 use crate::{
-    Classification, Content, DeadLetterReason, EnqueueCall, MessageId, QueueId, ScriptFault,
-    ScriptJob, ScriptTask,
+    Classification, Content, DeadLetterReason, DepartureReason, EnqueueCall, MessageId, QueueId,
+    ScriptFault, ScriptJob, ScriptTask,
 };
 
 /// The accumulated results of one job.
@@ -243,9 +243,12 @@ impl Reclassifier<'_> {
         self.dead_letter_unclassified(cx, index);
         let queue = self.store.queue_mut(index);
         queue.parking.late_duplicates += tried.duplicates.len() as u64;
-        self.store
-            .messages()
-            .remove_all(cx, index, &tried.duplicates);
+        self.store.messages().remove_all(
+            cx,
+            index,
+            &tried.duplicates,
+            DepartureReason::LateDuplicate,
+        );
         self.store
             .agenda
             .check_overflow_later(self.store.state.queues.at_mut(index));
@@ -283,9 +286,12 @@ impl Reclassifier<'_> {
                 && self.store.queue(to).dead_letters.is_none()
             {
                 let (from, reason) = (index, MoveReason::Undelivered);
-                self.store
-                    .messages()
-                    .move_all(cx, Move { from, to, reason }, &slots);
+                self.store.messages().move_all(
+                    cx,
+                    Move { from, to, reason },
+                    &slots,
+                    DepartureReason::dead_lettered(why),
+                );
             } else {
                 // Not a rejection, which would be exempt from the detection of cycles.
                 self.store

@@ -22,12 +22,14 @@ use crate::manage::monitor::Counter;
 use crate::record::{Kind, MoveReason};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
-use crate::{DeadLetterReason, Millis, SettleItem, SettleResult, Settlement};
+use crate::{DeadLetterReason, DepartureReason, Millis, SettleItem, SettleResult, Settlement};
 
 /// Settlements of one queue, written as one record of each kind.
 #[derive(Debug, Default)]
 pub(crate) struct SettleScratch {
     acked: Vec<Slot>,
+    /// Rejected messages of a queue without a dead-letter target.
+    dropped: Vec<Slot>,
     dead: Vec<Slot>,
     pub(crate) causes: Causes,
     /// Messages over the delivery limit.
@@ -215,7 +217,7 @@ impl LeaseOutcomes<'_> {
             self.store
                 .history(index)
                 .record(&[slot], EventKind::Dropped(reason));
-            return scratch.acked.push(slot);
+            return scratch.dropped.push(slot);
         }
         // `x-death` says all about a rejection without an error.
         if queue.settings().moves_dead_letters()
@@ -245,8 +247,19 @@ impl LeaseOutcomes<'_> {
         }
         scratch.extended = Timed::default();
         Classifier::new(self.store).store_causes(cx, index, &mut scratch.causes);
-        self.store.messages().remove_all(cx, index, &scratch.acked);
+        self.store
+            .messages()
+            .remove_all(cx, index, &scratch.acked, DepartureReason::Acknowledged);
         scratch.acked.clear();
+        if !scratch.dropped.is_empty() {
+            self.store.messages().remove_all(
+                cx,
+                index,
+                &scratch.dropped,
+                DepartureReason::DroppedRejected,
+            );
+            scratch.dropped.clear();
+        }
         if !scratch.dead.is_empty() && self.store.lookup().open_partner(index).is_none() {
             self.store
                 .messages()
@@ -272,7 +285,12 @@ impl LeaseOutcomes<'_> {
                 to,
                 reason: MoveReason::DeadLetter,
             };
-            self.store.messages().move_all(cx, how, &scratch.dead);
+            self.store.messages().move_all(
+                cx,
+                how,
+                &scratch.dead,
+                DepartureReason::DeadLetteredRejected,
+            );
             scratch.dead.clear();
         }
     }

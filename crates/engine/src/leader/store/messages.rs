@@ -1,5 +1,6 @@
 //! Removes, requeues and moves messages, or sets them aside as dead letters.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
@@ -11,10 +12,10 @@ use crate::leader::x_death::death::Reason;
 use crate::manage::messages::EventKind;
 use crate::manage::monitor::Counter;
 use crate::record::image::Image;
-use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
+use crate::record::{Kind, MOVE_HAS_DEPARTURE, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, Lsn, Millis};
+use crate::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Lsn, Millis};
 
 /// Content bytes that one move reads for a byte limit.
 const MEASURED_BYTES_MAX: usize = 16 << 20;
@@ -35,7 +36,13 @@ pub(crate) struct Messages<'a> {
 
 impl Messages<'_> {
     /// Removes messages that are leased, or already out of their lane or wait list.
-    pub(crate) fn remove_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slots: &[Slot]) {
+    pub(crate) fn remove_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slots: &[Slot],
+        reason: DepartureReason,
+    ) {
         for slots in slots.chunks(POSITIONS_MAX) {
             let mut positions = core::mem::take(&mut self.store.positions);
             positions.clear();
@@ -48,6 +55,10 @@ impl Messages<'_> {
                 self.store
                     .apply(index, MessageChange::Removed(*slot, cx.now));
             }
+            let counted = self.store.ledgers().on_departed(index, reason, slots.len());
+            if positions.len() < slots.len() {
+                self.store.ledgers().write_later(index);
+            }
             if has_dedup_key && let Some(owner) = self.store.state.queues.source_of(index) {
                 self.store.touch(owner);
             }
@@ -56,6 +67,7 @@ impl Messages<'_> {
                 let queue = self.store.queue(index).identity().id;
                 begin(&mut self.store.record, Kind::Removed, queue, cx.now);
                 put_positions(&mut self.store.record, &positions);
+                self.store.record.extend(counted.map(|it| it as u8));
                 self.store.queue_mut(index).last_lsn = self.store.append(cx);
             }
             // The next turn records whatever it finds here as leased.
@@ -64,8 +76,30 @@ impl Messages<'_> {
         }
     }
 
+    /// Like [`Self::remove_all`], with a reason for each message.
+    pub(crate) fn remove_each(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        messages: &[(DepartureReason, Slot)],
+    ) {
+        let mut by_reason = BTreeMap::<_, Vec<_>>::new();
+        for (reason, slot) in messages {
+            by_reason.entry(*reason).or_default().push(*slot);
+        }
+        for (reason, slots) in by_reason {
+            self.remove_all(cx, index, &slots, reason);
+        }
+    }
+
     /// Moves messages that are leased, or already out of their lane, to the back of another queue.
-    pub(crate) fn move_all(&mut self, cx: &mut Cx<'_>, how: Move, slots: &[Slot]) {
+    pub(crate) fn move_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        how: Move,
+        slots: &[Slot],
+        departure: DepartureReason,
+    ) {
         let Move { from, to, reason } = how;
         self.store.count(to, Counter::Enqueue, slots.len());
         if reason == MoveReason::Redrive {
@@ -101,13 +135,23 @@ impl Messages<'_> {
                 self.store.queue_mut(to).schedule(slot, cx.now);
                 self.measure(cx, to, slot, &mut bytes_left);
             }
+            let counted = self
+                .store
+                .ledgers()
+                .on_departed(from, departure, slots.len());
+            if old.len() < slots.len() {
+                self.store.ledgers().write_later(from);
+                self.store.ledgers().write_later(to);
+            }
             if old.is_empty() {
                 continue;
             }
             let [from_id, to_id] = [from, to].map(|it| self.store.queue(it).identity().id);
             begin(&mut self.store.record, Kind::Moved, from_id, cx.now);
             self.store.record.extend_from_slice(&to_id.0.to_be_bytes());
-            self.store.record.push(reason as u8);
+            let flag = counted.map_or(0, |_| MOVE_HAS_DEPARTURE);
+            self.store.record.push(reason as u8 | flag);
+            self.store.record.extend(counted.map(|it| it as u8));
             put_positions(&mut self.store.record, &old);
             put_positions(&mut self.store.record, &new);
             self.store
@@ -209,7 +253,7 @@ impl Messages<'_> {
             self.store
                 .history(index)
                 .record(slots, EventKind::Dropped(reason.public()));
-            return self.remove_all(cx, index, slots);
+            return self.remove_all(cx, index, slots, DepartureReason::dropped(reason.public()));
         }
         self.store
             .metrics

@@ -4,6 +4,7 @@
 pub(crate) mod atomic;
 pub(crate) mod lease_budget;
 pub(crate) mod lease_log;
+pub(crate) mod ledgers;
 pub(crate) mod lookup;
 pub(crate) mod messages;
 pub(crate) mod recorder;
@@ -17,6 +18,7 @@ use tanda_routing::TopologyRecord;
 use self::atomic::{Atomic, AtomicBudget};
 use self::lease_budget::{LeaseBudget, limit_bytes};
 use self::lease_log::LeaseLog;
+use self::ledgers::Ledgers;
 use self::lookup::Lookup;
 use self::messages::Messages;
 use crate::leader::agenda::Agenda;
@@ -444,6 +446,10 @@ impl QueueStore {
 
     pub(crate) fn messages(&mut self) -> Messages<'_> {
         Messages::new(self)
+    }
+
+    pub(crate) fn ledgers(&mut self) -> Ledgers<'_> {
+        Ledgers::new(self)
     }
 
     pub(crate) fn history(&mut self, index: QueueIndex) -> Recorder<'_> {

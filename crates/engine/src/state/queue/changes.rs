@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::entries::{Entry, Flags, Location, NIL, Slot};
+use super::ledger::LedgerChange;
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::record::classified::{ClassifiedFields, FailedTry};
@@ -267,6 +268,7 @@ impl QueueState {
         }
         let lane = self.keys.hold(key, 0, page.count);
         self.keys.at_mut(lane).weight = key.weight.max(1);
+        self.count(LedgerChange::Arrived(page.count.into()));
         self.bytes += page.bytes;
         self.next_position = self.next_position.max(page.last.saturating_add(1));
         page.is_odd = self.generation.is_odd();
@@ -289,6 +291,7 @@ impl QueueState {
                 self.spilled.add(image.content.len());
             }
         }
+        self.count(LedgerChange::Arrived(page.count.into()));
         self.bytes += page.bytes;
         self.next_position = self.next_position.max(page.last.saturating_add(1));
         page.is_odd = self.generation.is_odd();

@@ -6,6 +6,7 @@ pub(crate) mod controls;
 pub(crate) mod dedup;
 pub(crate) mod entries;
 pub(crate) mod keys;
+pub(crate) mod ledger;
 pub(crate) mod location;
 pub(crate) mod mixed;
 pub(super) mod moving;
@@ -27,6 +28,7 @@ use self::controls::Controls;
 use self::dedup::Dedup;
 use self::entries::{Entries, Flags, Slot};
 use self::keys::FairnessKeys;
+use self::ledger::{LedgerChange, LedgerState};
 use self::mixed::MixedPages;
 use self::own_settings::OwnSettings;
 use self::snapshot::{Generation, Images};
@@ -40,7 +42,7 @@ use crate::manage::browse::Load;
 use crate::record::clients::QueueClients;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::{Identity, Role};
-use crate::{DeliveryDurability, EngineConfig, Millis, PageSlot, ReplayError};
+use crate::{DeliveryDurability, EngineConfig, Ledger, Millis, PageSlot, ReplayError};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::NIL;
 
@@ -88,6 +90,7 @@ pub(crate) struct QueueState {
     unclassified: Lazy<IncrementalMap<Slot, Unclassified>>,
     /// The content bytes of all messages.
     bytes: u64,
+    ledger: LedgerState,
     generation: Generation,
     pub(crate) copies: Lazy<Copies>,
 }
@@ -145,6 +148,7 @@ impl QueueState {
             spilled: Lazy::default(),
             unclassified: Lazy::new(seed),
             bytes: 0,
+            ledger: LedgerState::default(),
             generation: generation.clone(),
             copies: Lazy::default(),
         }
@@ -277,6 +281,25 @@ impl QueueState {
         u64::from(self.entries.len()) + self.paged()
     }
 
+    pub(crate) fn ledger(&self) -> &Ledger {
+        self.ledger.current()
+    }
+
+    #[inline(always)]
+    pub(super) fn count(&mut self, change: LedgerChange) {
+        self.ledger.apply(change, &self.generation);
+    }
+
+    pub(super) fn replace_ledger(&mut self, recorded: &Ledger) {
+        self.ledger
+            .replace(recorded, self.messages(), &self.generation);
+    }
+
+    /// The ledger as it was when the running snapshot began.
+    pub(super) fn take_preserved_ledger(&mut self) -> Option<Box<Ledger>> {
+        self.ledger.take_preserved(&self.generation)
+    }
+
     /// The number of messages in pages.
     pub(crate) fn paged(&self) -> u64 {
         self.keys.paged() + self.mixed.messages()
@@ -368,6 +391,7 @@ impl QueueState {
     pub(crate) fn memory_bytes(&self) -> usize {
         self.own.memory_bytes(self.shares_settings)
             + CATALOG_BYTES
+            + self.ledger.memory_bytes()
             + self.controls.as_deref().map_or(0, Controls::memory_bytes)
             + self
                 .copies
@@ -436,6 +460,9 @@ impl QueueState {
     pub(super) fn assert_invariants(&self) {
         let name = &self.identity.name;
         self.dedup.assert_invariants();
+        let ledger = self.ledger();
+        let explained = self.messages() + ledger.departed_total();
+        assert_eq!(ledger.arrived, explained, "{name}: {ledger:?}");
         let (mut bytes, mut expiring, mut timed, mut grouped) = (0, 0, 0, 0);
         let (mut in_memory, mut spilled) = (0, 0);
         let mut held = BTreeMap::<u32, u32>::new();

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::entries::{Entry, Flags, Slot};
+use super::ledger::LedgerChange;
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::Millis;
@@ -78,6 +79,7 @@ impl Moving {
         if expires.is_some() {
             entry.flags = entry.flags.with(Flags::EXPIRES);
         }
+        queue.count(LedgerChange::Arrived(1));
         queue.next_position = position.saturating_add(1);
         let slot = queue.insert(Entry { position, ..entry });
         queue.expiries.set(slot, expires);

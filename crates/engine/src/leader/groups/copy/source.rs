@@ -11,6 +11,7 @@ use crate::leader::context::Cx;
 use crate::leader::groups::frozen::graces;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
+use crate::record::ledger;
 use crate::{Millis, QueueId};
 
 /// A copy ends if the meta group requests no chunk for this long.
@@ -161,6 +162,15 @@ impl CopySource<'_> {
         progress.backlog += u64::from(!chunk.has_room());
         let queue = self.store.queue(index);
         let is_frozen = queue.placement().is_frozen();
+        let is_last = is_frozen && chunk.has_room();
+        for (index, _) in copy.walks.iter().filter(|_| is_last) {
+            let queue = self.store.queue(*index);
+            if let Some(record) =
+                ledger::encode_if_needed(queue.ledger(), queue.identity().id, cx.now)
+            {
+                chunk.push(record);
+            }
+        }
         Some(CopyChunk {
             queue: queue.identity().id,
             id: copy.next,
@@ -169,7 +179,7 @@ impl CopySource<'_> {
             // A frozen queue has no policies.
             dedup_window_ms: (!is_frozen).then(|| queue.settings().dedup_window_ms),
             progress,
-            graces: (is_frozen && chunk.has_room()).then(|| graces(self.store, index, cx.now)),
+            graces: is_last.then(|| graces(self.store, index, cx.now)),
             records: chunk.finish(),
         })
     }

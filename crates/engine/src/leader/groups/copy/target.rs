@@ -14,11 +14,12 @@ use crate::leader::context::Cx;
 use crate::leader::groups::frozen::reset_view;
 use crate::leader::groups::import::{Importer, decode_queue, shift_due};
 use crate::leader::store::QueueStore;
-use crate::record::Kind;
 use crate::record::page::{PageWritten, PagedLane};
 use crate::record::reader::{Header, Reader};
+use crate::record::{Kind, ledger};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
+use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::tracker::Update;
 
 /// The deduplication keys that expire with one chunk: as many as the largest one adds.
@@ -149,6 +150,11 @@ impl ChunkWriter<'_> {
                 }
                 cx.journal.append(record);
             }
+            Kind::Ledger => {
+                let counts = ledger::decode(reader).ok()?;
+                self.store.apply(index, MessageChange::Ledger(&counts));
+                cx.journal.append(&ledger::encode(&counts, queue, cx.now));
+            }
             Kind::PageWritten => self.page_out(cx, index, &PageWritten::decode(reader).ok()?)?,
             Kind::PageLoaded => {
                 let (lane, id, first) = self.copy.pages.remove(&reader.u64().ok()?)?;
@@ -177,7 +183,13 @@ impl ChunkWriter<'_> {
         let slots = &mut self.copy.slots;
         let change = match update {
             Update::Lease(at, change) => MessageChange::Lease(*slots.get(&(index, at))?, change),
-            Update::Removed(at) => MessageChange::Removed(slots.remove(&(index, at))?, cx.now),
+            Update::Removed(at) => {
+                let slot = slots.remove(&(index, at))?;
+                // The last chunk brings the source's ledger, which has the reason.
+                let copy = LedgerChange::Departed(None, 1);
+                self.store.apply(index, MessageChange::Counted(copy));
+                MessageChange::Removed(slot, cx.now)
+            }
             Update::PageLoaded(_) => return None,
         };
         Some(self.store.apply(index, change))

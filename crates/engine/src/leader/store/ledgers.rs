@@ -1,0 +1,121 @@
+//! Counts what happens to messages, in their queue's ledger and in the broker's totals.
+
+use tanda_model::ids::QueueIndex;
+
+use super::QueueStore;
+use crate::leader::context::Cx;
+use crate::record::ledger;
+use crate::state::messages::MessageChange;
+use crate::state::queue::ledger::LedgerChange;
+use crate::{DepartureReason, LEDGER_VERSION, Millis, PublishError, PublishResult};
+
+/// The ledgers that one pass writes.
+const WRITES_MAX: usize = 1024;
+
+/// The leader's access to the ledgers. The replicated state counts the arrivals by itself.
+#[derive(derive_more::Constructor)]
+pub(crate) struct Ledgers<'a> {
+    store: &'a mut QueueStore,
+}
+
+impl Ledgers<'_> {
+    /// Counts departures, and returns the reason unless the cluster cannot log it yet.
+    pub(super) fn on_departed(
+        &mut self,
+        index: QueueIndex,
+        reason: DepartureReason,
+        count: usize,
+    ) -> Option<DepartureReason> {
+        self.store
+            .metrics
+            .totals
+            .add_departures(reason, count as u64);
+        let reason = self.is_enabled().then_some(reason);
+        self.apply(index, LedgerChange::Departed(reason, count as u64));
+        reason
+    }
+
+    /// Counts a publish to one queue if it was refused or is a duplicate.
+    #[inline]
+    pub(crate) fn on_publish(
+        &mut self,
+        index: QueueIndex,
+        result: &Result<PublishResult, PublishError>,
+    ) {
+        match result {
+            Ok(PublishResult::Duplicate(_)) => self.on_duplicate(index),
+            Ok(_) => {}
+            Err(_) => self.on_refused(&[index], 1),
+        }
+    }
+
+    /// Counts publishes that each of these queues has refused.
+    #[cold]
+    pub(crate) fn on_refused(&mut self, queues: &[QueueIndex], count: usize) {
+        for index in queues {
+            self.store.metrics.totals.refused += count as u64;
+            self.apply_unlogged(*index, LedgerChange::Refused(count as u64));
+        }
+    }
+
+    #[cold]
+    pub(crate) fn on_duplicate(&mut self, index: QueueIndex) {
+        self.store.metrics.totals.duplicates += 1;
+        self.apply_unlogged(index, LedgerChange::Duplicate);
+    }
+
+    /// Schedules the record of a ledger that replay could not derive from the other records.
+    pub(crate) fn write_later(&mut self, index: QueueIndex) {
+        let queue = self.store.queue(index);
+        if self.is_enabled() && (!queue.is_transient() || self.store.config.is_replicated) {
+            let id = queue.identity().id;
+            self.store.agenda.ledgers.insert(id, self.store.metrics.now);
+        }
+    }
+
+    /// Writes some of the records that are due at `until`.
+    pub(crate) fn write_due(&mut self, cx: &mut Cx<'_>, until: Millis) {
+        if self
+            .store
+            .agenda
+            .ledgers
+            .next_time()
+            .is_none_or(|at| at > until)
+        {
+            return;
+        }
+        for _ in 0..WRITES_MAX {
+            let Some(id) = self.store.agenda.ledgers.pop_due(until) else {
+                break;
+            };
+            let queue = self.store.index_of(id).map(|it| self.store.queue(it));
+            let Some(queue) = queue.filter(|it| it.is_listed()) else {
+                continue;
+            };
+            // Refused publishes must not use up the disk space that acknowledgements need.
+            if self.store.space.is_full && !self.store.space.lacks_only_memory {
+                self.store.agenda.ledgers.insert(id, cx.now);
+            } else {
+                cx.journal
+                    .append(&ledger::encode(queue.ledger(), id, cx.now));
+            }
+        }
+    }
+
+    fn apply_unlogged(&mut self, index: QueueIndex, change: LedgerChange) {
+        if self.is_enabled() {
+            self.apply(index, change);
+            self.write_later(index);
+            self.store.count_queue(index);
+        }
+    }
+
+    #[inline(always)]
+    fn apply(&mut self, index: QueueIndex, change: LedgerChange) {
+        self.store.apply(index, MessageChange::Counted(change));
+    }
+
+    const fn is_enabled(&self) -> bool {
+        self.store.config.cluster_version >= LEDGER_VERSION
+    }
+}
