@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::copy::{CopyChunk, CopyRequest};
+use crate::relay::{Batch, BatchStamp, LetterOptions, Outcome};
 use crate::{
     ConfigChange, DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis,
     ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
@@ -40,6 +41,12 @@ pub enum CallKind {
     Tokens(TokenRequest),
     /// To the meta group: the queue has these settings now. Needs cluster version 2.
     Updated(QueueId, Box<crate::settings::QueueDefinition>),
+    /// Replaces `Relay` from cluster version 3 on.
+    RelayBatch(Box<Batch<Letter>>),
+    /// Replaces `Arrive` from cluster version 3 on.
+    ArriveBatch(Box<Batch<Arrival>>),
+    /// From a target's group: has this source removed its letters at these positions?
+    CheckReceipts(QueueId, Vec<u64>),
 }
 
 /// A command from the meta group to a data group.
@@ -120,6 +127,14 @@ pub enum ReturnKind {
     /// A survey, and the publishes that each quota on stored bytes has refused since the last one.
     /// Needs cluster version 2.
     SurveyedWithRefusals(Survey, Vec<(Subject, u64)>),
+    /// One for each item of a stamped batch.
+    Outcomes(Vec<Outcome>),
+    /// One for each position of [`CallKind::CheckReceipts`].
+    LettersGone(Vec<bool>),
+    /// This group must answer the check.
+    SourceIn(GroupId),
+    /// The source of the check was deleted, and any of these groups may have its last letters.
+    SourceDeleted(Vec<GroupId>),
 }
 
 /// The part of the catalog that data groups need.
@@ -262,7 +277,7 @@ pub struct Arrival {
     pub is_redrive: bool,
 }
 
-/// What became of a letter. Of the fates in several groups, the highest counts.
+/// What became of a letter, before cluster version 3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Fate {
     /// Every target queue has the message.
@@ -321,6 +336,58 @@ pub enum Grant {
 /// The memory of one entry of a list, besides its contents.
 const ENTRY_BYTES: usize = 128;
 
+impl CallKind {
+    /// The call that sends letters to the meta group.
+    pub fn relay(batch: Batch<Letter>) -> Self {
+        match batch.stamp {
+            Some(_) => Self::RelayBatch(Box::new(batch)),
+            None => Self::Relay(batch.items),
+        }
+    }
+
+    /// The call that sends routed letters to a data group.
+    pub fn arrive(batch: Batch<Arrival>) -> Self {
+        match batch.stamp {
+            Some(_) => Self::ArriveBatch(Box::new(batch)),
+            None => Self::Arrive(batch.items),
+        }
+    }
+
+    /// The letters that this call sends to the meta group.
+    pub fn letters(&self) -> &[Letter] {
+        if let Self::Relay(letters) = self {
+            letters
+        } else if let Self::RelayBatch(batch) = self {
+            &batch.items
+        } else {
+            &[]
+        }
+    }
+}
+
+impl ReturnKind {
+    /// The answer to a batch with this stamp.
+    pub fn of_outcomes(stamp: Option<BatchStamp>, outcomes: Vec<Outcome>) -> Self {
+        match stamp {
+            Some(_) => Self::Outcomes(outcomes),
+            None => Self::Relayed(outcomes.iter().map(Outcome::to_fate).collect()),
+        }
+    }
+
+    /// The outcome of each letter that was sent, if the result has one.
+    pub fn outcomes(result: Option<Self>, sent: &[LetterOptions]) -> Vec<Option<Outcome>> {
+        let of_fate =
+            |(fate, sent): (Fate, &LetterOptions)| Outcome::of_fate(fate, sent.waits_for_room);
+        let mut outcomes = match result {
+            Some(Self::Outcomes(all)) => all.into_iter().map(Some).collect(),
+            Some(Self::Relayed(all)) => all.into_iter().zip(sent).map(of_fate).collect(),
+            _ => Vec::new(),
+        };
+        outcomes.resize(sent.len(), None);
+        outcomes
+    }
+}
+
 impl Call {
     /// Approximate memory usage.
     pub fn weight_bytes(&self) -> usize {
@@ -343,6 +410,9 @@ impl Call {
             },
             CallKind::Arrive(all) => all.iter().map(|it| of(&it.message)).sum(),
             CallKind::Relay(all) => all.iter().map(|it| of(&it.message)).sum(),
+            CallKind::ArriveBatch(all) => all.items.iter().map(|it| of(&it.message)).sum(),
+            CallKind::RelayBatch(all) => all.items.iter().map(|it| of(&it.message)).sum(),
+            CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
             CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
             CallKind::Deleted(_) => 0,
             CallKind::Updated(_, definition) => definition.memory_bytes(),

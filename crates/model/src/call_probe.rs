@@ -1,6 +1,6 @@
 //! Lets the simulator read and corrupt the calls between engines, which nodes only carry.
 
-use super::call::{Address, Arrival, Call, CallKind, Order};
+use super::call::{Address, Call, CallKind, Order};
 use crate::{Content, QueueId};
 
 /// The simulator's access to a call.
@@ -10,18 +10,17 @@ pub struct CallProbe<'a>(pub &'a mut Call);
 impl CallProbe<'_> {
     /// The dead letters on their way to the meta group, with the names of their queues.
     pub fn dead_letters(&self) -> impl Iterator<Item = (&str, Content<'_>)> {
-        let letters = if let CallKind::Relay(letters) = &self.0.0 {
-            letters.as_slice()
-        } else {
-            &[]
-        };
-        letters.iter().filter_map(|it| match &it.address {
-            Address::Exchange { source, .. } => {
-                let content = Content::new(it.message.form, &it.message.content);
-                Some((source.as_str(), content))
-            }
-            Address::Queue { .. } => None,
-        })
+        self.0
+            .0
+            .letters()
+            .iter()
+            .filter_map(|it| match &it.address {
+                Address::Exchange { source, .. } => {
+                    let content = Content::new(it.message.form, &it.message.content);
+                    Some((source.as_str(), content))
+                }
+                Address::Queue { .. } => None,
+            })
     }
 
     /// Removes all records but the first from a part of a moving queue.
@@ -52,19 +51,19 @@ impl CallProbe<'_> {
 
     /// Repeats the dead letters for a data group so that it does not recognize them.
     pub fn repeat_arrivals(&mut self) {
-        if let CallKind::Arrive(all) = &mut self.0.0 {
-            let copies: Vec<Arrival> = all.iter().filter(|it| !it.is_redrive).cloned().collect();
-            for mut copy in copies {
+        if let CallKind::ArriveBatch(batch) = &mut self.0.0 {
+            let copies = batch.items.clone().into_iter().zip(batch.options.clone());
+            for (mut copy, options) in copies.filter(|(it, _)| !it.is_redrive) {
                 copy.message.source = QueueId(0);
-                all.push(copy);
+                batch.push(copy, options);
             }
         }
     }
 
     /// Has a data group confirm its dead letters without storing them.
     pub fn lose_arrivals(&mut self) {
-        if let CallKind::Arrive(all) = &mut self.0.0 {
-            for arrival in all.iter_mut().filter(|it| !it.is_redrive) {
+        if let CallKind::ArriveBatch(batch) = &mut self.0.0 {
+            for arrival in batch.items.iter_mut().filter(|it| !it.is_redrive) {
                 arrival.queues.clear();
             }
         }

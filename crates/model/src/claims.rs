@@ -10,6 +10,8 @@ use crate::{Classification, Content, EnqueueCall};
 
 const KEY: &[u8] = &[0xff];
 const WEIGHT: &[u8] = &[0xfe];
+/// The attribute with the priority of a dead letter whose properties have none.
+pub const PRIORITY: &[u8] = &[0xf0];
 
 /// A producer's fairness key and weight.
 pub type Claims<'a> = (&'a str, u32);
@@ -42,10 +44,24 @@ pub fn claimed_key(content: Content<'_>) -> &str {
     claims_of(content, ("", 1)).0
 }
 
-/// A copy of `content` that records `key` as the producer's.
-pub fn with_claimed_key(content: Content<'_>, key: &str) -> Vec<u8> {
-    let others = content.attributes().filter(|(name, _)| *name != KEY);
-    let pairs: Vec<_> = others.chain([(KEY, key.as_bytes())]).collect();
+/// The weight that a content records, or else 1.
+pub fn claimed_weight(content: Content<'_>) -> u32 {
+    claims_of(content, ("", 1)).1
+}
+
+/// The priority with which a dead letter came to its queue, if its properties have none.
+pub fn carried_priority(content: Content<'_>) -> Option<u8> {
+    content.attribute(PRIORITY)?.first().copied()
+}
+
+/// A copy of `content` that records this key and weight.
+pub fn with_claims(content: Content<'_>, (key, weight): Claims<'_>) -> Vec<u8> {
+    let weight = weight.to_be_bytes();
+    let others = content
+        .attributes()
+        .filter(|(name, _)| ![KEY, WEIGHT].contains(name));
+    let mut pairs: Vec<(&[u8], &[u8])> = others.collect();
+    pairs.extend([(KEY, key.as_bytes()), (WEIGHT, &weight[..])]);
     let mut out = content.without_attributes().to_vec();
     put_attributes(&mut out, pairs.into_iter());
     out
@@ -67,6 +83,7 @@ pub fn attributes_of(
     let history = stored.and_then(|it| it.attribute(b""));
     let own = [
         history.map(|mark| (&b""[..], mark)),
+        stored.and_then(|it| Some((PRIORITY, it.attribute(PRIORITY)?))),
         other_key.map(|_| (KEY, key.as_bytes())),
         other_weight.map(|_| (WEIGHT, &weight_bytes[..])),
     ];

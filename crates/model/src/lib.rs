@@ -38,6 +38,7 @@ pub mod policy;
 pub mod publish;
 pub mod queue_config;
 pub mod quota;
+pub mod relay;
 pub mod request;
 pub mod runtime_config;
 pub mod script;

@@ -2,6 +2,7 @@
 
 use tanda_model::ids::QueueIndex;
 
+use crate::leader::agenda::receipts::QueuePair;
 use crate::leader::attach::graces::Graces;
 use crate::leader::attach::timers::Grace;
 use crate::leader::consumers::Consumers;
@@ -72,6 +73,13 @@ impl Activator<'_> {
             is_hot,
         );
         let queue = self.store.state.queues.at_mut(index);
+        let target = queue.identity().id;
+        for source in queue.transit.sources() {
+            self.store
+                .agenda
+                .receipts
+                .on_received(QueuePair { target, source }, cx.now);
+        }
         // Messages that moved here, or that preceded an update, have no logged body length.
         if queue.limits_bytes() && !queue.definition().is_legacy && queue.messages() > 0 {
             self.store.agenda.measure_later(queue);
@@ -149,10 +157,7 @@ fn schedule_all(
         }
         // As before the restart, later messages stay eligible for pages.
         queue.saves_memory = is_hot(scheduled * size_of::<Entry>());
-        if queue
-            .due(slot)
-            .is_some_and(|due| queue.resume_waiting(slot, due, now))
-        {
+        if queue.resume_letter(slot, now, engine.has_groups) {
             continue;
         }
         match inherited_lease(queue, slot, (now, serves_at), engine) {

@@ -17,6 +17,7 @@ pub(crate) mod page;
 pub(crate) mod parameter;
 pub(crate) mod queue;
 pub(crate) mod reader;
+pub(crate) mod relay;
 mod runtime_config;
 pub(crate) mod stored;
 pub(crate) mod topology;
@@ -110,6 +111,8 @@ pub(crate) enum Kind {
     BoundApiKey = 39,
     /// A runtime configuration entry of any virtual host was set or removed.
     VhostConfig = 40,
+    /// Receipts for the letters of other queues, and unfinished redrives.
+    Relay = 41,
     /// All counts of a queue's ledger.
     Ledger = 45,
 }
@@ -155,6 +158,7 @@ impl Kind {
             37 => Self::Control,
             39 => Self::BoundApiKey,
             40 => Self::VhostConfig,
+            41 => Self::Relay,
             45 => Self::Ledger,
             _ => return None,
         })

@@ -96,7 +96,12 @@ impl Merge {
         self.newest = self.newest.max(header.time);
         if matches!(
             header.kind,
-            Kind::Image | Kind::Remembered | Kind::Weights | Kind::Control | Kind::Ledger
+            Kind::Image
+                | Kind::Relay
+                | Kind::Remembered
+                | Kind::Weights
+                | Kind::Control
+                | Kind::Ledger
         ) {
             return Ok(self.on_messages(group, header.queue, record));
         }

@@ -11,6 +11,7 @@ use crate::record::atomic::{absolute, is_relative};
 use crate::record::classified::{Classified, ClassifiedFields};
 use crate::record::image::{Image, ImageContent, KeyImage};
 use crate::record::reader::{Header, Reader};
+use crate::record::relay::RelayRecord;
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::record::{MOVE_HAS_DEPARTURE, MoveReason, ledger};
 use crate::state::Change;
@@ -332,6 +333,16 @@ impl MessageReplay<'_> {
             self.add(index, slot, content);
         }
         is_free
+    }
+
+    pub(super) fn relay(
+        &mut self,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let index = self.state.queues.index_or_placeholder(queue);
+        self.apply(index, MessageChange::Relay(&RelayRecord::decode(reader)?));
+        Ok(())
     }
 
     pub(super) fn remembered(

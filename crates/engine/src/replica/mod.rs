@@ -277,6 +277,7 @@ impl Replica {
             Kind::Classified => self.messages().classified(at, queue, reader),
             Kind::Image => self.messages().images(at, queue, reader),
             Kind::Remembered => self.messages().remembered(queue, reader),
+            Kind::Relay => self.messages().relay(queue, reader),
             Kind::Pages => self.pages(queue, store).lane_pages(reader),
             Kind::MixedPages => self.pages(queue, store).mixed_pages(reader),
             Kind::Weights => self.pages(queue, store).weights(reader),

@@ -8,6 +8,7 @@ use crate::record::MoveReason;
 use crate::record::classified::Classified;
 use crate::record::image::{Image, KeyImage};
 use crate::record::page::PagedLane;
+use crate::record::relay::RelayRecord;
 use crate::record::stored::StoredMessage;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
@@ -61,6 +62,7 @@ pub(crate) enum MessageChange<'a> {
     Weight(PagedLane<'a>),
     /// From a snapshot: a deduplication key.
     Remembered(KeyImage),
+    Relay(&'a RelayRecord),
     /// The part of `Removed` that replay defers while it does not know the queue's source.
     KeyReleased(MessageId, Millis),
     Counted(LedgerChange),
@@ -159,6 +161,7 @@ impl MessageChange<'_> {
             Self::MixedPage(page, images) => queue.restore_mixed_page(page, images, segments),
             Self::Counted(change) => queue.count(change),
             Self::Ledger(recorded) => queue.replace_ledger(recorded),
+            Self::Relay(record) => queue.change_transit(record),
             Self::Weight(lane) => queue.set_weight(lane),
             Self::Remembered(image) => queue.restore_key(image),
         }

@@ -22,7 +22,7 @@ fn ask<C: AdminCall>(h: &mut Harness, call: C) -> C::Reply {
     C::from_reply(h.admin(call.into_request())).unwrap()
 }
 
-fn peek_request(queue: &str, from: u64, limit: usize, filter: &Filter) -> Peek {
+pub(crate) fn peek_request(queue: &str, from: u64, limit: usize, filter: &Filter) -> Peek {
     Peek {
         vhost: VhostId::DEFAULT,
         name: queue.to_owned(),
@@ -52,7 +52,7 @@ fn content(message: &Peeked) -> Content<'_> {
     Content::new(message.form, message.content.as_ref().unwrap())
 }
 
-fn payload(message: &Peeked) -> String {
+pub(crate) fn payload(message: &Peeked) -> String {
     String::from_utf8(content(message).payload().unwrap().to_vec()).unwrap()
 }
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use tanda_engine::manage::browse::{BrowseError, Filter, RedriveStep};
-use tanda_engine::{QueueSpec, Reclassify, ScriptFailure};
+use tanda_engine::{KeyKind, QueueSpec, Reclassify, ScriptFailure};
 use tanda_wire::amqp::Value;
 
 use super::{ask, containing, content, payloads, peek_all, redrive, run};
 use crate::dead_letters::world::{Msg, REJECT, World, dead_to};
+use crate::harness::build::key_part;
 use crate::scenarios::scripted::{Scripted, classified, msg};
 
 /// Dead-letters these messages, as (queue, name), to the queue `dead`.
@@ -161,6 +162,30 @@ fn fila_dead_letters_pass_through_the_script() {
     assert_eq!(run(&mut s.h, step), ["1 to jobs"]);
     s.h.restart(0);
     assert_eq!(payloads(&mut s.h, "jobs"), ["a 2", "a 3", "a 1"]);
+}
+
+#[test]
+fn a_script_does_not_turn_a_redriven_message_into_a_duplicate() {
+    for part in [
+        key_part(KeyKind::Payload, ""),
+        key_part(KeyKind::FairnessKey, ""),
+    ] {
+        let mut s = Scripted::with(QueueSpec {
+            dedup_key: Some(vec![part]),
+            ..classified("jobs", "v1")
+        });
+        s.h.create_plain("parked");
+        s.publish(&[msg("same").key("a")]);
+        s.h.publish_ids(&[crate::harness::Msg {
+            queue: "parked".to_owned(),
+            ..msg("same").key("a")
+        }]);
+        let mut step = redrive(&mut s.h, "parked", &["jobs"]);
+        step.to = Some("jobs".to_owned());
+        assert_eq!(run(&mut s.h, step), ["1 to jobs"]);
+        s.after(1_000);
+        assert_eq!(s.counts("jobs").ready, 2);
+    }
 }
 
 #[test]

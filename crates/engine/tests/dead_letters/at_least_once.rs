@@ -12,11 +12,11 @@ use crate::harness::build;
 pub(crate) const AT_LEAST_ONCE: (&str, Value<'_>) =
     ("x-dead-letter-strategy", Value::text("at-least-once"));
 const QUORUM: (&str, Value<'_>) = ("x-queue-type", Value::text("quorum"));
-const REJECT_PUBLISH: (&str, Value<'_>) = ("x-overflow", Value::text("reject-publish"));
-const NO_TTL: (&str, Value<'_>) = ("x-message-ttl", Value::I32(0));
+pub(crate) const REJECT_PUBLISH: (&str, Value<'_>) = ("x-overflow", Value::text("reject-publish"));
+pub(crate) const NO_TTL: (&str, Value<'_>) = ("x-message-ttl", Value::I32(0));
 const TO_DLX: (&str, Value<'_>) = ("x-dead-letter-exchange", Value::text("dlx"));
 
-const fn max_length(messages: i32) -> (&'static str, Value<'static>) {
+pub(crate) const fn max_length(messages: i32) -> (&'static str, Value<'static>) {
     ("x-max-length", Value::I32(messages))
 }
 
@@ -72,7 +72,7 @@ fn a_full_target_gets_dead_letters_in_order_and_no_other_target_gets_them_twice(
     w.bind("dlx", "audit", "");
     send_all(&mut w, "q", "a b c");
     w.advance(5_000);
-    assert_eq!(w.depths(["small", "audit"]), [1, 1]);
+    assert_eq!(w.depths(["small", "audit"]), [1, 3]);
     assert_eq!(problem(&mut w, "q"), Some(DeadLetterProblem::Refused));
 
     w.consume("small");

@@ -446,7 +446,7 @@ impl World {
     }
 }
 
-fn binding(source: &str, queue: &str, key: &str) -> BindingSpec {
+pub(crate) fn binding(source: &str, queue: &str, key: &str) -> BindingSpec {
     BindingSpec {
         vhost: VhostId::DEFAULT,
         source: source.to_owned(),

@@ -83,7 +83,7 @@ impl Remover<'_> {
             let text = format!("{} in use", self.store.lookup().text_of(index));
             return Err(TopologyError::new(precondition, text));
         }
-        let messages = queue.depth() + queue.pending_dead_letters.waiting.len() as u64;
+        let messages = queue.depth() + queue.pending_dead_letters.waiting.held_up().messages;
         if only.empty && messages > 0 {
             let text = format!("{} not empty", self.store.lookup().text_of(index));
             return Err(TopologyError::new(precondition, text));

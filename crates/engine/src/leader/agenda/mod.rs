@@ -3,6 +3,7 @@
 
 mod emptied;
 mod ledgers;
+pub(crate) mod receipts;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,6 +13,7 @@ use tanda_model::policy::delayed_retry::RequeueCause;
 
 use self::emptied::Emptied;
 use self::ledgers::UnloggedLedgers;
+use self::receipts::ReceiptAgenda;
 use crate::leader::paging::agenda::PagingAgenda;
 use crate::leader::policy::agenda::PolicyAgenda;
 use crate::leader::queue::Queue;
@@ -43,6 +45,7 @@ pub(crate) struct Agenda {
     pub(crate) dead_letters: VecDeque<QueueIndex>,
     /// The last pass over dead letters cost far more than its budget, so requests start no other.
     pub(crate) are_dead_letters_costly: bool,
+    pub(crate) receipts: ReceiptAgenda,
     pub(crate) policies: PolicyAgenda,
     /// Queues that have left the meta group, and still have messages or keys in it.
     pub(crate) discards: BTreeSet<QueueId>,
@@ -79,10 +82,15 @@ impl Agenda {
     pub(super) fn next_timer(&self) -> Option<Millis> {
         let queue = self.timers.first().map(|(at, _)| *at);
         let ack_timer = self.ack_timers.first().map(|(at, _)| *at);
-        [queue, ack_timer, self.emptied.next_time()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            queue,
+            ack_timer,
+            self.receipts.next_time(),
+            self.emptied.next_time(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     pub(super) fn has_work(&self, now: Millis) -> bool {

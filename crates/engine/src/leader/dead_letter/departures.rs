@@ -1,7 +1,11 @@
 //! The queues whose dead letters must be sent to the meta group.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
+use tanda_model::group::QueuePlacement;
+use tanda_model::relay::BatchStamp;
+
+use crate::leader::context::Cx;
 use crate::leader::enqueue::RefusedMessage;
 use crate::leader::queue::Queue;
 use crate::leader::x_death::death::Reason;
@@ -16,41 +20,35 @@ pub(crate) const REFUSED_WAITING_MAX: usize = 1 << 17;
 
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
-    pub(crate) queues: BTreeMap<QueueId, Progress>,
     /// The queues that have a batch to send, in the order of their turns.
-    pub(crate) due: VecDeque<QueueId>,
-    pub(crate) listed: BTreeSet<QueueId>,
+    due: VecDeque<QueueId>,
+    listed: BTreeSet<QueueId>,
     pub(crate) in_flight_bytes: usize,
 }
 
 impl Departures {
-    pub(crate) fn forget(&mut self, id: QueueId) {
-        self.queues.remove(&id);
-    }
-
     pub(crate) fn list(&mut self, id: QueueId) {
         if self.listed.insert(id) {
             self.due.push_back(id);
         }
     }
 
-    /// Sends the waiting dead letter at this position, or with `None` retries the others.
-    pub(super) fn depart(&mut self, id: QueueId, position: Option<u64>) {
-        let progress = self.queues.entry(id).or_default();
-        progress.fresh.extend(position);
-        progress.is_retrying |= position.is_none();
-        self.list(id);
+    pub(crate) fn take_due(&mut self) -> Option<QueueId> {
+        self.listed.take(&self.due.pop_front()?)
     }
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Progress {
-    /// The positions of the letters that have not been tried.
-    pub(crate) fresh: VecDeque<u64>,
-    /// Retries continue at this position.
-    pub(crate) cursor: u64,
-    pub(crate) is_retrying: bool,
-    pub(crate) is_in_flight: bool,
+/// The stamp of a batch that leaves now. A deleted source has no queue.
+pub(crate) fn stamp(cx: &Cx<'_>, source: Option<&Queue>) -> BatchStamp {
+    let moved = match source.map(|it| it.placement()) {
+        Some(QueuePlacement::Here { since }) => since,
+        _ => u64::MAX,
+    };
+    BatchStamp {
+        moved,
+        log_index: cx.journal.order().0,
+        sent_at: cx.now,
+    }
 }
 
 /// A rejected publish as a waiting dead letter of its queue.
@@ -74,7 +72,7 @@ pub(crate) fn refused_image<'a>(
         content: ImageContent::Here { offset: 0, bytes },
         key,
         priority,
-        weight: 1,
+        weight: refused.weight,
         key_weight: (queue.keys.find(key, priority)).map_or(1, |lane| queue.keys.at(lane).weight),
         deliveries: 0,
         failures: 0,

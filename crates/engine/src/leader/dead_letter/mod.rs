@@ -1,15 +1,17 @@
-//! Dead-lettering to an exchange, or with [`paired`] to an automatic dead-letter queue.
+//! Hands *letters*, which are dead letters and redriven messages, to other queues (ADR 26).
 //!
-//! The message stays in its queue, outside every list, until it is routed later in the same step or
-//! pass. Its history is then added to its headers, and one atomic step stores it as a new message
-//! in the target queues and removes it from the source. Nothing is logged before that, so after a
-//! crash it is still in the source queue and is dead-lettered again.
+//! ```text
+//! Outgoing ─ Letter ─► router ─ Arrival ─► receiver ─ Outcome ─► source
+//! ```
 //!
-//! A message that cannot be read or stored waits for a retry. With `x-dead-letter-strategy:
-//! at-least-once`, so does one that is unroutable or rejected by a target; its state is logged so
-//! that a restart does not redeliver it.
+//! A letter stays in its queue, outside the schedule, until no target is left to wait for. On a
+//! single node, [`sender`] takes these steps in one atomic record. With groups, each arrow is a
+//! call (`groups::departures`, `groups::relay`). A move to an automatic dead-letter queue keeps the
+//! stored message instead ([`paired`]).
 
-pub(crate) mod address;
 pub(crate) mod departures;
-mod paired;
+pub(crate) mod paired;
+pub(crate) mod receiver;
+pub(crate) mod router;
 pub(crate) mod sender;
+pub(crate) mod source;

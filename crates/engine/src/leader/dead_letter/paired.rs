@@ -1,69 +1,117 @@
 //! Moves the dead letters that were set aside to their queue's automatic dead-letter queue.
 
-use tanda_model::ids::QueueIndex;
+use std::collections::BTreeSet;
 
+use tanda_model::ids::QueueIndex;
+use tanda_model::relay::{Obstacle, Outcome};
+
+use super::source::Source;
 use crate::leader::classify::Classifier;
 use crate::leader::classify::causes::Causes;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::dead_letters::waiting::Waiter;
+use crate::leader::queue::dead_letters::outgoing::Outgoing;
+use crate::leader::queue::dead_letters::waiter::Waiter;
+use crate::leader::queue::limits::body_bytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::{DeadLetter, Death};
 use crate::record::MoveReason;
 use crate::state::queue::entries::Flags;
-use crate::{
-    Content, DeadLetterCause, DeadLetterFate, DeadLetterProblem, DepartureReason, MessageId,
-    Overflow,
-};
+use crate::{Content, DeadLetterCause, DeadLetterProblem, DepartureReason, MessageId, Overflow};
 
 /// Moves one message, which keeps its id, keys and attributes.
-pub(super) struct PairedMove<'a> {
-    pub(super) store: &'a mut QueueStore,
-    pub(super) from: QueueIndex,
-    pub(super) to: QueueIndex,
+pub(crate) struct PairedMove<'a> {
+    store: &'a mut QueueStore,
+    from: QueueIndex,
+    to: QueueIndex,
+    waiter: Waiter,
+    reason: Reason,
 }
 
-impl PairedMove<'_> {
-    /// # Errors
-    /// The dead-letter queue is full, and the message must wait.
-    pub(super) fn run(
-        self,
-        cx: &mut Cx<'_>,
-        waiter: Waiter,
-        content: Content<'_>,
-    ) -> Result<(), DeadLetterProblem> {
-        let Self { store, from, to } = self;
-        let Waiter { slot, reason, .. } = waiter;
-        let (source, target) = (store.queue(from), store.queue(to));
-        let entry = *source.entries.at(slot);
-        let is_full = target.overflow() == Some(Overflow::Reject)
-            && target.is_full_for(content.form(), content.without_attributes(), 0);
-        let problem = match is_full {
-            true => Some(DeadLetterProblem::Refused),
-            false => {
-                is_cycle(target, (entry.id, content), reason).then_some(DeadLetterProblem::Cycle)
+impl<'a> PairedMove<'a> {
+    /// `None` if the letter has another destination.
+    pub(crate) fn of(store: &'a mut QueueStore, from: QueueIndex, waiter: Waiter) -> Option<Self> {
+        let to = store
+            .dead_letters_of(from)
+            .filter(|_| store.queue(from).settings().moves_dead_letters())?;
+        Some(Self {
+            store,
+            from,
+            to,
+            waiter,
+            reason: waiter.kind.reason()?,
+        })
+    }
+
+    /// Returns what the letter waits for. `blocked` has the obstacles of earlier letters.
+    pub(crate) fn run(self, cx: &mut Cx<'_>, blocked: &BTreeSet<Obstacle>) -> Option<Obstacle> {
+        let outcome = match Outgoing(self.store.queue(self.from)).dead_letter(cx, self.waiter.slot)
+        {
+            None => Outcome::waiting(Obstacle::Other, DeadLetterProblem::Storage),
+            Some(message) => {
+                let content = Content::new(message.form, &message.content);
+                let Some(refusal) = self.refusal((message.id, content), blocked) else {
+                    self.move_message(cx, content);
+                    return None;
+                };
+                refusal
             }
         };
-        if let Some(problem) = problem.filter(|_| source.keeps_dead_letters()) {
-            return Err(problem);
-        }
-        store
-            .queue_mut(from)
-            .pending_dead_letters
-            .waiting
-            .on_sent(entry.position);
-        if let Some(problem) = problem {
-            store
-                .messages()
-                .report(from, problem, DeadLetterFate::Dropped, 1);
-            store
-                .messages()
-                .remove_all(cx, from, &[slot], DepartureReason::DeadLetterDropped);
-            store.touch(from);
-            return Ok(());
-        }
+        Source::new(self.store, self.from).finish_one(cx, self.waiter, &outcome);
+        outcome.waits.first().map(|it| it.obstacle)
+    }
+
+    fn refusal(
+        &self,
+        (id, content): (MessageId, Content<'_>),
+        blocked: &BTreeSet<Obstacle>,
+    ) -> Option<Outcome> {
+        let (target, waits) = (
+            self.store.queue(self.to),
+            self.store.queue(self.from).keeps_dead_letters(),
+        );
+        let (form, bytes, whole) = (
+            content.form(),
+            content.without_attributes(),
+            Obstacle::Queue(target.identity().id),
+        );
+        let rejects = target.overflow() == Some(Overflow::Reject);
+        let (obstacle, problem) = if rejects
+            && target
+                .settings()
+                .max_bytes
+                .is_some_and(|max| body_bytes(form, bytes) > max)
+        {
+            (Obstacle::Other, DeadLetterProblem::Refused)
+        } else if rejects && target.is_full_for(form, bytes, 0)
+            || waits && (blocked.contains(&whole) || rejects && target.is_measuring())
+        {
+            (whole, DeadLetterProblem::Refused)
+        } else if is_cycle(target, (id, content), self.reason) {
+            (Obstacle::Other, DeadLetterProblem::Cycle)
+        } else {
+            return None;
+        };
+        Some(match waits {
+            true => Outcome::waiting(obstacle, problem),
+            false => Outcome::failed(problem),
+        })
+    }
+
+    fn move_message(self, cx: &mut Cx<'_>, content: Content<'_>) {
+        let Self {
+            store,
+            from,
+            to,
+            waiter,
+            reason,
+        } = self;
+        let (source, slot) = (store.queue_mut(from), waiter.slot);
+        let entry = *source.entries.at(slot);
+        source.pending_dead_letters.waiting.remove(entry.position);
+        let departure = DepartureReason::dead_lettered(reason.public());
         // A settlement or a script has stored its own cause, with the error.
         let has_cause = match reason {
             Reason::Rejected => true,
@@ -84,13 +132,9 @@ impl PairedMove<'_> {
             true => MoveReason::DeadLetter,
             false => MoveReason::Undelivered,
         };
-        store.messages().move_all(
-            cx,
-            Move { from, to, reason },
-            &[slot],
-            DepartureReason::dead_lettered(waiter.reason.public()),
-        );
-        Ok(())
+        store
+            .messages()
+            .move_all(cx, Move { from, to, reason }, &[slot], departure);
     }
 }
 

@@ -1,27 +1,29 @@
 //! Moves dead letters from their source queue to its dead-letter exchange.
 
-use tanda_model::ids::QueueIndex;
+use std::collections::BTreeSet;
 
-use super::address::{Addressed, DeadLetterRouter, Source};
+use tanda_model::call::Message;
+use tanda_model::ids::QueueIndex;
+use tanda_model::relay::{LetterOptions, Outcome};
+
 use super::departures::{Departures, REFUSED_WAITING_MAX, refused_image};
 use super::paired::PairedMove;
+use super::receiver::{Offer, Origin, Receiver};
+use super::router::LetterRouter;
+use super::source::Source;
 use crate::leader::classify::Classifier;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
-use crate::leader::enqueue::writer::Writer;
 use crate::leader::enqueue::{Inbound, RefusedMessage};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
-use crate::leader::queue::dead_letters::waiting::Waiter;
+use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
+use crate::leader::queue::dead_letters::waiting::Attempt;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
-use crate::leader::store::lease_log::Timed;
 use crate::leader::watch::Watches;
-use crate::leader::x_death::death::Reason;
 use crate::record::Kind;
 use crate::record::image::{begin_counted, finish_counted};
-use crate::state::messages::LeaseChange;
-use crate::state::queue::entries::Flags;
 use crate::throttle::registry::Throttles;
 use crate::{Content, DeadLetterFate, DeadLetterProblem, DepartureReason};
 
@@ -29,7 +31,7 @@ use crate::{Content, DeadLetterFate, DeadLetterProblem, DepartureReason};
 /// [`WORK_STEPS`] routing steps.
 const PASS_WORK: usize = 256;
 const WORK_BYTES: usize = 32 << 10;
-pub(super) const WORK_STEPS: u64 = 1024;
+const WORK_STEPS: u64 = 1024;
 /// Work and bytes of one queue's dead letters that a transaction may include.
 const TRANSACTION_WORK: usize = 16 * 1024;
 const TRANSACTION_BYTES: usize = 8 << 20;
@@ -131,224 +133,179 @@ impl DeadLetterSender<'_> {
     ) -> Option<usize> {
         let queue = self.store.state.queues.get_mut(index)?;
         let (slot, reason) = queue.pending_dead_letters.line.pop_front()?;
-        let (waiter, is_paired) = (
-            queue.waiter(slot, reason),
-            queue.settings().moves_dead_letters(),
-        );
-        if self.store.config.has_groups && !is_paired {
-            let (id, position) = (queue.identity().id, queue.entries.at(slot).position);
-            self.keep_waiting(cx, index, waiter, DeadLetterProblem::NoRoute);
-            self.departures.depart(id, Some(position));
+        let waiter = queue.waiter(slot, LetterKind::DeadLetter(reason));
+        let is_relayed = self.store.config.has_groups && !queue.settings().moves_dead_letters();
+        if is_relayed || queue.pending_dead_letters.waiting.has_untried() {
+            self.defer(cx, index, waiter);
             return Some(1);
         }
-        // With a fixed routing key all dead letters target the same full queue, so preserve their
-        // order.
-        let rules = queue.dead_letters.as_ref();
-        let is_behind = (is_paired || rules.is_some_and(|it| it.routing_key.is_some()))
-            && queue.pending_dead_letters.waiting.problem() == Some(DeadLetterProblem::Refused)
-            && !self.store.atomic.is_open();
-        let mut work = 0;
-        let sent = match is_behind {
-            true => Err(DeadLetterProblem::Refused),
-            false => self.send(cx, index, waiter, room, &mut work),
-        };
-        if let Err(problem) = sent {
-            let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
-            waiting.schedule(cx.now, Some(problem));
-            self.keep_waiting(cx, index, waiter, problem);
-            self.store
-                .messages()
-                .report(index, problem, DeadLetterFate::Waiting, 1);
-        }
-        Some(work.max(1))
+        Some(self.send(cx, index, waiter, None, room))
     }
 
-    /// Retries the next waiting dead letter of a queue. Returns the work done; `None` when no
-    /// round of retries is running.
+    fn defer(&mut self, cx: &mut Cx<'_>, index: QueueIndex, waiter: Waiter) {
+        let mut source = Source::new(self.store, index);
+        source.defer(cx, waiter);
+        source.finish(cx);
+        self.store.messages().retry_dead_letters(index, cx.now);
+        if self.store.config.has_groups {
+            self.departures.list(self.store.queue(index).identity().id);
+        }
+    }
+
+    /// Tries the next waiting letter of a queue. Returns the work done; `None` if none is due, or
+    /// if they leave in batches.
     fn retry_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
         let queue = self.store.state.queues.get_mut(index)?;
-        let is_relayed = self.store.config.has_groups && !queue.settings().moves_dead_letters();
-        let waiting = &mut queue.pending_dead_letters.waiting;
-        if !waiting.is_retrying() {
+        if !queue.pending_dead_letters.waiting.is_sending() {
             return None;
         }
-        if is_relayed {
-            waiting.pause(cx.now);
-            self.departures
-                .depart(self.store.queue(index).identity().id, None);
-            self.store.touch(index);
-            return Some(1);
+        if self.store.config.has_groups {
+            self.departures.list(queue.identity().id);
+            return None;
         }
-        let mut work = 0;
-        if let Some((position, waiter)) = waiting.next(cx.now)
-            && let Err(problem) = self.send(
+        let (waiting, mut work) = (&mut queue.pending_dead_letters.waiting, 1);
+        if let Some(attempt) = waiting.next_attempt(cx.now, 1, Some(self.store.topology_version)) {
+            let waiter = *waiting.at(*attempt.positions.first()?)?;
+            work = self.send(
                 cx,
                 index,
                 waiter,
+                Some(&attempt),
                 &mut self.store.atomic_budget(),
-                &mut work,
-            )
-        {
-            let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
-            waiting.on_failed(position, problem, work.max(1));
-            self.keep_waiting(cx, index, waiter, problem);
-        }
-        self.store.touch(index);
-        Some(work.max(1))
-    }
-
-    /// Keeps a dead letter for a retry. Routing problems can persist, so the dead-lettering is
-    /// logged and the message's ordering group is released.
-    fn keep_waiting(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        mut waiter: Waiter,
-        problem: DeadLetterProblem,
-    ) {
-        let entry = *self.store.queue(index).entries.at(waiter.slot);
-        if !waiter.is_recorded && problem != DeadLetterProblem::Storage {
-            waiter.is_recorded = true;
-            self.store.change_lease(
-                index,
-                waiter.slot,
-                LeaseChange::Failed(waiter.reason.marker()),
             );
-            self.store.queue_mut(index).leave_group(waiter.slot);
-            let is_durable = !entry.flags.has(Flags::TRANSIENT);
-            let mut dead = Timed::default();
-            dead.push(is_durable.then_some(entry.position), waiter.reason.marker());
-            self.store
-                .lease_log()
-                .write_timed(cx, index, Kind::Failed, &mut dead);
-            if self.store.atomic.is_open() {
-                self.store.atomic.note_touched(index);
-            }
+            let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
+            waiting.on_answered(&attempt, cx.now, work);
         }
-        let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
-        waiting.insert(entry.position, waiter);
         self.store.touch(index);
+        Some(work)
     }
 
-    /// Stores one dead letter in its target queues and removes it from its own, atomically.
+    /// Offers a letter to its targets and applies the outcome, atomically. Returns the work done.
     fn send(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        waiter @ Waiter { slot, reason, .. }: Waiter,
+        waiter: Waiter,
+        attempt: Option<&Attempt>,
         room: &mut AtomicBudget,
-        work: &mut usize,
-    ) -> Result<(), DeadLetterProblem> {
-        self.writer().finish_store(cx);
+    ) -> usize {
+        self.receiver().writer().finish_store(cx);
         let queue = self.store.queue(index);
-        let bytes = Outgoing(queue)
-            .read(cx, slot)
-            .ok_or(DeadLetterProblem::Storage)?;
-        *work += bytes.len() / WORK_BYTES;
-        let entry = *queue.entries.at(slot);
-        let content = Content::new(entry.flags.form(), &bytes);
-        if queue.settings().moves_dead_letters()
-            && let Some(to) = self.store.dead_letters_of(index)
-        {
-            let (store, from) = (&mut *self.store, index);
-            return PairedMove { store, from, to }.run(cx, waiter, content);
+        let blocked = queue.pending_dead_letters.waiting.obstacles(attempt);
+        let read_work = queue.entries.at(waiter.slot).len as usize / WORK_BYTES;
+        if let Some(paired) = PairedMove::of(self.store, index, waiter) {
+            paired.run(cx, &blocked);
+            return read_work.max(1);
         }
-        let source = Source {
-            index,
-            id: entry.id,
-            content,
-            reason,
-            // A transient queue may hold persistent messages.
-            transient: queue.is_transient_message(slot) && !queue.is_transient(),
-            priority: queue.outgoing_priority(entry.lane),
-            is_stored: true,
-            at_least_once: queue.keeps_dead_letters(),
-            stays_on_disk: queue.keeps_dead_letters() && !queue.is_transient_message(slot),
+        let finish = |store: &mut QueueStore, cx: &mut Cx<'_>, outcome| {
+            Source::new(store, index).finish_one(cx, waiter, &outcome)
         };
-        let addressed = self.dead_letter_router().address(cx, &source, room, work)?;
-        self.count_sent(index, &addressed);
-        let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
-        waiting.on_sent(entry.position);
-        let new = source.incoming(&addressed.letter);
-        let departure = match addressed.dropped.is_some() && addressed.targets.is_empty() {
-            true => DepartureReason::DeadLetterDropped,
-            false => DepartureReason::dead_lettered(reason.public()),
+        let (queue, steps) = (self.store.queue(index), self.routes.steps);
+        let options = Outgoing(queue).options(waiter);
+        let (is_transient, is_queue_transient) = (
+            queue.is_transient_message(waiter.slot),
+            queue.is_transient(),
+        );
+        let routed = match Outgoing(queue).letter(cx, waiter) {
+            Ok(letter) => self.router().route(cx, letter, options),
+            Err(outcome) => {
+                finish(self.store, cx, outcome);
+                return read_work.max(1);
+            }
         };
-        let transfer = |this: &mut Self, cx: &mut Cx<'_>| {
-            this.writer().put_in_all(cx, &new, addressed.targets);
-            this.store
-                .messages()
-                .remove_all(cx, index, &[slot], departure);
-            this.store.atomic.note_touched(index);
+        // A transient queue may hold persistent messages.
+        let is_persistent = routed
+            .persistent
+            .unwrap_or(!is_transient || is_queue_transient);
+        let stays_on_disk = options.waits_for_room && !is_transient;
+        let offer = &Offer {
+            arrival: &routed.arrival,
+            options,
+            origin: Origin::Local(index),
+            is_transient: !is_persistent && !stays_on_disk,
         };
-        if self.store.atomic.is_open() {
-            transfer(self, cx);
-        } else {
-            let mut step = self.writer().begin_atomic(cx);
-            transfer(self, &mut step.cx());
-            self.writer().commit_atomic(step);
-        }
-        Ok(())
+        let mut plan = self.receiver().plan(cx, offer, &blocked, room);
+        plan.outcome.merge(routed.outcome);
+        self.receiver().commit(cx, offer, plan, finish);
+        read_work + self.routing_work(steps, offer)
     }
 
-    fn count_sent(&mut self, index: QueueIndex, addressed: &Addressed) {
-        self.store.queue_mut(index).pending_dead_letters.sent += 1;
-        if let Some(problem) = addressed.dropped {
-            self.store
-                .messages()
-                .report(index, problem, DeadLetterFate::Dropped, 1);
-        }
+    fn routing_work(&self, steps_before: u64, offer: &Offer<'_>) -> usize {
+        let searched = usize::try_from((self.routes.steps - steps_before) / WORK_STEPS);
+        searched.unwrap_or(0) + offer.arrival.queues.len().max(1)
     }
 
     /// Dead-letters a rejected publish. It was never confirmed, so it is dropped if it has no
     /// route or space. Returns the work done.
     fn send_refused(&mut self, cx: &mut Cx<'_>, refused: &RefusedMessage) -> usize {
-        self.writer().finish_store(cx);
+        self.receiver().writer().finish_store(cx);
         let Some(index) = self.store.index_of(refused.queue) else {
             return 1;
         };
         let is_paired = self.store.queue(index).settings().moves_dead_letters();
-        if self.store.config.has_groups || is_paired {
-            if let Err(problem) = self.depart_refused(cx, index, refused) {
-                self.store
-                    .messages()
-                    .report(index, problem, DeadLetterFate::Dropped, 1);
-            }
-            return 1 + refused.content.len() / WORK_BYTES;
-        }
-        let content = Content::new(refused.form, &refused.content);
-        let keyed = Outgoing(self.store.queue(index)).with_key(content, &refused.key);
-        let source = Source {
-            index,
-            id: self.inbound.ids.next(cx.now),
-            content: keyed
-                .as_ref()
-                .map_or(content, |it| Content::new(refused.form, it)),
-            reason: Reason::MaxLength,
-            transient: refused.transient,
-            priority: refused.priority,
-            is_stored: false,
-            at_least_once: false,
-            stays_on_disk: false,
-        };
-        let mut room = self.store.atomic_budget();
         let mut work = refused.content.len() / WORK_BYTES;
-        match self
-            .dead_letter_router()
-            .address(cx, &source, &mut room, &mut work)
-        {
-            Ok(addressed) => {
-                self.count_sent(index, &addressed);
-                let new = source.incoming(&addressed.letter);
-                self.writer().put_atomically(cx, &new, addressed.targets);
-            }
-            Err(problem) => {
-                self.store
-                    .messages()
-                    .report(index, problem, DeadLetterFate::Dropped, 1)
-            }
+        let sent = match self.store.config.has_groups || is_paired {
+            true => self.depart_refused(cx, index, refused),
+            false => self.route_refused(cx, index, refused, &mut work),
+        };
+        if let Err(problem) = sent {
+            self.store
+                .messages()
+                .report(index, problem, DeadLetterFate::Dropped, 1);
         }
-        work
+        work.max(1)
+    }
+
+    fn route_refused(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        refused: &RefusedMessage,
+        work: &mut usize,
+    ) -> Result<(), DeadLetterProblem> {
+        let outgoing = Outgoing(self.store.queue(index));
+        let content = Content::new(refused.form, &refused.content);
+        let claimed = outgoing.with_claims(content, (&refused.key, refused.weight));
+        let message = Message {
+            id: self.inbound.ids.next(cx.now),
+            source: refused.queue,
+            form: refused.form,
+            content: claimed.map_or_else(|| refused.content.clone(), Into::into),
+            priority: refused.priority,
+            ..Message::default()
+        };
+        let letter = outgoing
+            .to_exchange(message, LetterKind::RejectedPublish)
+            .ok_or(DeadLetterProblem::NoRoute)?;
+        let (options, steps) = (LetterOptions::default(), self.routes.steps);
+        let routed = self.router().route(cx, letter, options);
+        let offer = &Offer {
+            arrival: &routed.arrival,
+            options,
+            origin: Origin::Unstored,
+            is_transient: routed.persistent.map_or(refused.transient, |it| !it),
+        };
+        *work += self.routing_work(steps, offer);
+        let room = &mut self.store.atomic_budget();
+        let plan = self.receiver().plan(cx, offer, &BTreeSet::new(), room);
+        let Outcome {
+            failure,
+            waits,
+            is_stored,
+        } = plan.outcome.clone();
+        self.receiver().commit(cx, offer, plan, |_, _, _| {});
+        self.store.queue_mut(index).pending_dead_letters.sent += u64::from(waits.is_empty());
+        let problem = waits
+            .first()
+            .map(|it| it.problem)
+            .or(routed.outcome.failure)
+            .or(failure);
+        let reason = match problem.is_some() && !is_stored {
+            true => DepartureReason::DeadLetterDropped,
+            false => DepartureReason::DeadLetteredOverflow,
+        };
+        self.store.ledgers().on_passed_through(index, reason);
+        problem.map_or(Ok(()), Err)
     }
 
     /// Logs a publish that a queue has rejected as one of its waiting dead letters.
@@ -369,8 +326,10 @@ impl DeadLetterSender<'_> {
         );
         let queue = self.store.state.queues.at_mut(index);
         let waiting = &queue.pending_dead_letters.waiting;
-        // Unconfirmed messages must not pile up behind a missing route or a full target.
-        if let Some(problem) = (waiting.problem()).filter(|it| *it != DeadLetterProblem::Storage) {
+        // Unconfirmed messages must not pile up behind a full dead-letter queue.
+        if let Some(problem) = (waiting.problem()).filter(|it| *it != DeadLetterProblem::Storage)
+            && queue.settings().moves_dead_letters()
+        {
             return Err(problem);
         }
         if waiting.len() >= REFUSED_WAITING_MAX
@@ -399,26 +358,21 @@ impl DeadLetterSender<'_> {
             .store_images(cx, index, &[image], record)
         {
             let queue = self.store.queue_mut(index);
-            queue.resume_waiting(slot, Reason::MaxLength.marker(), cx.now);
+            queue.set_dead_lettering(slot);
+            let waiter = Waiter {
+                is_recorded: true,
+                ..queue.waiter(slot, LetterKind::RejectedPublish)
+            };
+            self.defer(cx, index, waiter);
         }
-        if !self.store.queue(index).settings().moves_dead_letters() {
-            self.departures.depart(id, Some(image.position));
-        }
-        self.store.touch(index);
         Ok(())
     }
 
-    fn writer(&mut self) -> Writer<'_> {
-        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
+    fn receiver(&mut self) -> Receiver<'_> {
+        Receiver::new(self.store, self.consumers, self.throttles, self.inbound)
     }
 
-    fn dead_letter_router(&mut self) -> DeadLetterRouter<'_> {
-        DeadLetterRouter::new(
-            self.store,
-            self.consumers,
-            self.inbound,
-            self.routes,
-            self.watches,
-        )
+    fn router(&mut self) -> LetterRouter<'_> {
+        LetterRouter::new(self.store, self.consumers, self.routes, self.watches)
     }
 }

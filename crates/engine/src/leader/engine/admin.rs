@@ -397,8 +397,7 @@ impl Engine {
     ) -> Lsn {
         for index in self.store.lookup().with_dead_letters(index) {
             self.dead_letters().flush_dead_letters(cx, index);
-            OrphanKeeper::new(&mut self.store, &mut self.departures, &mut self.orphans)
-                .on_source_deleted(cx, index);
+            OrphanKeeper::new(&mut self.store, &mut self.orphans).on_source_deleted(cx, index);
         }
         let it = self.store.queue(index).identity();
         let (id, vhost, name) = (it.id, it.vhost, it.name.clone());

@@ -3,21 +3,21 @@
 use tanda_model::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
 use tanda_model::copy::CopyRequest;
 use tanda_model::group::QueuePlacement;
+use tanda_model::relay::Batch;
 
 use super::Engine;
 use crate::leader::context::Cx;
 use crate::leader::groups::balance::Balancer;
 use crate::leader::groups::calls::CallPurpose;
 use crate::leader::groups::copy::source::CopySource;
-use crate::leader::groups::departures;
 use crate::leader::groups::directory::Placements;
 use crate::leader::groups::export::Exporter;
 use crate::leader::groups::frozen::{FreezeCheck, Freezer};
 use crate::leader::groups::import::{Chunk, Importer};
 use crate::leader::groups::moves::LocalStep;
 use crate::leader::groups::orphans::OrphanKeeper;
-use crate::leader::groups::relay::relayed;
-use crate::record::orphan::Orphan;
+use crate::leader::groups::receipts::ReceiptChecker;
+use crate::leader::groups::relay::Relay;
 use crate::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, QueueId, ReplyTo};
 
 impl Engine {
@@ -93,9 +93,21 @@ impl Engine {
         match call {
             CallKind::Order { epoch, order } => self.on_order(cx, to, epoch, order),
             CallKind::Arrive(arrivals) => {
-                let fates = arrivals.iter().map(|it| self.arrivals().arrive(cx, it));
-                Some(ReturnKind::Relayed(fates.collect()))
+                let outcomes = self.arrivals().arrive(cx, Batch::unstamped(arrivals));
+                Some(ReturnKind::of_outcomes(None, outcomes))
             }
+            CallKind::ArriveBatch(batch) => {
+                Some(ReturnKind::Outcomes(self.arrivals().arrive(cx, *batch)))
+            }
+            // A backup may have read the source already, and then needs the receipts.
+            CallKind::CheckReceipts(..) if cx.now < self.moves.held_until => Some(ReturnKind::Busy),
+            CallKind::CheckReceipts(source, positions) => Some(
+                ReceiptChecker::new(&mut self.store, &mut self.calls, &self.orphans).answer(
+                    source,
+                    &positions,
+                    &self.directory.hints,
+                ),
+            ),
             CallKind::Deleted(id) => {
                 let stale = self.locator().stale_entry(id);
                 self.delete_queues(cx, stale);
@@ -106,7 +118,11 @@ impl Engine {
                 Some(ReturnKind::Done)
             }
             CallKind::Relay(letters) => {
-                self.relay(cx, to, letters);
+                self.relay(cx, to, Batch::unstamped(letters));
+                None
+            }
+            CallKind::RelayBatch(batch) => {
+                self.relay(cx, to, *batch);
                 None
             }
             CallKind::Tokens(request) => Some(self.granting().grant_tokens(cx, request)),
@@ -131,17 +147,19 @@ impl Engine {
             CallPurpose::Import(id) => self.mover().on_imported(cx, id, result),
             CallPurpose::Share(version) => self.sharer().on_shared(cx, group, version, result),
             CallPurpose::Survey => self.sharer().on_surveyed(cx, group, result),
-            CallPurpose::Arrive(relay, letters) => {
-                if let Some((to, reply)) = self.relays.on_arrived(relay, &letters, result) {
-                    cx.answer(to, reply);
-                }
+            CallPurpose::Arrive(relay, recipients) => {
+                self.relays.on_arrived(cx, relay, &recipients, result)
+            }
+            CallPurpose::Receipts(check) => {
+                ReceiptChecker::new(&mut self.store, &mut self.calls, &self.orphans)
+                    .on_answer(cx, check, result)
             }
             CallPurpose::Depart(departure) => {
                 self.departure_sender().on_departed(cx, &departure, result)
             }
             CallPurpose::Orphans(id, batch) => {
-                OrphanKeeper::new(&mut self.store, &mut self.departures, &mut self.orphans)
-                    .on_orphans_sent(cx, id, batch, departures::fates(result));
+                OrphanKeeper::new(&mut self.store, &mut self.orphans)
+                    .on_orphans_sent(cx, id, batch, result);
             }
             CallPurpose::Redrive(job) => {
                 let job = self.departure_sender().on_redrive_relayed(cx, *job, result);
@@ -291,31 +309,45 @@ impl Engine {
         }
     }
 
-    fn relay(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, letters: Vec<Letter>) {
+    fn relay(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: Batch<Letter>) {
+        let stamp = batch.stamp;
         // A backup reads one group after another, and would miss a message that passes between.
-        if cx.now < self.moves.held_until {
-            return cx.answer(reply, relayed(Vec::new()));
-        }
-        let (fates, by_group) = self.letter_router().route_letters(cx, letters);
-        if by_group.is_empty() {
-            return cx.answer(reply, relayed(fates));
-        }
-        let number = self.relays.open_relay(reply, fates, by_group.len());
-        for (group, (letters, arrivals)) in by_group {
+        let (outcomes, parts) = match cx.now < self.moves.held_until {
+            true => Default::default(),
+            false => self.batch_router().route(cx, batch),
+        };
+        let number = self.relays.open(
+            cx,
+            Relay {
+                reply,
+                stamp,
+                outcomes,
+                groups_left: parts.len(),
+            },
+        );
+        for (group, part) in parts {
+            // The call would time out, and delay the letters for other groups until then.
+            if self
+                .directory
+                .hints
+                .iter()
+                .any(|it| it.group == group && it.leader.is_none())
+            {
+                self.relays.on_arrived(cx, number, &part.recipients, None);
+                continue;
+            }
             // The targets need the policies under which the source gave up the messages.
             self.sharer().share_with(cx, group);
-            self.calls.call(
-                cx,
-                group,
-                CallKind::Arrive(arrivals),
-                CallPurpose::Arrive(number, letters),
-            );
+            let purpose = CallPurpose::Arrive(number, part.recipients);
+            self.calls
+                .call(cx, group, CallKind::arrive(part.arrivals), purpose);
         }
     }
 
     /// Ends a pass: sends the calls that are due.
     pub(super) fn run_groups(&mut self, cx: &mut Cx<'_>) {
         self.run_orphans(cx);
+        ReceiptChecker::new(&mut self.store, &mut self.calls, &self.orphans).run(cx);
         self.transfers.discarder.run(cx, &mut self.store);
         if !self.store.config.has_groups {
             return;
@@ -354,15 +386,19 @@ impl Engine {
     /// Sends the batches that are due.
     pub(super) fn run_orphans(&mut self, cx: &mut Cx<'_>) {
         while let Some((id, batch)) = (self.orphans).next_batch(cx.now, &self.store.state.orphans) {
-            let letters = batch.iter().map(Orphan::letter).collect();
+            let letters = OrphanKeeper::new(&mut self.store, &mut self.orphans).letters(cx, &batch);
             if self.store.config.has_groups {
-                let (call, purpose) = (CallKind::Relay(letters), CallPurpose::Orphans(id, batch));
+                let (call, purpose) = (CallKind::relay(letters), CallPurpose::Orphans(id, batch));
                 self.calls.call(cx, GroupId::META, call, purpose);
             } else {
                 // This node was restored from the backup of a cluster.
-                let (fates, _) = self.letter_router().route_letters(cx, letters);
-                OrphanKeeper::new(&mut self.store, &mut self.departures, &mut self.orphans)
-                    .on_orphans_sent(cx, id, batch, fates.into_iter());
+                let (outcomes, _) = self.batch_router().route(cx, letters);
+                OrphanKeeper::new(&mut self.store, &mut self.orphans).on_orphans_sent(
+                    cx,
+                    id,
+                    batch,
+                    Some(ReturnKind::Outcomes(outcomes)),
+                );
             }
         }
     }

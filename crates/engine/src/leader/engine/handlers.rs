@@ -19,7 +19,7 @@ use crate::leader::enqueue::admission::Admitter;
 use crate::leader::groups::arrivals::Arrivals;
 use crate::leader::groups::departures::DepartureSender;
 use crate::leader::groups::grantor::Granting;
-use crate::leader::groups::letters::LetterRouter;
+use crate::leader::groups::letters::BatchRouter;
 use crate::leader::groups::locate::Locator;
 use crate::leader::groups::moves::Mover;
 use crate::leader::groups::orders::Orders;
@@ -384,8 +384,8 @@ impl Engine {
         )
     }
 
-    pub(super) fn letter_router(&mut self) -> LetterRouter<'_> {
-        LetterRouter {
+    pub(super) fn batch_router(&mut self) -> BatchRouter<'_> {
+        BatchRouter {
             store: &mut self.store,
             consumers: &mut self.consumers,
             throttles: &mut self.throttles,

@@ -10,6 +10,7 @@ use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
 use crate::leader::quota::PlannedBytes;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
+use crate::state::queue::unclassified::Unclassified;
 use crate::{
     DeadLetterFate, DeadLetterProblem, Limit, MessageId, PublishBatch, PublishError, PublishResult,
     QueueId, Reasons,
@@ -155,38 +156,66 @@ impl Admitter<'_> {
         if self.store.space.is_full {
             return Err(PublishError::Storage);
         }
-        self.target_despite_shortage(cx, index, new, planned)
+        let target = self.keyed_target(index, new)?;
+        if self
+            .store
+            .remembered(cx, index, target.keys.dedup)
+            .is_none()
+        {
+            self.plan_room(index, new, planned)?;
+        }
+        Ok(target)
     }
 
-    /// Like [`Self::target`], for a move that needs no extra space.
-    pub(crate) fn target_despite_shortage(
+    /// Like [`Self::target`], for a dead letter or a redriven message. It is never a duplicate, and
+    /// takes its deduplication key unless a queued message has that.
+    pub(crate) fn letter_target(
         &mut self,
-        cx: &Cx<'_>,
         index: QueueIndex,
         new: &Incoming<'_>,
         planned: &mut Planned,
     ) -> Result<Target, PublishError> {
+        let mut target = self.keyed_target(index, new)?;
+        self.plan_room(index, new, planned)?;
+        let queues = &self.store.state.queues;
+        target.keys.dedup.take_if(|key| {
+            let (owner, key) = queues.dedup_entry(index, *key);
+            queues.at(owner).dedup.is_held(key)
+        });
+        if let Some(parked) = &mut target.parked {
+            parked.known = Unclassified::exempt();
+        }
+        Ok(target)
+    }
+
+    fn keyed_target(&self, index: QueueIndex, new: &Incoming<'_>) -> Result<Target, PublishError> {
         let (keys, parked) = if self.store.queue(index).holds_publishes() {
             let (keys, parked) = self.store.intake(index).keys_before_script(new)?;
             (keys, Some(parked))
         } else {
             (self.store.intake(index).message_keys(new)?, None)
         };
-        if self.store.remembered(cx, index, keys.dedup).is_none() {
-            self.store.intake(index).check_capacity(new)?;
-            let (queue, bytes) = (self.store.state.queues.at_mut(index), new.stored_bytes());
-            self.inbound
-                .key_limits
-                .check(queue, new, Some(&mut planned.keys))?;
-            self.store
-                .quotas
-                .check_bytes(queue, bytes, Some(&mut planned.bytes))?;
-        }
         Ok(Target {
             index,
             keys,
             parked,
         })
+    }
+
+    fn plan_room(
+        &mut self,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        planned: &mut Planned,
+    ) -> Result<(), PublishError> {
+        self.store.intake(index).check_capacity(new)?;
+        let (queue, bytes) = (self.store.state.queues.at_mut(index), new.stored_bytes());
+        self.inbound
+            .key_limits
+            .check(queue, new, Some(&mut planned.keys))?;
+        self.store
+            .quotas
+            .check_bytes(queue, bytes, Some(&mut planned.bytes))
     }
 
     /// Detects a duplicate before running the script, if the script cannot affect the key.
@@ -235,6 +264,7 @@ impl Admitter<'_> {
             content,
             transient: new.transient,
             priority: new.priority,
+            weight: new.weight,
             key: new.key.into(),
         });
     }

@@ -24,6 +24,7 @@ pub(crate) struct RefusedMessage {
     pub(crate) content: bytes::Bytes,
     pub(crate) transient: bool,
     pub(crate) priority: u8,
+    pub(crate) weight: u32,
     pub(crate) key: Box<str>,
 }
 

@@ -212,16 +212,16 @@ impl Writer<'_> {
         placed
     }
 
-    /// Like [`Self::put_in_all`], as an atomic step of its own.
-    pub(crate) fn put_atomically(
-        &mut self,
-        cx: &mut Cx<'_>,
-        new: &Incoming<'_>,
-        targets: Vec<Target>,
-    ) {
-        let mut step = self.begin_atomic(cx);
-        self.put_in_all(&mut step.cx(), new, targets);
-        self.commit_atomic(step);
+    /// Like [`Self::put_in_all`], without deduplication.
+    pub(crate) fn put_letter(&mut self, cx: &mut Cx<'_>, new: &Incoming<'_>, targets: Vec<Target>) {
+        let mut body = SharedBody::for_queues(targets.len());
+        for target in targets {
+            let new = Incoming {
+                parked: target.parked,
+                ..new.clone()
+            };
+            self.store_shared(cx, target.index, &target.keys, &new, &mut body);
+        }
     }
 
     /// Stores a multi-queue message in one more queue. Call within an atomic step.

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use tanda_model::call::{Call, CallKind, Letter, Order, ReturnKind};
+use tanda_model::relay::Batch;
 
 use super::departures::Departure;
+use super::receipts::ReceiptCheck;
+use super::relay::Recipients;
 use crate::leader::context::Cx;
 use crate::leader::jobs::Job;
 use crate::record::orphan::Orphan;
@@ -22,8 +25,9 @@ pub(crate) enum CallPurpose {
     Import(QueueId),
     Share(u64),
     Survey,
-    /// The relay, and the letter of each arrival.
-    Arrive(u64, Vec<usize>),
+    /// A part of the relay with this number.
+    Arrive(u64, Recipients),
+    Receipts(ReceiptCheck),
     Depart(Departure),
     Orphans(QueueId, Vec<Orphan>),
     Redrive(Box<Job>),
@@ -95,8 +99,8 @@ impl Calls {
     }
 
     /// Suspends a redrive until the targets of its letters have answered.
-    pub(crate) fn relay_redrive(&mut self, cx: &mut Cx<'_>, job: Job, letters: Vec<Letter>) {
+    pub(crate) fn relay_redrive(&mut self, cx: &mut Cx<'_>, job: Job, letters: Batch<Letter>) {
         let purpose = CallPurpose::Redrive(Box::new(job));
-        self.call(cx, GroupId::META, CallKind::Relay(letters), purpose);
+        self.call(cx, GroupId::META, CallKind::relay(letters), purpose);
     }
 }

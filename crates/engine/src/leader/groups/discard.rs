@@ -86,6 +86,9 @@ impl Discarder {
         for slot in slots {
             store.apply(index, MessageChange::Removed(slot, cx.now));
         }
+        for record in store.queue(index).transit.clearing_records() {
+            store.commit_relay(cx, index, record);
+        }
         // The deduplication keys have left with the messages.
         let owner = store.state.queues.dedup_owner(index);
         store

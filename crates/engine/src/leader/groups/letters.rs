@@ -1,24 +1,25 @@
-//! Finds the queues and groups of the messages that leave a queue.
+//! Divides a batch of letters among the groups of their targets.
 
 use std::collections::BTreeMap;
 
-use tanda_model::call::{Address, Arrival, Fate, Letter};
-use tanda_model::ids::QueueIndex;
+use tanda_model::call::{Arrival, Letter};
+use tanda_model::relay::{Batch, Outcome};
 
 use super::arrivals::Arrivals;
+use super::relay::Recipients;
+use crate::GroupId;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
-use crate::leader::dead_letter::address::DeadLetterRouter;
+use crate::leader::dead_letter::router::LetterRouter;
 use crate::leader::enqueue::Inbound;
 use crate::leader::policy::Policies;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
 use crate::throttle::registry::Throttles;
-use crate::{DeadLetterProblem, GroupId};
 
 /// Stores letters for local queues, and sorts the others by group.
-pub(crate) struct LetterRouter<'a> {
+pub(crate) struct BatchRouter<'a> {
     pub(crate) store: &'a mut QueueStore,
     pub(crate) consumers: &'a mut Consumers,
     pub(crate) throttles: &'a mut Throttles,
@@ -28,101 +29,72 @@ pub(crate) struct LetterRouter<'a> {
     pub(crate) policies: &'a mut Policies,
 }
 
-impl LetterRouter<'_> {
-    /// Stores letters in this engine's queues. Returns their fates, and what other groups need.
-    pub(crate) fn route_letters(
-        &mut self,
-        cx: &mut Cx<'_>,
-        letters: Vec<Letter>,
-    ) -> (Vec<Fate>, ArrivalsByGroup) {
-        let mut fates = Vec::with_capacity(letters.len());
-        let mut by_group = ArrivalsByGroup::new();
-        for (at, letter) in letters.into_iter().enumerate() {
-            // The route may depend on an alternate exchange that a policy is about to set.
-            let is_routed = matches!(letter.address, Address::Exchange { .. });
-            if is_routed
-                && self
-                    .store
-                    .agenda
-                    .policies
-                    .is_walking_exchanges(letter.vhost)
-            {
-                fates.push(Fate::Unknown);
-                continue;
-            }
-            let (arrival, queues, mut fate) = self.address_letter(cx, letter);
-            let mut arrivals = BTreeMap::<GroupId, Arrival>::new();
-            for (index, is_return) in queues {
-                let group = self.store.placement(index).group(GroupId::META);
-                let it = arrivals.entry(group).or_insert_with(|| arrival.clone());
-                it.queues
-                    .push((self.store.queue(index).identity().id, is_return));
-            }
-            for (group, arrival) in arrivals {
-                if group.is_meta() {
-                    fate = fate.max(self.arrivals().arrive(cx, &arrival));
-                } else {
-                    let (letters, arrivals) = by_group.entry(group).or_default();
-                    letters.push(at);
-                    arrivals.push(arrival);
-                }
-            }
-            fates.push(fate);
-        }
-        (fates, by_group)
-    }
-
-    /// The message as its targets store it, the targets, and its fate if they all do.
-    fn address_letter(
-        &mut self,
-        cx: &mut Cx<'_>,
-        letter: Letter,
-    ) -> (Arrival, Vec<(QueueIndex, bool)>, Fate) {
-        let is_redrive = matches!(letter.address, Address::Queue { .. });
-        let (message, queues, problem) = match &letter.address {
-            Address::Exchange { .. } => self.dead_letter_router().route_letter(cx, letter),
-            Address::Queue { name, is_dry_run } => {
-                let found = self.store.find_in(letter.vhost, name);
-                let problem = match found {
-                    None => Some(DeadLetterProblem::NoRoute),
-                    Some(it) if self.store.queue(it).is_dead_letter() => {
-                        Some(DeadLetterProblem::Cycle)
-                    }
-                    Some(_) => None,
-                };
-                let target = found.filter(|_| problem.is_none() && !is_dry_run);
-                let queues = target.map(|it| (it, false)).into_iter().collect();
-                (letter.message, queues, problem)
-            }
-        };
-        let arrival = Arrival {
-            message,
-            queues: Vec::new(),
-            is_redrive,
-        };
-        (arrival, queues, problem.map_or(Fate::Stored, Fate::Failed))
-    }
-
-    fn arrivals(&mut self) -> Arrivals<'_> {
-        Arrivals::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.inbound,
-            self.policies,
-        )
-    }
-
-    fn dead_letter_router(&mut self) -> DeadLetterRouter<'_> {
-        DeadLetterRouter::new(
-            self.store,
-            self.consumers,
-            self.inbound,
-            self.routes,
-            self.watches,
-        )
-    }
+/// One group's part of a batch.
+pub(crate) struct Part {
+    pub(crate) arrivals: Batch<Arrival>,
+    pub(crate) recipients: Recipients,
 }
 
-/// For each data group, the indexes of its letters and their arrivals.
-type ArrivalsByGroup = BTreeMap<GroupId, (Vec<usize>, Vec<Arrival>)>;
+impl BatchRouter<'_> {
+    /// Returns the outcomes in this engine's queues, and the parts for other groups. Both are empty
+    /// if the batch must be sent again.
+    pub(crate) fn route(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: Batch<Letter>,
+    ) -> (Vec<Outcome>, BTreeMap<GroupId, Part>) {
+        let (mut outcomes, mut parts) = (Vec::new(), BTreeMap::new());
+        // A route may depend on an alternate exchange that a policy is about to set.
+        let policies = &self.store.agenda.policies;
+        if batch
+            .items
+            .iter()
+            .any(|it| policies.is_walking_exchanges(it.vhost))
+        {
+            return (outcomes, parts);
+        }
+        for (letter, options) in batch.items.into_iter().zip(batch.options) {
+            let mut routed =
+                LetterRouter::new(self.store, self.consumers, self.routes, self.watches)
+                    .route(cx, letter, options);
+            let mut by_group = BTreeMap::<_, Vec<_>>::new();
+            for target @ (id, _) in core::mem::take(&mut routed.arrival.queues) {
+                let placement = self.store.index_of(id).map(|it| self.store.placement(it));
+                by_group
+                    .entry(placement.unwrap_or_default().group(GroupId::META))
+                    .or_default()
+                    .push(target);
+            }
+            // The answer to an unstamped batch cannot say that a failure is final.
+            if batch.stamp.is_none() && !by_group.is_empty() {
+                routed.outcome.failure = None;
+            }
+            for (group, queues) in by_group {
+                let part = parts.entry(group).or_insert_with(|| Part {
+                    arrivals: Batch::new(batch.stamp, batch.blocked.clone()),
+                    recipients: Recipients::default(),
+                });
+                let arrival = Arrival {
+                    queues,
+                    ..routed.arrival.clone()
+                };
+                part.recipients.push(outcomes.len(), &arrival);
+                part.arrivals.push(arrival, options);
+            }
+            outcomes.push(routed.outcome);
+        }
+        if let Some(own) = parts.remove(&GroupId::META) {
+            let mut arrivals = Arrivals::new(
+                self.store,
+                self.consumers,
+                self.throttles,
+                self.inbound,
+                self.policies,
+            );
+            let answers = arrivals.arrive(cx, own.arrivals);
+            own.recipients
+                .merge(answers.into_iter().map(Some), &mut outcomes);
+        }
+        (outcomes, parts)
+    }
+}

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use tanda_model::call::Fate;
+use tanda_model::call::{Letter, ReturnKind};
 use tanda_model::ids::QueueIndex;
+use tanda_model::relay::{Batch, LetterOptions, RECEIPTS_VERSION};
 
 use crate::leader::context::Cx;
-use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departures};
+use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::store::QueueStore;
@@ -49,6 +50,14 @@ impl OrphanSchedule {
         self.unlogged.memory_bytes()
     }
 
+    pub(super) fn has_any_of(&self, id: QueueId, logged: &Orphans) -> bool {
+        logged
+            .of_queue(id)
+            .chain(self.unlogged.of_queue(id))
+            .next()
+            .is_some()
+    }
+
     pub(crate) fn next_time(&self) -> Option<Millis> {
         Some(self.paused.front()?.0)
     }
@@ -78,7 +87,6 @@ impl OrphanSchedule {
 #[derive(derive_more::Constructor)]
 pub(crate) struct OrphanKeeper<'a> {
     store: &'a mut QueueStore,
-    departures: &'a mut Departures,
     orphans: &'a mut OrphanSchedule,
 }
 
@@ -118,7 +126,6 @@ impl OrphanKeeper<'_> {
                 self.orphans.unlogged.apply(record);
             }
         }
-        self.departures.forget(id);
         if count > 0 {
             self.orphans.ready.push_back(id);
         }
@@ -134,18 +141,32 @@ impl OrphanKeeper<'_> {
         limit.saturating_sub(used)
     }
 
+    pub(crate) fn letters(&self, cx: &Cx<'_>, orphans: &[Orphan]) -> Batch<Letter> {
+        let has_stamp = self.store.config.cluster_version >= RECEIPTS_VERSION;
+        Batch {
+            stamp: has_stamp.then(|| stamp(cx, None)),
+            blocked: BTreeSet::new(),
+            items: orphans.iter().map(Orphan::letter).collect(),
+            options: options_of(orphans),
+        }
+    }
+
     /// Keeps the orphans whose fate is unknown, and reports those that are dropped.
     pub(crate) fn on_orphans_sent(
         &mut self,
         cx: &mut Cx<'_>,
         id: QueueId,
         batch: Vec<Orphan>,
-        fates: impl Iterator<Item = Fate>,
+        result: Option<ReturnKind>,
     ) {
         let (sent, mut positions) = (batch.len(), Vec::new());
-        for (orphan, fate) in batch.into_iter().zip(fates) {
-            positions.extend((fate != Fate::Unknown).then_some(orphan.position));
-            if let Fate::Failed(problem) = fate {
+        let outcomes = ReturnKind::outcomes(result, &options_of(&batch));
+        for (orphan, outcome) in batch.into_iter().zip(outcomes) {
+            let Some(outcome) = outcome.filter(|it| it.waits.is_empty()) else {
+                continue;
+            };
+            positions.push(orphan.position);
+            if let Some(problem) = outcome.failure {
                 let report = DeadLetterReport {
                     vhost: self.store.lookup().vhost_text(orphan.vhost),
                     queue: orphan.queue_name.into(),
@@ -173,6 +194,14 @@ impl OrphanKeeper<'_> {
     }
 }
 
+fn options_of(orphans: &[Orphan]) -> Vec<LetterOptions> {
+    let options = |it: &Orphan| LetterOptions {
+        position: it.position,
+        ..LetterOptions::default()
+    };
+    orphans.iter().map(options).collect()
+}
+
 /// The first orphans, up to the one that reaches `bytes_max`.
 fn take_bytes(mut all: impl Iterator<Item = Orphan>, bytes_max: usize) -> Vec<Orphan> {
     let (mut taken, mut bytes) = (Vec::new(), 0);
@@ -185,22 +214,24 @@ fn take_bytes(mut all: impl Iterator<Item = Orphan>, bytes_max: usize) -> Vec<Or
     taken
 }
 
-/// `None` if the message is unreadable, or the policy that named the exchange was removed.
+/// `None` for a redrive, an unreadable message, or a queue that no longer has an exchange.
 fn read(cx: &mut Cx<'_>, queue: &Queue, position: u64) -> Option<Orphan> {
     let (identity, rules) = (queue.identity(), queue.dead_letters.as_ref()?);
     let waiter = queue.pending_dead_letters.waiting.at(position)?;
-    let entry = queue.entries.at(waiter.slot);
-    Outgoing(queue).read(cx, waiter.slot).map(|content| Orphan {
-        queue: identity.id,
-        position,
-        vhost: identity.vhost,
-        id: entry.id,
-        form: entry.flags.form(),
-        priority: queue.outgoing_priority(entry.lane),
-        reason: waiter.reason.public(),
-        queue_name: identity.name.to_string(),
-        exchange: rules.exchange.to_string(),
-        routing_key: rules.routing_key.as_deref().map(str::to_owned),
-        content: content.into(),
-    })
+    let reason = waiter.kind.reason()?.public();
+    Outgoing(queue)
+        .dead_letter(cx, waiter.slot)
+        .map(|message| Orphan {
+            queue: identity.id,
+            position,
+            vhost: identity.vhost,
+            id: message.id,
+            form: message.form,
+            priority: message.priority,
+            reason,
+            queue_name: identity.name.to_string(),
+            exchange: rules.exchange.to_string(),
+            routing_key: rules.routing_key.as_deref().map(str::to_owned),
+            content: message.content,
+        })
 }

@@ -1,11 +1,12 @@
-//! The meta group routes the messages that leave a queue, and passes them to their targets' groups.
+//! The meta group collects the outcomes of a batch of letters from their targets' groups.
 
 use std::collections::BTreeMap;
 
-use tanda_model::call::{Fate, Return, ReturnKind};
+use tanda_model::call::{Arrival, Return, ReturnKind};
+use tanda_model::relay::{BatchStamp, LetterOptions, Obstacle, Outcome};
 
-use super::departures::fates;
-use crate::{AdminReply, GroupReply, ReplyTo};
+use crate::leader::context::Cx;
+use crate::{DeadLetterProblem, GroupReply, QueueId, ReplyTo};
 
 #[derive(Debug, Default)]
 pub(crate) struct Relays {
@@ -13,63 +14,78 @@ pub(crate) struct Relays {
     next: u64,
 }
 
+/// A batch of letters that waits for some groups.
+#[derive(Debug)]
+pub(crate) struct Relay {
+    pub(crate) reply: ReplyTo,
+    pub(crate) stamp: Option<BatchStamp>,
+    pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) groups_left: usize,
+}
+
+/// For each arrival in one group, the index of its letter and its target queues.
+#[derive(Debug, Default)]
+pub(crate) struct Recipients(Vec<(usize, Vec<QueueId>)>);
+
 impl Relays {
     pub(crate) fn is_idle(&self) -> bool {
         self.open.is_empty()
     }
 
-    /// Starts to wait for this many groups, and returns the number of the relay.
-    pub(crate) fn open_relay(
-        &mut self,
-        reply: ReplyTo,
-        fates: Vec<Fate>,
-        groups_left: usize,
-    ) -> u64 {
-        let number = self.next;
+    /// Returns the number of the relay.
+    pub(crate) fn open(&mut self, cx: &mut Cx<'_>, relay: Relay) -> u64 {
         self.next += 1;
-        self.open.insert(
-            number,
-            Relay {
-                reply,
-                fates,
-                groups_left,
-            },
-        );
-        number
+        self.wait_or_answer(cx, self.next, relay);
+        self.next
     }
 
-    /// Returns the reply once every group has answered.
-    #[must_use]
     pub(crate) fn on_arrived(
         &mut self,
-
+        cx: &mut Cx<'_>,
         number: u64,
-        letters: &[usize],
+        recipients: &Recipients,
         result: Option<ReturnKind>,
-    ) -> Option<(ReplyTo, AdminReply)> {
-        let mut relay = self.open.remove(&number)?;
-        for (at, fate) in letters.iter().zip(fates(result)) {
-            if let Some(known) = relay.fates.get_mut(*at) {
-                *known = fate.max(*known);
-            }
+    ) {
+        if let Some(mut relay) = self.open.remove(&number) {
+            let options = vec![LetterOptions::default(); recipients.0.len()];
+            recipients.merge(ReturnKind::outcomes(result, &options), &mut relay.outcomes);
+            relay.groups_left -= 1;
+            self.wait_or_answer(cx, number, relay);
         }
-        relay.groups_left -= 1;
-        if relay.groups_left == 0 {
-            return Some((relay.reply, relayed(relay.fates)));
+    }
+
+    fn wait_or_answer(&mut self, cx: &mut Cx<'_>, number: u64, relay: Relay) {
+        if relay.groups_left > 0 {
+            self.open.insert(number, relay);
+        } else {
+            let result = ReturnKind::of_outcomes(relay.stamp, relay.outcomes);
+            cx.answer(relay.reply, GroupReply::Return(Return(result)).into());
         }
-        self.open.insert(number, relay);
-        None
     }
 }
 
-/// A batch of letters that waits for some groups.
-#[derive(Debug)]
-struct Relay {
-    reply: ReplyTo,
-    fates: Vec<Fate>,
-    groups_left: usize,
-}
+impl Recipients {
+    pub(super) fn push(&mut self, letter: usize, arrival: &Arrival) {
+        self.0
+            .push((letter, arrival.queues.iter().map(|(id, _)| *id).collect()));
+    }
 
-pub(crate) fn relayed(fates: Vec<Fate>) -> AdminReply {
-    GroupReply::Return(Return(ReturnKind::Relayed(fates))).into()
+    /// Adds the group's answers to the outcomes. A letter without one waits for its queues there.
+    pub(super) fn merge(
+        &self,
+        answers: impl IntoIterator<Item = Option<Outcome>>,
+        outcomes: &mut [Outcome],
+    ) {
+        let unavailable =
+            |id: &QueueId| Outcome::waiting(Obstacle::Queue(*id), DeadLetterProblem::Storage);
+        for ((letter, queues), answer) in self.0.iter().zip(answers) {
+            match (outcomes.get_mut(*letter), answer) {
+                (Some(outcome), Some(answer)) => outcome.merge(answer),
+                (Some(outcome), None) => {
+                    queues.iter().for_each(|id| outcome.merge(unavailable(id)))
+                }
+                (None, _) => {}
+            }
+        }
+    }
 }

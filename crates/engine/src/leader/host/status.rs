@@ -175,6 +175,17 @@ impl<'a> Status<'a> {
         !self.store.dead_letter_reports.is_empty()
     }
 
+    /// The receipts that all queues keep for letters of other queues. This visits every queue.
+    #[must_use]
+    pub fn receipts(self) -> usize {
+        self.store
+            .state
+            .queues
+            .iter()
+            .map(|(_, queue)| queue.transit.receipt_count())
+            .sum()
+    }
+
     /// Failed page reads since startup.
     #[must_use]
     pub const fn page_errors(self) -> PageErrors {

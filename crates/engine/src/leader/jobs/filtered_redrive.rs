@@ -1,20 +1,26 @@
 //! One step of a redrive with a filter.
 //!
 //! A Fila dead letter that returns to its own queue keeps its id and may pass through the queue's
-//! script ([`crate::leader::script::redrive`]). Any other message is a [`Transfer`].
+//! script ([`crate::leader::script::redrive`]). Any other message becomes a letter.
 
-use tanda_model::call::Fate;
+use std::collections::BTreeSet;
+
+use tanda_model::call::{Arrival, ReturnKind};
 use tanda_model::ids::QueueIndex;
+use tanda_model::relay::LetterOptions;
 
 use super::SliceResult;
 use super::filter::{Matcher, state_of};
 use super::redrive::{Candidates, Redrive, Redriver};
-use super::relayed::Relayed;
+use super::relayed::{Relayed, skip_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
 use super::taker::{NotTaken, Taker};
-use super::transfer::{Transfer, Transfers};
 use crate::leader::context::Cx;
+use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
+use crate::leader::dead_letter::source::Source;
 use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::outgoing::Outgoing;
+use crate::leader::queue::dead_letters::waiter::LetterKind;
 use crate::leader::queue::found::Found;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::origin::Origins;
@@ -49,6 +55,8 @@ enum Stay {
     Skipped(Skip, Option<String>),
     /// The message is visited again, in this slice or the next.
     Again,
+    /// The message is visited again when other groups have answered for those before it.
+    AfterRelay,
     /// The next step visits the message again.
     EndOfStep,
 }
@@ -80,7 +88,7 @@ impl Redriving {
         }
     }
 
-    pub(crate) fn slice(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> SliceResult {
+    pub(crate) fn slice(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
         let queue = parts.store.queue_mut(self.from);
         while let Some(slot) = self.to_parent.held_for_redrive.pop_front() {
             queue.put_back(slot);
@@ -110,7 +118,7 @@ impl Redriving {
         Reply::RedriveStep(Ok(progress)).into()
     }
 
-    fn move_some(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> SliceResult {
+    fn move_some(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
         let queue = parts.store.state.queues.at_mut(self.from);
         // The window holds every message, so that `examined` shows the progress.
         match (self.scan).begin_slice(cx, queue, &mut parts.store.storage, &Filter::default()) {
@@ -131,12 +139,12 @@ impl Redriving {
         );
         // A step has either a parent or other destinations.
         self.relayed
-            .take_letters()
+            .take_batch(parts.store, cx, self.from)
             .map_or(result, SliceResult::Relay)
     }
 
     /// Returns true at the end of the step.
-    fn visit_some(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> bool {
+    fn visit_some(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> bool {
         while self.moved + self.to_parent.done.redriven + self.batch.len() + self.relayed.len()
             < self.request.count
             && let Some(found) = self.scan.current(parts.store.queue_mut(self.from))
@@ -150,6 +158,7 @@ impl Redriving {
                     *self.progress.skipped.entry((reason, to)).or_default() += 1;
                 }
                 Err(Stay::Again) => continue,
+                Err(Stay::AfterRelay) => return self.scan.is_last_slice(),
                 Err(Stay::EndOfStep) => return true,
             }
             self.progress.examined += 1;
@@ -160,7 +169,7 @@ impl Redriving {
 
     fn visit(
         &mut self,
-        parts: &mut Transfers<'_>,
+        parts: &mut Receiver<'_>,
         cx: &mut Cx<'_>,
         found: &Found,
     ) -> Result<(), Stay> {
@@ -200,16 +209,13 @@ impl Redriving {
 
     fn return_to_parent(
         &mut self,
-        parts: &mut Transfers<'_>,
+        parts: &mut Receiver<'_>,
         cx: &mut Cx<'_>,
         found: &Found,
         to: (QueueIndex, &str),
         content: Content<'_>,
     ) -> Result<(), Stay> {
-        let load = Load {
-            messages: 1,
-            bytes: content.payload().map_or(0, |it| it.len() as u64),
-        };
+        let load = load_of(content);
         self.check_destination(parts.store, to, load)?;
         let is_unclassified = Flags::from_bits(found.message.flags).has(Flags::UNCLASSIFIED);
         if is_unclassified && self.request.reclassify == Reclassify::None {
@@ -232,7 +238,7 @@ impl Redriving {
 
     fn transfer(
         &mut self,
-        parts: &mut Transfers<'_>,
+        parts: &mut Receiver<'_>,
         cx: &mut Cx<'_>,
         found: &Found,
         content: Content<'_>,
@@ -247,31 +253,43 @@ impl Redriving {
             return self.relay(parts, cx, found, content, name);
         }
         let to = (index.ok_or_else(|| skipped(Skip::Missing))?, name.as_str());
-        let load = Load {
-            messages: 1,
-            bytes: content.payload().map_or(0, |it| it.len() as u64),
-        };
+        let load = load_of(content);
         self.check_destination(parts.store, to, load)?;
         self.scan.charge_transfer();
-        let transfer = Transfer::new(cx.now, queue, found, content, &name);
-        transfer.check(parts.store, to.0).map_err(skipped)?;
-        let bytes = transfer.content_bytes() as u64;
-        let mut moved = parts.store.quotas.plan_move(queue, bytes);
-        let destination = parts.store.state.queues.at_mut(to.0);
-        let fits = parts
-            .store
-            .quotas
-            .check_bytes(destination, bytes, Some(&mut moved));
-        fits.map_err(|_limited| skipped(Skip::Full))?;
+        let arrival = &Arrival {
+            message: Outgoing(queue).redriven(cx.now, found, content, &name),
+            queues: vec![(parts.store.queue(to.0).identity().id, false)],
+            is_redrive: true,
+        };
+        let is_persistent = content.header(b"amqp.delivery_mode").as_deref() == Some(b"2");
+        let offer = &Offer {
+            arrival,
+            options: LetterOptions::default(),
+            origin: Origin::Local(self.from),
+            is_transient: found.is_transient && !is_persistent,
+        };
+        let plan = parts.plan(
+            cx,
+            offer,
+            &BTreeSet::new(),
+            &mut parts.store.atomic_budget(),
+        );
+        if let Some(reason) = skip_of(&plan.outcome) {
+            return Err(skipped(reason));
+        }
         if self.request.dry_run.is_none() {
-            // A move needs no memory, and may let a consumer end a shortage of it.
-            let is_full = parts.store.space.is_full && !parts.store.space.lacks_only_memory;
-            if is_full || !cx.journal.has_room_for(transfer.content_bytes()) {
+            if !plan.outcome.is_stored {
                 self.progress.failure = Some(BrowseError::Storage);
                 return Err(Stay::EndOfStep);
             }
             let slot = self.take(parts, cx, found)?;
-            transfer.commit(parts, cx, (self.from, to.0), slot);
+            let waiter = parts
+                .store
+                .queue(self.from)
+                .waiter(slot, LetterKind::Redrive);
+            parts.commit(cx, offer, plan, |store, cx, outcome| {
+                Source::new(store, self.from).finish_one(cx, waiter, &outcome)
+            });
         }
         self.count(&name, load);
         Ok(())
@@ -279,7 +297,7 @@ impl Redriving {
 
     fn relay(
         &mut self,
-        parts: &mut Transfers<'_>,
+        parts: &mut Receiver<'_>,
         cx: &mut Cx<'_>,
         found: &Found,
         content: Content<'_>,
@@ -289,8 +307,11 @@ impl Redriving {
             return Err(Stay::Skipped(Skip::Forbidden, Some(name)));
         }
         // A message that fails to leave could not regain its place in its ordering group.
-        if found.location == Location::Behind {
-            return Err(Stay::Skipped(Skip::InUse, Some(name)));
+        if found.location == Location::Behind && self.request.dry_run.is_none() {
+            return Err(match self.relayed.len() {
+                0 => Stay::Skipped(Skip::InUse, Some(name)),
+                _ => Stay::AfterRelay,
+            });
         }
         self.scan.charge_transfer();
         let slot = match self.request.dry_run {
@@ -298,31 +319,30 @@ impl Redriving {
             None => Some(self.take(parts, cx, found)?),
         };
         let queue = parts.store.queue_mut(self.from);
-        let transfer = Transfer::new(cx.now, queue, found, content, &name);
-        let bytes = content.payload().map_or(0, |it| it.len() as u64);
+        let message = slot.map(|_| Outgoing(queue).redriven(cx.now, found, content, &name));
+        let letter = Outgoing(queue).to_queue(message, &name);
         self.relayed
-            .push(queue, (slot, found.message.id), transfer, (name, bytes));
+            .push(queue, slot, letter, name, load_of(content));
         Ok(())
     }
 
-    /// Takes the fates of the messages that went to other groups.
+    /// Takes the answer for the messages that went to other groups.
     pub(crate) fn on_relayed(
         &mut self,
         store: &mut QueueStore,
         cx: &mut Cx<'_>,
-        fates: impl Iterator<Item = Fate>,
+        result: Option<ReturnKind>,
     ) {
-        for (name, result) in self.relayed.finish(store, cx, self.from, fates) {
-            match result {
-                Ok(load) => self.count(&name, load),
-                Err(Some(reason)) => {
-                    *self
-                        .progress
-                        .skipped
-                        .entry((reason, Some(name)))
-                        .or_default() += 1
+        for (held, outcome) in
+            core::mem::take(&mut self.relayed).finish(store, cx, self.from, result)
+        {
+            match outcome.as_ref().map(skip_of) {
+                Some(None) => self.count(&held.destination, held.load),
+                Some(Some(reason)) => {
+                    let key = (reason, Some(held.destination));
+                    *self.progress.skipped.entry(key).or_default() += 1;
                 }
-                Err(None) => {
+                None => {
                     (self.progress.failure, self.is_over) = (Some(BrowseError::Unavailable), true)
                 }
             }
@@ -339,7 +359,7 @@ impl Redriving {
     /// Takes a message out of its lane or list, loading its page first.
     fn take(
         &mut self,
-        parts: &mut Transfers<'_>,
+        parts: &mut Receiver<'_>,
         cx: &mut Cx<'_>,
         found: &Found,
     ) -> Result<u32, Stay> {
@@ -364,7 +384,7 @@ impl Redriving {
             .add(load);
     }
 
-    fn finish(&mut self, parts: &mut Transfers<'_>, cx: &mut Cx<'_>) -> SliceResult {
+    fn finish(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
         if !self.taker.finish(cx, parts.store) {
             return SliceResult::More;
         }
@@ -401,5 +421,12 @@ impl Redriving {
             return Ok(());
         };
         Err(Stay::Skipped(reason, Some(name.to_owned())))
+    }
+}
+
+fn load_of(content: Content<'_>) -> Load {
+    Load {
+        messages: 1,
+        bytes: content.payload().map_or(0, |it| it.len() as u64),
     }
 }

@@ -13,7 +13,9 @@ mod scan;
 mod search;
 pub(crate) mod start;
 mod taker;
-mod transfer;
+
+use tanda_model::call::Letter;
+use tanda_model::relay::Batch;
 
 use self::explain::{Explainer, Explaining};
 use self::filtered_redrive::Redriving;
@@ -22,10 +24,10 @@ use self::peek::Peeking;
 use self::purge::{Purge, Purger};
 use self::redrive::{Candidates, Redrive, Redriver};
 use self::removal::Removing;
-use self::transfer::Transfers;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::dead_letter::receiver::Receiver;
 use crate::leader::enqueue::Inbound;
 use crate::leader::inspect::Inspector;
 use crate::leader::inspect::listing::VhostWalk;
@@ -72,7 +74,7 @@ pub(crate) enum SliceResult {
     /// The job resumes after a script has classified these messages.
     Ask(Candidates),
     /// The job resumes after other groups have answered for these messages.
-    Relay(Vec<tanda_model::call::Letter>),
+    Relay(Batch<Letter>),
 }
 
 impl SliceResult {
@@ -117,7 +119,7 @@ impl JobRunner<'_> {
                 self.store.touch(index);
                 return result;
             }
-            Work::RedriveStep(step) => return step.slice(&mut self.transfers(), cx),
+            Work::RedriveStep(step) => return step.slice(&mut self.receiver(), cx),
             Work::Peek(peek) => peek.slice(
                 cx,
                 &mut self.store.state.queues,
@@ -152,8 +154,8 @@ impl JobRunner<'_> {
         )
     }
 
-    fn transfers(&mut self) -> Transfers<'_> {
-        Transfers::new(self.store, self.consumers, self.throttles, self.inbound)
+    fn receiver(&mut self) -> Receiver<'_> {
+        Receiver::new(self.store, self.consumers, self.throttles, self.inbound)
     }
 
     fn explainer(&mut self) -> Explainer<'_> {

@@ -7,6 +7,7 @@ use crate::DepartureReason;
 use crate::leader::context::Cx;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::READS_MAX;
+use crate::leader::queue::dead_letters::waiter::Waiter;
 use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::extract::{Extracted, Extractor};
 use crate::leader::queue::ordering::PurgeCursor;
@@ -39,6 +40,8 @@ pub(super) struct Round {
     delayed_after: Option<DueKey>,
     /// The id of the last mixed page visited.
     pages_after: u64,
+    /// The position of the next waiting dead letter to visit.
+    letters_from: u64,
 }
 
 /// Selects the reply variant.
@@ -133,10 +136,19 @@ impl Purger<'_> {
         {
             slots.push(slot);
         }
-        while slots.len() < most
-            && let Some(slot) = queue.pending_dead_letters.waiting.take_before(limit)
-        {
-            slots.push(slot);
+        let waiting = &mut queue.pending_dead_letters.waiting;
+        while slots.len() < most && visits > 0 {
+            let Some(position) = waiting
+                .positions(round.letters_from)
+                .next()
+                .filter(|it| *it < limit)
+            else {
+                break;
+            };
+            (round.letters_from, visits) = (position + 1, visits - 1);
+            if waiting.at(position).is_some_and(Waiter::is_purgeable) {
+                slots.extend(waiting.remove(position).map(|it| it.slot));
+            }
         }
         slots.extend(queue.parked_below(limit, most.saturating_sub(slots.len())));
         let may_look = round.groups.visits > 0 && round.lanes.visits > 0 && visits > 0;

@@ -1,29 +1,42 @@
-//! The messages that a redrive sends to queues of other groups. Each stays in its queue, out of
-//! every list, until its destination has answered.
+//! The messages that a redrive sends to queues of other groups.
+//!
+//! Their destinations are logged first. If the answer is lost, or the leader fails, the queue
+//! repeats them like dead letters until it knows which have arrived.
 
-use tanda_model::call::{Address, Fate, Letter, Message};
+use std::collections::BTreeSet;
+
+use tanda_model::call::{Letter, ReturnKind};
 use tanda_model::ids::QueueIndex;
+use tanda_model::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
 
-use super::transfer::Transfer;
+use crate::DeadLetterProblem;
 use crate::leader::context::Cx;
-use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS};
+use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
+use crate::leader::dead_letter::source::Source;
 use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::outgoing::Outgoing;
+use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
 use crate::leader::store::QueueStore;
 use crate::manage::browse::{Load, Skip};
-use crate::manage::messages::EventKind;
+use crate::record::relay::RelayRecord;
 use crate::state::queue::entries::Slot;
-use crate::{DeadLetterProblem, DepartureReason, MessageId};
 
 #[derive(Debug, Default)]
 pub(super) struct Relayed {
     letters: Vec<Letter>,
-    /// The slot, unless this is a dry run; the destination; and the size of the payload.
-    held: Vec<(Option<Slot>, String, u64)>,
+    options: Vec<LetterOptions>,
+    held: Vec<Held>,
     bytes: usize,
+    is_logged: bool,
 }
 
-/// What a message adds to its destination, or why it stays; `None` if that is not known.
-type Outcome = Result<Load, Option<Skip>>;
+#[derive(Debug)]
+pub(super) struct Held {
+    /// `None` in a dry run.
+    waiter: Option<Waiter>,
+    pub(super) destination: String,
+    pub(super) load: Load,
+}
 
 impl Relayed {
     pub(super) const fn len(&self) -> u64 {
@@ -37,71 +50,98 @@ impl Relayed {
     pub(super) fn push(
         &mut self,
         queue: &mut Queue,
-        (slot, id): (Option<Slot>, MessageId),
-        transfer: Transfer,
-        (name, payload_bytes): (String, u64),
+        slot: Option<Slot>,
+        letter: Letter,
+        destination: String,
+        load: Load,
     ) {
-        let mut message = Message::default();
-        if let Some(slot) = slot {
+        let waiter = slot.map(|slot| {
             queue.set_dead_lettering(slot);
             queue.pending_dead_letters.relayed += 1;
-            message = transfer.into_message(id, queue.identity().id);
-        }
-        self.bytes += message.content.len();
-        self.letters.push(Letter {
-            vhost: queue.identity().vhost,
-            message,
-            address: Address::Queue {
-                name: name.clone(),
-                is_dry_run: slot.is_none(),
-            },
+            Waiter {
+                is_in_doubt: true,
+                ..queue.waiter(slot, LetterKind::Redrive)
+            }
         });
-        self.held.push((slot, name, payload_bytes));
+        self.bytes += letter.message.content.len();
+        self.letters.push(letter);
+        self.options.push(
+            waiter
+                .map(|it| Outgoing(queue).options(it))
+                .unwrap_or_default(),
+        );
+        self.held.push(Held {
+            waiter,
+            destination,
+            load,
+        });
     }
 
-    pub(super) fn take_letters(&mut self) -> Option<Vec<Letter>> {
-        self.bytes = 0;
-        (!self.letters.is_empty()).then(|| core::mem::take(&mut self.letters))
-    }
-
-    /// Removes the messages that have arrived, and returns the others to their places.
-    pub(super) fn finish(
+    pub(super) fn take_batch(
         &mut self,
         store: &mut QueueStore,
         cx: &mut Cx<'_>,
         from: QueueIndex,
-        fates: impl Iterator<Item = Fate>,
-    ) -> Vec<(String, Outcome)> {
-        let (queue, mut gone) = (store.state.queues.at_mut(from), Vec::new());
-        let outcomes = self
-            .held
-            .drain(..)
-            .zip(fates)
-            .map(|((slot, name, bytes), fate)| {
-                if let Some(slot) = slot {
-                    queue.pending_dead_letters.relayed -= 1;
-                    match fate {
-                        Fate::Stored => gone.push(slot),
-                        Fate::Failed(_) | Fate::Unknown => {
-                            queue.requeue(slot, queue.due(slot).filter(|at| *at > cx.now))
-                        }
-                    }
-                }
-                let outcome = match fate {
-                    Fate::Stored => Ok(Load { messages: 1, bytes }),
-                    Fate::Failed(DeadLetterProblem::NoRoute) => Err(Some(Skip::Missing)),
-                    Fate::Failed(DeadLetterProblem::Refused) => Err(Some(Skip::Full)),
-                    Fate::Failed(_) => Err(Some(Skip::Refused)),
-                    Fate::Unknown => Err(None),
-                };
-                (name, outcome)
-            });
-        let outcomes = outcomes.collect();
-        store.history(from).record(&gone, EventKind::Redriven);
-        store
-            .messages()
-            .remove_all(cx, from, &gone, DepartureReason::Redriven);
-        store.touch(from);
-        outcomes
+    ) -> Option<Batch<Letter>> {
+        if self.letters.is_empty() {
+            return None;
+        }
+        self.is_logged = store.config.cluster_version >= RECEIPTS_VERSION;
+        for run in self.held.chunk_by(|a, b| a.destination == b.destination) {
+            let (entries, waiters) = (
+                &store.queue(from).entries,
+                run.iter().filter_map(|it| it.waiter),
+            );
+            let positions: Vec<_> = waiters.map(|it| entries.at(it.slot).position).collect();
+            if let Some(first) = run
+                .first()
+                .filter(|_| self.is_logged && !positions.is_empty())
+            {
+                let to = first.destination.as_str().into();
+                store.commit_relay(cx, from, RelayRecord::RedrivesBegun { to, positions });
+            }
+        }
+        Some(Batch {
+            stamp: self.is_logged.then(|| stamp(cx, Some(store.queue(from)))),
+            blocked: BTreeSet::new(),
+            items: core::mem::take(&mut self.letters),
+            options: self.options.clone(),
+        })
+    }
+
+    /// Returns each message with its final outcome, if that is known.
+    pub(super) fn finish(
+        self,
+        store: &mut QueueStore,
+        cx: &mut Cx<'_>,
+        from: QueueIndex,
+        result: Option<ReturnKind>,
+    ) -> Vec<(Held, Option<Outcome>)> {
+        let taken = self.held.iter().filter_map(|it| it.waiter).count();
+        store.queue_mut(from).pending_dead_letters.relayed -= taken;
+        let outcomes = ReturnKind::outcomes(result, &self.options).into_iter();
+        let outcomes = outcomes.map(|outcome| outcome.filter(|it| it.waits.is_empty()));
+        let all: Vec<_> = self.held.into_iter().zip(outcomes).collect();
+        let mut source = Source::new(store, from);
+        for (held, outcome) in &all {
+            match (held.waiter, outcome) {
+                (None, _) => {}
+                (Some(waiter), Some(outcome)) => source.on_outcome(cx, waiter, outcome),
+                (Some(waiter), None) if self.is_logged => source.defer(cx, waiter),
+                (Some(waiter), None) => source.on_outcome(cx, waiter, &Outcome::default()),
+            }
+        }
+        source.finish(cx);
+        all
+    }
+}
+
+/// Why a message stays in its queue after a final outcome.
+pub(super) fn skip_of(outcome: &Outcome) -> Option<Skip> {
+    match outcome.failure {
+        None => None,
+        Some(DeadLetterProblem::NoRoute) => Some(Skip::Missing),
+        Some(DeadLetterProblem::Refused) => Some(Skip::Full),
+        Some(_) => Some(Skip::Refused),
     }
 }

@@ -55,9 +55,14 @@ impl Taker {
         found: &Found,
     ) -> Result<Slot, NotTaken> {
         let slot = self.load(cx, store, found)?;
-        // With groups, a waiting dead letter may be on its way to its target.
+        // A letter that is on its way to another group can no longer be stopped.
+        let waiter = store
+            .queue(self.index)
+            .pending_dead_letters
+            .waiting
+            .at(found.message.position);
         let is_local =
-            !store.config.has_groups || store.queue(self.index).settings().moves_dead_letters();
+            waiter.is_some_and(|it| it.is_tried() && !it.is_in_doubt && it.kind.reason().is_some());
         let queue = store.queue_mut(self.index);
         let extracted = if found.location == Location::Throttled {
             let wanted = BucketFinder { queue, throttles }.all(cx, found.lane, Some(slot));

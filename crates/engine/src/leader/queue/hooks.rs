@@ -189,8 +189,8 @@ impl Queue {
         (key, entry.weight)
     }
 
-    /// Whether deduplication had to wait for the script's result. Redriven messages are not
-    /// checked.
+    /// Whether deduplication had to wait for the script's result. Dead letters and redriven
+    /// messages are not checked.
     pub(crate) fn checks_dedup_late(&self, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
         debug_assert!(
@@ -198,7 +198,9 @@ impl Queue {
             "{} is not parked",
             entry.id
         );
-        entry.redrives == 0 && !entry.flags.has(Flags::DEDUP)
+        entry.redrives == 0
+            && !entry.flags.has(Flags::DEDUP)
+            && !self.unclassified(slot).is_exempt()
     }
 
     pub(crate) fn has_on_enqueue(&self) -> bool {

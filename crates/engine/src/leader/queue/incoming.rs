@@ -216,7 +216,7 @@ impl Intake<'_> {
     pub(crate) fn check_capacity(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
         let queue = self.queue;
         let refuses = queue.overflow() == Some(Overflow::Reject);
-        // For a dead letter, `dead_letter_target` decides whether waiting dead letters count.
+        // For a dead letter, `Receiver` decides whether waiting dead letters count.
         let is_new = !marks_dead_letter(new.attributes);
         if let Some(name) = queue.settings().priority_header.as_ref().filter(|_| is_new) {
             new.number::<u8>(name)?;
@@ -236,7 +236,7 @@ impl Intake<'_> {
 /// The limit of the record format.
 const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;
 /// The lowest priority that counts as high in a quorum queue, as in RabbitMQ 4.0.
-const QUORUM_HIGH_PRIORITY: u8 = 5;
+pub(super) const QUORUM_HIGH_PRIORITY: u8 = 5;
 
 impl Queue {
     /// The message's own fairness key, or else the value of the queue's `x-fairness-key` header.
@@ -283,15 +283,6 @@ impl Queue {
         match settings.max_priority {
             Some(max) => priority.min(max),
             None => u8::from(priority >= QUORUM_HIGH_PRIORITY),
-        }
-    }
-
-    /// The priority that a message of this lane takes to another queue, unless its properties have
-    /// one. The default priority does not follow it.
-    pub(crate) fn outgoing_priority(&self, lane: u32) -> u8 {
-        match self.keys.priority(lane) {
-            it if it == self.settings().default_priority => 0,
-            it => it,
         }
     }
 

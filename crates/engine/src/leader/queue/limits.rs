@@ -49,6 +49,11 @@ impl Queue {
         self.max_bytes().is_some()
     }
 
+    /// Whether the queue cannot tell yet if it has room, as after a restart.
+    pub(crate) fn is_measuring(&self) -> bool {
+        (self.policy.backlog.as_ref()).is_some_and(|it| it.measuring.is_some())
+    }
+
     /// The body length of a content, if the queue has a byte limit.
     pub(crate) fn measure_body(&self, form: Form, content: &[u8]) -> Option<u32> {
         self.max_bytes()?;
@@ -121,11 +126,14 @@ impl Queue {
 
     /// The limit that another message of average size would exceed.
     pub(crate) fn reached_limit(&self) -> Option<ReachedLimit> {
-        let (overflow, waiting) = (self.overflow()?, &self.pending_dead_letters.waiting);
+        let (overflow, waiting) = (
+            self.overflow()?,
+            self.pending_dead_letters.waiting.held_up(),
+        );
         let (mut messages, mut bytes) = (self.depth(), self.body_lens.pending);
         if overflow == Overflow::Reject && self.keeps_dead_letters() {
-            messages += waiting.len() as u64;
-            bytes += waiting.body_bytes();
+            messages += waiting.messages;
+            bytes += waiting.bytes;
         }
         let next_bytes = bytes.checked_div(messages).unwrap_or(1);
         let max_messages = self.settings().max_messages;
@@ -170,11 +178,11 @@ impl Queue {
         if !self.pending_dead_letters.is_allocated() {
             return false;
         }
-        let waiting = &self.pending_dead_letters.waiting;
-        if waiting.len() == 0 || !self.keeps_dead_letters() {
+        let waiting = self.pending_dead_letters.waiting.held_up();
+        if waiting.messages == 0 || !self.keeps_dead_letters() {
             return false;
         }
-        let (mut messages, mut bytes) = (waiting.len() as u64, waiting.body_bytes());
+        let (mut messages, mut bytes) = (waiting.messages, waiting.bytes);
         if self.overflow() == Some(Overflow::Reject) {
             messages += self.depth() + before;
             bytes += self.body_lens.pending;

@@ -35,6 +35,13 @@ impl Ledgers<'_> {
         reason
     }
 
+    /// Counts a rejected publish that was dead-lettered at once, like one that had to be stored.
+    pub(crate) fn on_passed_through(&mut self, index: QueueIndex, reason: DepartureReason) {
+        self.store.metrics.totals.add_departures(reason, 1);
+        self.apply_unlogged(index, LedgerChange::Arrived(1));
+        self.apply_unlogged(index, LedgerChange::Departed(Some(reason), 1));
+    }
+
     /// Counts a publish to one queue if it was refused or is a duplicate.
     #[inline]
     pub(crate) fn on_publish(

@@ -137,6 +137,13 @@ impl Lookup<'_> {
         )
     }
 
+    /// The queue with this ID, if this engine serves it.
+    pub(crate) fn served(&self, id: QueueId) -> Option<QueueIndex> {
+        self.store
+            .index_of(id)
+            .filter(|it| self.store.placement(*it).is_here())
+    }
+
     /// Whether an engine would send this consumer to another group.
     pub(crate) fn would_redirect(&self, it: &AttachedConsumer) -> bool {
         self.is_elsewhere(self.index_in(it))

@@ -282,13 +282,13 @@ impl Messages<'_> {
     fn schedule_dead_letters(&mut self, index: QueueIndex) {
         let pending_dead_letters = &mut self.store.queue_mut(index).pending_dead_letters;
         let has_work =
-            !pending_dead_letters.line.is_empty() || pending_dead_letters.waiting.is_retrying();
+            !pending_dead_letters.line.is_empty() || pending_dead_letters.waiting.is_sending();
         if has_work && !core::mem::replace(&mut pending_dead_letters.listed, true) {
             self.store.agenda.dead_letters.push_back(index);
         }
     }
 
-    /// Starts a round of retries if one is due.
+    /// Lists the queue for a sender if waiting letters are due.
     pub(crate) fn retry_dead_letters(&mut self, index: QueueIndex, now: Millis) {
         let waiting = &mut self
             .store
@@ -297,7 +297,7 @@ impl Messages<'_> {
             .at_mut(index)
             .pending_dead_letters
             .waiting;
-        waiting.wake(now, self.store.topology_version);
+        waiting.wake(now);
         self.schedule_dead_letters(index);
     }
 
@@ -354,7 +354,7 @@ impl Messages<'_> {
         for index in self.store.lookup().with_dead_letters(index) {
             let queue = self.store.state.queues.at_mut(index);
             queue.awaited = None;
-            if queue.messages() > 0 || queue.dedup.len() > 0 {
+            if queue.messages() > 0 || queue.dedup.len() > 0 || !queue.transit.is_empty() {
                 self.store.agenda.discards.insert(queue.identity().id);
             }
             self.store.touch(index);

@@ -40,6 +40,7 @@ use crate::manage::monitor::Counter;
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::QueueRecord;
+use crate::record::relay::RelayRecord;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
 use crate::state::runtime_config::ConfigKey;
@@ -310,6 +311,15 @@ impl QueueStore {
         (queue.last_lsn, queue.stored_lsn) = (end, end);
         TenantGate(queue).follow_changes(key, self.config.hasher());
         self.touch(index);
+    }
+
+    /// Logs and applies a change of a queue's receipts or redrives.
+    pub(crate) fn commit_relay(&mut self, cx: &mut Cx<'_>, index: QueueIndex, record: RelayRecord) {
+        let id = self.queue(index).identity().id;
+        record.encode(&mut self.record, id, cx.now);
+        self.append(cx);
+        self.apply(index, MessageChange::Relay(&record));
+        self.count_queue(index);
     }
 
     /// Resets the queue's `x-expires` timer.

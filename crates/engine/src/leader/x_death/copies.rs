@@ -4,6 +4,7 @@
 //! to it has n! paths. Each dead letter therefore carries a copy count and stops multiplying at a
 //! limit. A rejection resets the count, since it costs the client a request.
 
+use tanda_model::claims::PRIORITY;
 use tanda_model::content::put_attributes;
 use tanda_model::dead_letter_cause::StoredCause;
 
@@ -61,12 +62,13 @@ impl Copies {
 
     /// The attributes that follow a dead letter's content. They also show that the broker wrote
     /// the history in its headers, and consumers never see them.
-    pub(crate) fn attributes(self, cause: Option<&[u8]>) -> Vec<u8> {
+    pub(crate) fn attributes(self, cause: Option<&[u8]>, priority: u8) -> Vec<u8> {
+        let priority = (priority > 0).then_some((PRIORITY, core::slice::from_ref(&priority)));
         let [high, low] = self.0.to_be_bytes();
         let marker = [(&b""[..], &[b'd', high, low][..])];
         let cause = cause.map(StoredCause::routed).into_iter().flatten();
         let mut out = Vec::new();
-        put_attributes(&mut out, marker.into_iter().chain(cause));
+        put_attributes(&mut out, marker.into_iter().chain(priority).chain(cause));
         out
     }
 }
@@ -74,4 +76,9 @@ impl Copies {
 /// Whether these are the attributes of a dead letter: no script can set an empty name.
 pub(crate) fn marks_dead_letter(attributes: &[u8]) -> bool {
     matches!(attributes, [_, _, 0, 0, ..])
+}
+
+/// Whether these are the attributes of a dead letter whose original has become several.
+pub(crate) fn marks_one_of_several(attributes: &[u8]) -> bool {
+    matches!(*attributes, [_, _, 0, 0, 0, 3, b'd', high, low, ..] if u16::from_be_bytes([high, low]) > 1)
 }

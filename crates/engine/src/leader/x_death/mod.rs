@@ -140,7 +140,7 @@ impl DeadLetter {
             fairness_key: String::from_utf8_lossy(&fairness_key).into_owned(),
             content: bytes,
             delay_ms: 0,
-            attributes: copies.attributes(cause),
+            attributes: copies.attributes(cause, 0),
             cause: cause.map(<[u8]>::to_vec),
             copies,
             keys: replaced.unwrap_or(keys),

@@ -4,11 +4,13 @@ use bytes::Bytes;
 
 use super::entries::{Entry, Flags, Location, NIL, Slot};
 use super::ledger::LedgerChange;
+use super::transit::Transit;
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::record::classified::{ClassifiedFields, FailedTry};
 use crate::record::image::{Image, KeyImage};
 use crate::record::page::PagedLane;
+use crate::record::relay::RelayRecord;
 use crate::record::stored::StoredMessage;
 use crate::state::messages::LeaseChange;
 use crate::storage::page::PagedMessage;
@@ -221,6 +223,13 @@ impl QueueState {
             segments.remove(old.at, old.len);
             self.entries.at_mut(slot).len = len;
         }
+    }
+
+    pub(in crate::state) fn change_transit(&mut self, record: &RelayRecord) {
+        self.preserve_transit();
+        self.transit.is_odd = self.generation.is_odd();
+        self.transit.apply(record);
+        self.transit.free_if(Transit::is_empty);
     }
 
     pub(in crate::state) fn restore_key(&mut self, image: KeyImage) {

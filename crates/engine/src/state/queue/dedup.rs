@@ -88,6 +88,12 @@ impl Dedup {
         self.slot_of(key).map(|slot| self.at(slot).id)
     }
 
+    /// Whether a queued message has this key.
+    pub(crate) fn is_held(&self, key: u128) -> bool {
+        self.slot_of(key)
+            .is_some_and(|slot| self.at(slot).state == State::Here)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.by_key.len()
     }

@@ -15,6 +15,7 @@ pub(crate) mod snapshot;
 mod spilled;
 pub(crate) mod tracker;
 pub(crate) mod transient;
+pub(crate) mod transit;
 pub(crate) mod unclassified;
 
 use std::collections::BTreeMap;
@@ -35,6 +36,7 @@ use self::snapshot::{Generation, Images};
 use self::spilled::Spilled;
 use self::tracker::CopyTracker;
 use self::transient::TransientBodies;
+use self::transit::Transit;
 use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
@@ -54,6 +56,7 @@ part!(Dedup, Seed, |seed| Dedup::new(&seed.hasher()));
 part!(IncrementalMap<Slot, Unclassified>, IncrementalMap::new);
 part!(TransientBodies);
 part!(Copies);
+part!(Transit);
 part!(MixedPages);
 part!(Spilled, (), |()| Spilled::new());
 part!(Column<Timing>, (), |()| Column::new());
@@ -79,6 +82,7 @@ pub(crate) struct QueueState {
     pub(crate) mixed: Lazy<MixedPages>,
     /// Covers the dead-letter queue too.
     pub(crate) dedup: Lazy<Dedup>,
+    pub(crate) transit: Lazy<Transit>,
     pub(crate) transient: Lazy<TransientBodies>,
     timings: Lazy<Column<Timing>>,
     /// Hashes of ordering keys, as bytes: a `u128` would double the column by its alignment.
@@ -140,6 +144,7 @@ impl QueueState {
             keys: Lazy::new(seed),
             mixed: Lazy::default(),
             dedup: Lazy::new(seed),
+            transit: Lazy::default(),
             transient: Lazy::default(),
             timings: Lazy::default(),
             groups: Lazy::default(),
@@ -404,6 +409,7 @@ impl QueueState {
             + self.mixed.bytes_with(MixedPages::memory_bytes)
             + self.spilled.bytes_with(|it| it.slots.memory_bytes())
             + self.dedup.bytes_with(Dedup::memory_bytes)
+            + self.transit.bytes_with(Transit::memory_bytes)
             + self.transient.bytes_with(TransientBodies::memory_bytes)
             + self.timings.bytes_with(Column::memory_bytes)
             + self.groups.bytes_with(Column::memory_bytes)

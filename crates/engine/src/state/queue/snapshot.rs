@@ -145,6 +145,18 @@ impl QueueState {
         }
     }
 
+    /// Like [`Self::preserve`]. A receipt that is newer than a backup's messages would keep its
+    /// letter from arriving after a restore.
+    pub(super) fn preserve_transit(&mut self) {
+        if self.transit.is_allocated() && self.transit.is_odd != self.generation.is_odd() {
+            self.transit.is_odd = self.generation.is_odd();
+            self.copies
+                .images
+                .full
+                .extend(self.transit.records(self.identity.id));
+        }
+    }
+
     /// Like [`Self::preserve_page`].
     pub(super) fn preserve_mixed_page(&mut self, page: PageRef) {
         if page.is_odd != self.generation.is_odd() {
@@ -170,6 +182,7 @@ impl QueueState {
         let budget = *left + 1;
         match stage {
             QueueStage::Slots(from) => {
+                self.preserve_transit();
                 let budget = u32::try_from(budget).unwrap_or(u32::MAX);
                 let end = from.saturating_add(budget).min(self.entries.slots());
                 for slot in *from..end {

@@ -17,7 +17,22 @@ pub(crate) struct Unclassified {
     pub(crate) idempotency_key: Box<[u8]>,
 }
 
+/// The idempotency key of a message that is no publisher's repeat. It is not UTF-8.
+const EXEMPT: &[u8] = &[0xff];
+
 impl Unclassified {
+    /// The state of a message that its script's result must not turn into a duplicate.
+    pub(crate) fn exempt() -> Self {
+        Self {
+            idempotency_key: EXEMPT.into(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn is_exempt(&self) -> bool {
+        *self.idempotency_key == *EXEMPT
+    }
+
     /// Converts to the record form.
     pub(crate) fn fields(&self) -> UnclassifiedFields<'_> {
         UnclassifiedFields {

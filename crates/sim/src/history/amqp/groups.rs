@@ -1,6 +1,6 @@
 //! Records what the checks need to know of the traffic between groups.
 
-use tanda_engine::call::{Address, Call, CallKind, Fate, Return, ReturnKind};
+use tanda_engine::call::{Address, Call, Fate, Return, ReturnKind};
 use tanda_engine::{
     AdminReply, CallProbe, ConnId, Content, Event, GroupReply, PublishBatch, ReplyTo,
 };
@@ -31,9 +31,10 @@ impl Amqp {
 
     /// Remembers the dead letters of a call to the meta group until its reply.
     pub(crate) fn on_call(&mut self, reply: ReplyTo, call: &Call) {
-        let CallKind::Relay(letters) = &call.0 else {
+        let letters = call.0.letters();
+        if letters.is_empty() {
             return;
-        };
+        }
         let ids = letters.iter().map(|it| {
             let Address::Exchange { source, .. } = &it.address else {
                 return None;
@@ -50,13 +51,13 @@ impl Amqp {
         for (conn, event) in events {
             if let Event::Admin { token, reply } = event
                 && let AdminReply::Group(reply) = &**reply
-                && let GroupReply::Return(Return(ReturnKind::Relayed(fates))) = &**reply
+                && let GroupReply::Return(Return(ReturnKind::Outcomes(outcomes))) = &**reply
                 && let Some(ids) = self.relays.remove(&(conn.0, *token))
             {
                 let stored = ids
                     .into_iter()
-                    .zip(fates)
-                    .filter(|it| *it.1 == Fate::Stored);
+                    .zip(outcomes)
+                    .filter(|(_, outcome)| outcome.to_fate() == Fate::Stored);
                 for id in stored.filter_map(|it| it.0) {
                     self.copies.entry(id).or_default().has_arrived = true;
                 }

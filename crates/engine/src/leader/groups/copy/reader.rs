@@ -36,6 +36,8 @@ pub(super) struct Walk {
     /// The slots of deduplication keys and of messages that remain.
     keys: core::ops::Range<usize>,
     slots: core::ops::Range<Slot>,
+    /// The unsent records of receipts and redrives. They are read once the queue is frozen.
+    transit: Option<Vec<Vec<u8>>>,
 }
 
 impl Walk {
@@ -143,6 +145,7 @@ impl QueueReader<'_> {
         self.read_keys(cx.now);
         self.read_pages(cx)?;
         self.read_slots(cx)?;
+        self.read_transit();
         self.chunk.close_images();
         Some(())
     }
@@ -174,6 +177,23 @@ impl QueueReader<'_> {
                     .push(encode_weights(queue, [key.describe()].into_iter()));
                 self.chunk.charge(KEY_COST + key.name.len() as u64);
             }
+        }
+    }
+
+    fn read_transit(&mut self) {
+        let (queue, id) = (self.queue, self.id());
+        if !queue.placement().is_frozen() {
+            return;
+        }
+        let records = self
+            .walk
+            .transit
+            .get_or_insert_with(|| queue.transit.records(id));
+        while self.chunk.has_room()
+            && let Some(record) = records.pop()
+        {
+            self.chunk.charge(record.len() as u64);
+            self.chunk.push(record);
         }
     }
 

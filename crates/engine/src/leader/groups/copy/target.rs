@@ -16,6 +16,7 @@ use crate::leader::groups::import::{Importer, decode_queue, shift_due};
 use crate::leader::store::QueueStore;
 use crate::record::page::{PageWritten, PagedLane};
 use crate::record::reader::{Header, Reader};
+use crate::record::relay::RelayRecord;
 use crate::record::{Kind, ledger};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
@@ -139,6 +140,9 @@ impl ChunkWriter<'_> {
             Kind::Control | Kind::Remembered => {
                 self.importer().import_record(cx, record, ahead_ms).ok()?;
             }
+            Kind::Relay => self
+                .store
+                .commit_relay(cx, index, RelayRecord::decode(reader).ok()?),
             Kind::Image => {
                 let slots = self.importer().import_record(cx, record, delay_ms).ok()?;
                 self.index_slots(index, slots);

@@ -37,7 +37,7 @@ impl PendingDeadLetters {
 
     /// Whether there is no work, and nothing to report.
     pub(crate) fn is_unused(&self) -> bool {
-        let has_work = self.len() > 0 || self.listed || self.waiting.next_deadline().is_some();
+        let has_work = self.len() > 0 || self.listed || self.waiting.in_flight.is_some();
         !has_work && self.sent + self.dropped == 0 && self.last_reason.is_none()
     }
 
@@ -51,7 +51,10 @@ impl PendingDeadLetters {
     }
 
     pub(crate) fn reason_of(&self, slot: Slot, entry: &Entry) -> Option<&'static str> {
-        let waiting = self.waiting.at(entry.position).map(|it| it.reason);
+        let waiting = self
+            .waiting
+            .at(entry.position)
+            .and_then(|it| it.kind.reason());
         let in_line = || Some(self.line.iter().find(|(it, _)| *it == slot)?.1);
         waiting.or_else(in_line).map(Reason::name)
     }

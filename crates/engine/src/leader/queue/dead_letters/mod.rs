@@ -1,17 +1,19 @@
 //! Queue state of messages being dead-lettered to an exchange.
 
 pub(crate) mod backlog;
+mod blocked;
 pub(crate) mod outgoing;
 pub(crate) mod rules;
+pub(crate) mod waiter;
 pub(crate) mod waiting;
 
 use tanda_model::policy::delayed_retry::RequeueCause;
 
-use self::waiting::Waiter;
+use self::waiter::{LetterKind, Waiter, WaiterState};
 use super::Queue;
 use crate::Millis;
 use crate::leader::x_death::death::Reason;
-use crate::state::queue::entries::{Location, NIL, Slot};
+use crate::state::queue::entries::{Entry, Location, NIL, Slot};
 
 impl Queue {
     /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.
@@ -38,13 +40,16 @@ impl Queue {
         self.settings().dead_letters_at_least_once && self.settings().has_dead_letter_target()
     }
 
-    /// The retry entry for a dead letter.
-    pub(crate) fn waiter(&self, slot: Slot, reason: Reason) -> Waiter {
+    /// A new letter for this message.
+    pub(crate) fn waiter(&self, slot: Slot, kind: LetterKind) -> Waiter {
         Waiter {
             slot,
-            reason,
+            kind,
+            state: WaiterState::New,
             body_bytes: self.body_bytes(slot),
             is_recorded: false,
+            is_in_doubt: false,
+            was_routed: false,
         }
     }
 
@@ -57,22 +62,33 @@ impl Queue {
         }
     }
 
-    /// After a restart: restores a logged dead letter to the retry list. Returns false for
-    /// any other message.
-    pub(crate) fn resume_waiting(&mut self, slot: Slot, due: Millis, now: Millis) -> bool {
-        // Also if the policy that made it wait is gone: it must not be delivered again.
-
-        let Some(reason) = Reason::of_marker(due) else {
+    /// After a restart or a move: sends a logged letter again, also if the policy that made it wait
+    /// is gone. Returns false for any other message.
+    pub(crate) fn resume_letter(&mut self, slot: Slot, now: Millis, has_groups: bool) -> bool {
+        let Entry { position, lane, .. } = *self.entries.at(slot);
+        let kind = if let Some(reason) = self.due(slot).and_then(Reason::of_marker) {
+            LetterKind::DeadLetter(reason)
+        } else if self.transit.is_allocated()
+            && self.transit.redrive_destination(position).is_some()
+        {
+            // The message heads its ordering group, and returns if its destination refuses it.
+            let is_head = self.join_group(slot);
+            debug_assert!(is_head, "the redriven message {position} waits for another");
+            LetterKind::Redrive
+        } else {
             return false;
         };
+        self.lanes.open(lane, self.state.keys.at(lane));
         self.set_dead_lettering(slot);
         let waiter = Waiter {
+            state: WaiterState::Resumed,
             is_recorded: true,
-            ..self.waiter(slot, reason)
+            is_in_doubt: has_groups,
+            ..self.waiter(slot, kind)
         };
-        let waiting = &mut self.pending_dead_letters.waiting;
-        waiting.insert(self.state.entries.at(slot).position, waiter);
-        waiting.schedule(now, None);
+        self.pending_dead_letters
+            .waiting
+            .push(position, waiter, now);
         true
     }
 }

@@ -9,9 +9,6 @@ use tanda_model::settings::{DeadLetterTarget, QueueSettings};
 pub(crate) struct DeadLetterRules {
     pub(crate) exchange: String,
     pub(crate) routing_key: Option<String>,
-
-    /// A dead letter waits until every queue on its route accepts it.
-    pub(crate) at_least_once: bool,
 }
 
 impl DeadLetterRules {
@@ -23,7 +20,6 @@ impl DeadLetterRules {
         Some(Arc::new(Self {
             exchange: name.to_string(),
             routing_key: routing_key.as_deref().map(str::to_owned),
-            at_least_once: settings.dead_letters_at_least_once,
         }))
     }
 }

@@ -1,66 +1,65 @@
-//! The dead letters of a queue that could not be sent, and when to retry them.
+//! The letters of a queue that have not reached all their targets, and which to send next.
 //!
-//! A round of retries sends messages in queue order until one fails, so its cost does not grow
-//! with the backlog. It then probes some of the others, which may have another route. Probing
-//! slows down once every message has failed, until one is sent or the topology changes.
+//! New letters alternate with retries. A retry takes the first letters that wait for one obstacle,
+//! so its cost does not grow with the backlog. Once a second, probes try some of the others, whose
+//! routes may have changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::leader::x_death::death::Reason;
-use crate::state::queue::entries::Slot;
+use tanda_model::relay::{BatchStamp, Obstacle, Outcome};
+
+use super::blocked::{BlockedLists, RETRY_MS_MAX, RETRY_MS_MIN};
+use super::waiter::{Waiter, WaiterState};
+use crate::manage::browse::Load;
 use crate::{DeadLetterProblem, Millis};
 
-/// The pause after a successful round or a rejection by a full queue. It doubles with each round
-/// that sends nothing.
-const RETRY_MS_MIN: u64 = 10;
-const RETRY_MS_MAX: u64 = 1_000;
+/// The work that failed probes may cost in a second. The lower budget applies once every letter
+/// has failed, until one is sent or the topology changes.
+const PROBES_WORK: usize = 256;
+const PROBES_WORK_MIN: usize = 2;
 
-/// Work budget for failed probes: per second, and the minimum per round.
-const PROBES_WORK_PER_S: u64 = 256;
-const PROBES_WORK_MIN: u64 = 2;
-
-/// A dead letter awaiting a retry.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Waiter {
-    pub(crate) slot: Slot,
-    pub(crate) reason: Reason,
-    /// Counts against `x-max-length-bytes`.
-    pub(crate) body_bytes: u64,
-    /// The dead-lettering is logged, so a restart does not redeliver the message.
-    pub(crate) is_recorded: bool,
+/// Letters to send together. The sender may shorten the list.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    pub(crate) positions: Vec<u64>,
+    kind: AttemptKind,
 }
 
-/// Progress of a round of retries.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Round {
-    /// No message waits.
-    #[default]
-    Idle,
-    /// The next round starts at this time.
-    Paused(Millis),
-    /// The first message is next.
-    Head,
-    /// The message after the cursor is next, while this much work is left.
-    Probing(usize),
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AttemptKind {
+    First,
+    Retry(Obstacle),
+    Probe,
 }
 
-/// A queue's dead letters awaiting a retry.
+#[derive(Debug, Default)]
+struct Probes {
+    due: Millis,
+    work_left: usize,
+    next_position: u64,
+    /// Failed probes since one succeeded or the topology changed.
+    failed: usize,
+    topology_version: Option<u64>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     by_position: BTreeMap<u64, Waiter>,
     body_bytes: u64,
-    /// The first message's most recent failure.
-    problem: Option<DeadLetterProblem>,
-    round: Round,
-    pause_ms: u64,
-    /// The position of the message that was probed last.
-    cursor: u64,
-    /// The position of the last probe that was sent: the next to become sendable is likely to
-    /// follow it.
-    sent_at: u64,
-    /// Failed probes since a message was sent or the topology changed.
-    failed_probes: usize,
-    topology_version: u64,
+    /// The letters in [`WaiterState::New`].
+    new: Load,
+    /// The letters without an outcome, in the order in which they left the schedule.
+    untried: VecDeque<u64>,
+    blocked: BlockedLists,
+    probes: Probes,
+    prefers_retry: bool,
+    /// The pause after a batch that got no answer; 0 if the last one got one.
+    stall_ms: u64,
+    paused_until: Millis,
+    /// A sender will call [`Self::next_attempt`], so no timer is needed.
+    is_sending: bool,
+    /// The batch that is on its way to other groups.
+    pub(crate) in_flight: Option<BatchStamp>,
 }
 
 impl Waiting {
@@ -68,12 +67,22 @@ impl Waiting {
         self.by_position.len()
     }
 
-    pub(crate) const fn body_bytes(&self) -> u64 {
-        self.body_bytes
+    /// The letters that are not simply in transit. A single node has no others.
+    pub(crate) fn held_up(&self) -> Load {
+        let in_transit = if self.stall_ms == 0 {
+            self.new
+        } else {
+            Load::default()
+        };
+        Load {
+            messages: self.len() as u64 - in_transit.messages,
+            bytes: self.body_bytes - in_transit.bytes,
+        }
     }
 
-    pub(crate) const fn problem(&self) -> Option<DeadLetterProblem> {
-        self.problem
+    pub(crate) fn problem(&self) -> Option<DeadLetterProblem> {
+        let stall = (self.stall_ms > 0).then_some(DeadLetterProblem::Storage);
+        stall.or_else(|| self.blocked.problem())
     }
 
     pub(crate) fn at(&self, position: u64) -> Option<&Waiter> {
@@ -87,141 +96,208 @@ impl Waiting {
             .map(|(position, _)| *position)
     }
 
-    /// Takes the result of a batch that went to other groups, and returns the previous problem.
-    pub(crate) const fn set_problem(
-        &mut self,
-        problem: Option<DeadLetterProblem>,
-        has_progress: bool,
-    ) -> Option<DeadLetterProblem> {
-        if has_progress {
-            self.pause_ms = RETRY_MS_MIN;
+    /// The obstacles that the letters of an attempt, or a new letter, must not pass.
+    pub(crate) fn obstacles(&self, attempt: Option<&Attempt>) -> BTreeSet<Obstacle> {
+        self.blocked.obstacles(match attempt.map(|it| it.kind) {
+            Some(AttemptKind::Retry(obstacle)) => obstacle,
+            Some(AttemptKind::First | AttemptKind::Probe) | None => Obstacle::Other,
+        })
+    }
+
+    pub(crate) fn has_untried(&self) -> bool {
+        !self.untried.is_empty()
+    }
+
+    /// Adds a letter for its first attempt.
+    pub(crate) fn push(&mut self, position: u64, waiter: Waiter, now: Millis) {
+        self.put(position, waiter);
+        self.untried.push_back(position);
+        self.paused_until = self.paused_until.max(now);
+    }
+
+    /// Keeps a letter whose outcome has waits.
+    pub(crate) fn hold(&mut self, position: u64, waiter: Waiter, outcome: &Outcome, now: Millis) {
+        if self.blocked.is_empty() {
+            self.probes = Probes {
+                due: now.after_ms(RETRY_MS_MAX),
+                ..Probes::default()
+            };
         }
-        core::mem::replace(&mut self.problem, problem)
+        self.put(position, waiter.after(outcome));
+        self.blocked.set(position, &outcome.waits, now);
     }
 
-    /// Ends a round whose messages go to other groups.
-    pub(crate) const fn pause(&mut self, now: Millis) {
-        self.round = Round::Paused(now.after_ms(self.pause_ms));
+    /// Call when a letter leaves for other groups.
+    pub(crate) fn set_in_doubt(&mut self, position: u64) {
+        if let Some(waiter) = self.by_position.get_mut(&position) {
+            waiter.is_in_doubt = true;
+        }
     }
 
-    pub(crate) const fn next_deadline(&self) -> Option<Millis> {
-        match self.round {
-            Round::Paused(until) => Some(until),
-            Round::Idle | Round::Head | Round::Probing(_) => None,
+    pub(crate) fn remove(&mut self, position: u64) -> Option<Waiter> {
+        let waiter = self.by_position.remove(&position)?;
+        self.uncount(waiter);
+        if self.by_position.is_empty() {
+            *self = Self {
+                in_flight: self.in_flight,
+                ..Self::default()
+            };
+        } else if waiter.is_tried() {
+            self.blocked.remove(position, &[]);
+        }
+        Some(waiter)
+    }
+
+    fn put(&mut self, position: u64, waiter: Waiter) {
+        self.body_bytes += waiter.body_bytes;
+        if waiter.state == WaiterState::New {
+            self.new.messages += 1;
+            self.new.bytes += waiter.body_bytes;
+        }
+        if let Some(old) = self.by_position.insert(position, waiter) {
+            self.uncount(old);
+        }
+    }
+
+    fn uncount(&mut self, waiter: Waiter) {
+        self.body_bytes -= waiter.body_bytes;
+        if waiter.state == WaiterState::New {
+            self.new.messages -= 1;
+            self.new.bytes -= waiter.body_bytes;
+        }
+    }
+
+    #[inline]
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
+        if self.by_position.is_empty() || self.is_sending || self.in_flight.is_some() {
+            return None;
+        }
+        let retry = self.blocked.next_time().map(|it| it.min(self.probes.due));
+        let due = retry.filter(|_| !self.has_untried()).unwrap_or_default();
+        Some(due.max(self.paused_until))
+    }
+
+    /// If this starts the sending, the caller must list the queue for a sender.
+    pub(crate) fn wake(&mut self, now: Millis) {
+        self.is_sending |= self.next_deadline().is_some_and(|due| due <= now);
+    }
+
+    pub(crate) const fn is_sending(&self) -> bool {
+        self.is_sending
+    }
+
+    /// Up to `most` letters. After `None`, the caller must arm the queue's timer. A data group
+    /// does not know the `topology_version`.
+    pub(crate) fn next_attempt(
+        &mut self,
+        now: Millis,
+        most: usize,
+        topology_version: Option<u64>,
+    ) -> Option<Attempt> {
+        let mut attempt = None;
+        if self.in_flight.is_none() && self.paused_until <= now {
+            self.drop_tried();
+            if self.prefers_retry || !self.has_untried() {
+                attempt = self.next_retry(now, most, topology_version);
+            }
+            self.prefers_retry = attempt.is_none();
+            attempt = attempt.or_else(|| {
+                let first = self.untried.iter().take(most).copied();
+                Attempt::of(AttemptKind::First, first.filter(|it| self.is_untried(*it)))
+            });
+        }
+        self.is_sending = attempt.is_some();
+        attempt
+    }
+
+    fn next_retry(&mut self, now: Millis, most: usize, version: Option<u64>) -> Option<Attempt> {
+        if self.blocked.is_empty() {
+            return None;
+        }
+        let probes = &mut self.probes;
+        if probes.due <= now {
+            if core::mem::replace(&mut probes.topology_version, version) != version
+                || version.is_none()
+            {
+                probes.failed = 0;
+            }
+            let have_all_failed = probes.failed >= self.by_position.len();
+            probes.work_left = if have_all_failed {
+                PROBES_WORK_MIN
+            } else {
+                PROBES_WORK
+            };
+            probes.due = now.after_ms(RETRY_MS_MAX);
+            // If all letters have gained a route, they leave in order.
+            self.blocked.schedule(Obstacle::Other, now);
+        }
+        if let Some((obstacle, first)) = self.blocked.next_due(now) {
+            return Attempt::of(AttemptKind::Retry(obstacle), first.take(most));
+        }
+        if probes.work_left == 0 {
+            return None;
+        }
+        let next = self
+            .by_position
+            .range(probes.next_position..)
+            .take(most.min(probes.work_left));
+        let tried = next.filter_map(|(position, it)| it.is_tried().then_some(*position));
+        let attempt = Attempt::of(AttemptKind::Probe, tried);
+        if attempt.is_none() {
+            (probes.next_position, probes.work_left) = (0, 0);
+        }
+        attempt
+    }
+
+    /// Call when each letter of an attempt has been removed or held. `work` is the cost of one.
+    pub(crate) fn on_answered(&mut self, attempt: &Attempt, now: Millis, work: usize) {
+        self.stall_ms = 0;
+        let positions = &attempt.positions;
+        match attempt.kind {
+            AttemptKind::First => self.drop_tried(),
+            AttemptKind::Retry(obstacle) => self.blocked.on_retried(obstacle, positions, now),
+            AttemptKind::Probe => {
+                let failed = positions.iter().filter_map(|it| self.at(*it)).count();
+                let probes = &mut self.probes;
+                probes.work_left = probes.work_left.saturating_sub(failed * work);
+                probes.next_position = positions.last().map_or(0, |it| it + 1);
+                probes.failed = if failed == positions.len() {
+                    probes.failed + failed
+                } else {
+                    0
+                };
+            }
+        }
+    }
+
+    /// Pauses all attempts, because the meta group did not answer one.
+    pub(crate) fn on_unanswered(&mut self, now: Millis) {
+        if self.len() > 0 {
+            self.stall_ms = (self.stall_ms * 2).clamp(RETRY_MS_MIN, RETRY_MS_MAX);
+            self.paused_until = now.after_ms(self.stall_ms);
+        }
+    }
+
+    fn is_untried(&self, position: u64) -> bool {
+        self.at(position).is_some_and(|it| !it.is_tried())
+    }
+
+    fn drop_tried(&mut self) {
+        while self.untried.front().is_some_and(|it| !self.is_untried(*it)) {
+            self.untried.pop_front();
         }
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
         self.len() * (size_of::<(u64, Waiter)>() + 16)
+            + self.untried.capacity() * size_of::<u64>()
+            + self.blocked.memory_bytes()
     }
+}
 
-    /// Adds or replaces a message.
-    pub(crate) fn insert(&mut self, position: u64, waiter: Waiter) {
-        if self.by_position.insert(position, waiter).is_none() {
-            self.body_bytes += waiter.body_bytes;
-        }
-    }
-
-    /// Schedules the first round, unless one is scheduled or running.
-    pub(crate) fn schedule(&mut self, now: Millis, problem: Option<DeadLetterProblem>) {
-        if self.round == Round::Idle {
-            self.problem = problem;
-            self.pause_ms = match problem {
-                None | Some(DeadLetterProblem::Refused) => RETRY_MS_MIN,
-                Some(_) => RETRY_MS_MAX,
-            };
-            self.round = Round::Paused(now.after_ms(self.pause_ms));
-        }
-    }
-
-    /// Removes the first message if its position is below `limit`.
-    pub(crate) fn take_before(&mut self, limit: u64) -> Option<Slot> {
-        let (position, _) = self.by_position.range(..limit).next()?;
-        self.remove(*position).map(|waiter| waiter.slot)
-    }
-
-    /// Starts a round if one is due.
-    pub(crate) fn wake(&mut self, now: Millis, topology_version: u64) {
-        if self.next_deadline().is_none_or(|until| until > now) {
-            return;
-        }
-        if core::mem::replace(&mut self.topology_version, topology_version) != topology_version {
-            self.failed_probes = 0;
-        }
-        self.round = Round::Head;
-        self.pause_ms = (self.pause_ms * 2).min(RETRY_MS_MAX);
-        if self.pause_ms < RETRY_MS_MAX {
-            self.cursor = self.sent_at;
-        }
-    }
-
-    pub(crate) const fn is_retrying(&self) -> bool {
-        matches!(self.round, Round::Head | Round::Probing(_))
-    }
-
-    /// The message to retry next, with its position; `None` ends the round.
-    pub(crate) fn next(&mut self, now: Millis) -> Option<(u64, Waiter)> {
-        let next = match self.round {
-            Round::Idle | Round::Paused(_) => return None,
-            Round::Probing(0) => None,
-            Round::Head => self.by_position.first_key_value(),
-            Round::Probing(_) => {
-                let next = self
-                    .by_position
-                    .range(self.cursor.saturating_add(1)..)
-                    .next();
-                self.cursor = next.map_or(0, |(position, _)| *position);
-                next
-            }
-        };
-        if next.is_none() {
-            self.round = Round::Paused(now.after_ms(self.pause_ms));
-        }
-        next.map(|(position, waiter)| (*position, *waiter))
-    }
-
-    /// Removes a sent dead letter if it was waiting.
-    pub(crate) fn on_sent(&mut self, position: u64) {
-        if self.remove(position).is_some() && self.is_retrying() {
-            self.pause_ms = RETRY_MS_MIN;
-            self.failed_probes = 0;
-            self.sent_at = position;
-        }
-    }
-
-    /// The message from [`Self::next`] failed again, at the cost of `work`.
-    pub(crate) fn on_failed(&mut self, position: u64, problem: DeadLetterProblem, work: usize) {
-        self.round = match self.round {
-            Round::Head => {
-                self.problem = Some(problem);
-                self.cursor = self.cursor.max(position);
-                Round::Probing(self.probes_work())
-            }
-            Round::Probing(left) => {
-                self.failed_probes += 1;
-                Round::Probing(left.saturating_sub(work))
-            }
-            round @ (Round::Idle | Round::Paused(_)) => round,
-        };
-    }
-
-    fn probes_work(&self) -> usize {
-        let have_all_failed = self.failed_probes >= self.len();
-        let per_s = if have_all_failed {
-            0
-        } else {
-            PROBES_WORK_PER_S
-        };
-        let work = (per_s * self.pause_ms / 1_000).max(PROBES_WORK_MIN);
-        usize::try_from(work).unwrap_or(usize::MAX)
-    }
-
-    pub(crate) fn remove(&mut self, position: u64) -> Option<Waiter> {
-        let waiter = self.by_position.remove(&position)?;
-        self.body_bytes -= waiter.body_bytes;
-        if self.by_position.is_empty() {
-            *self = Self::default();
-        }
-        Some(waiter)
+impl Attempt {
+    fn of(kind: AttemptKind, positions: impl Iterator<Item = u64>) -> Option<Self> {
+        let positions: Vec<_> = positions.collect();
+        (!positions.is_empty()).then_some(Self { positions, kind })
     }
 }

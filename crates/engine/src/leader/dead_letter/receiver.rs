@@ -1,0 +1,360 @@
+//! Stores a letter once in each of its targets.
+//!
+//! A source repeats a letter until it knows the outcome in all targets. Unless one record both
+//! stores and removes the letter, each target therefore keeps a *receipt* for it.
+
+use std::collections::BTreeSet;
+
+use tanda_model::call::{Arrival, Message};
+use tanda_model::ids::QueueIndex;
+use tanda_model::relay::{BatchStamp, LetterOptions, Obstacle, Outcome, Wait};
+
+use crate::leader::agenda::receipts::QueuePair;
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::enqueue::Inbound;
+use crate::leader::enqueue::admission::{Admitter, Planned, Target};
+use crate::leader::enqueue::writer::Writer;
+use crate::leader::queue::Queue;
+use crate::leader::queue::incoming::Incoming;
+use crate::leader::queue::limits::body_bytes;
+use crate::leader::store::QueueStore;
+use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::x_death::copies::marks_one_of_several;
+use crate::manage::browse::Load;
+use crate::record::relay::{Receipt, RelayRecord};
+use crate::throttle::registry::Throttles;
+use crate::{AmqpOverflow, DeadLetterProblem, Limit, PublishError, idempotency_hash};
+
+/// A routed letter, as this engine's queues get it.
+pub(crate) struct Offer<'a> {
+    pub(crate) arrival: &'a Arrival,
+    pub(crate) options: LetterOptions,
+    pub(crate) origin: Origin,
+    pub(crate) is_transient: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A queue of this engine, which takes the outcome in the same atomic step.
+    Local(QueueIndex),
+    /// A rejected publish, which no queue holds and nobody repeats.
+    Unstored,
+    /// A batch with this stamp. Without one, a deduplication key stands in for the receipt.
+    Call(Option<BatchStamp>),
+}
+
+/// What [`Receiver::commit`] will do. Nothing else may change the targets before that.
+#[derive(Default)]
+pub(crate) struct Plan {
+    pub(crate) outcome: Outcome,
+    targets: Vec<Target>,
+    /// The targets that refuse the letter for good.
+    refusals: Vec<(QueueIndex, PublishError)>,
+    /// The targets that have the letter from an earlier attempt.
+    repeats: Vec<QueueIndex>,
+    added: Planned,
+}
+
+/// A target that does not have the letter yet.
+#[derive(Clone, Copy)]
+struct Candidate {
+    index: QueueIndex,
+    /// The message has been in this queue before.
+    is_return: bool,
+}
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct Receiver<'a> {
+    pub(crate) store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    pub(crate) throttles: &'a mut Throttles,
+    inbound: &'a mut Inbound,
+}
+
+impl Receiver<'_> {
+    /// Decides which targets take the letter. `blocked` has the obstacles of earlier letters.
+    pub(crate) fn plan(
+        &mut self,
+        cx: &Cx<'_>,
+        offer: &Offer<'_>,
+        blocked: &BTreeSet<Obstacle>,
+        room: &mut AtomicBudget,
+    ) -> Plan {
+        let (mut plan, new) = (Plan::default(), &offer.incoming());
+        let candidates = self.candidates(offer, &mut plan);
+        if candidates.is_empty() {
+            return plan;
+        }
+        let (space, indexes) = (&self.store.space, candidates.iter().map(|it| it.index));
+        // A move to one queue needs no memory, and lets a consumer there end the shortage.
+        let is_move = candidates.len() == 1 && offer.origin != Origin::Unstored;
+        let lacks_memory = space.is_full && space.lacks_only_memory && !is_move;
+        let lacks_disk = space.is_full && !space.lacks_only_memory;
+        // Each target may need a receipt, and the source a record.
+        let fits = room.take_settlements(1 + candidates.len()).is_ok()
+            && room
+                .take_message(new, &self.store.state.queues, indexes)
+                .is_ok()
+            && cx.journal.has_room_for(new.content.len());
+        if lacks_memory && !offer.options.waits_for_room && marks_one_of_several(new.attributes) {
+            // Copies that wait for memory would themselves prolong the shortage.
+            plan.outcome.failure = Some(DeadLetterProblem::Storage);
+        } else if lacks_disk {
+            for candidate in candidates {
+                plan.delay(Obstacle::Queue(
+                    self.store.queue(candidate.index).identity().id,
+                ));
+            }
+        } else if lacks_memory || !fits {
+            plan.delay(Obstacle::Other);
+        } else {
+            if let Origin::Local(from) = offer.origin {
+                let from = self.store.queue(from);
+                plan.added.bytes = self.store.quotas.plan_move(from, new.stored_bytes());
+            }
+            for candidate in candidates {
+                self.plan_target(offer, candidate, blocked, &mut plan);
+            }
+        }
+        plan
+    }
+
+    fn candidates(&self, offer: &Offer<'_>, plan: &mut Plan) -> Vec<Candidate> {
+        let (message, mut candidates) = (&offer.arrival.message, Vec::new());
+        // The source has given up on a batch that a later one has overtaken, and the receipts for
+        // its letters may be gone.
+        let is_current = |index: &QueueIndex| {
+            let newest = || {
+                self.store
+                    .queue(*index)
+                    .transit
+                    .newest_stamp(message.source)
+            };
+            let is_overtaken =
+                matches!(offer.origin, Origin::Call(Some(stamp)) if stamp < newest());
+            // A node that was restored from a cluster's backup has the stamps of other logs.
+            !is_overtaken || !self.store.config.has_groups
+        };
+        for &(id, is_return) in &offer.arrival.queues {
+            match self.store.lookup().served(id).filter(is_current) {
+                None => plan.delay(Obstacle::Queue(id)),
+                Some(index) if self.has_letter(index, message) => {
+                    plan.outcome.is_stored = true;
+                    plan.repeats.push(index);
+                }
+                Some(index) => candidates.push(Candidate { index, is_return }),
+            }
+        }
+        candidates
+    }
+
+    fn has_letter(&self, index: QueueIndex, message: &Message) -> bool {
+        let queues = &self.store.state.queues;
+        let keys = &queues.at(queues.dedup_owner(index)).dedup;
+        queues
+            .at(index)
+            .transit
+            .has_receipt(message.source, message.id)
+            || keys.len() > 0
+                && keys
+                    .find(queues.dedup_entry(index, receipt_key(message)).1)
+                    .is_some()
+    }
+
+    fn plan_target(
+        &mut self,
+        offer: &Offer<'_>,
+        Candidate { index, is_return }: Candidate,
+        blocked: &BTreeSet<Obstacle>,
+        plan: &mut Plan,
+    ) {
+        let (queue, new) = (self.store.queue(index), &offer.incoming());
+        let (whole, key) = (
+            Obstacle::Queue(queue.identity().id),
+            key_obstacle(queue, new),
+        );
+        let is_redrive = offer.arrival.is_redrive;
+        let is_restricted = !self
+            .store
+            .pressure
+            .allows_move(&self.store.state.queues, index);
+        if is_restricted && !is_return && !is_redrive
+            || offer.options.waits_for_room && queue.is_measuring()
+        {
+            return plan.delay(whole);
+        }
+        // A message may always return to a queue in its history, ahead of other letters. Otherwise
+        // a work queue and its retry queue, both full of dead letters, could deadlock.
+        let takes_only_returns = is_restricted || queue.is_full_of_dead_letters(new, 0);
+        let load = Load {
+            messages: 1,
+            bytes: body_bytes(new.form, new.content),
+        };
+        let can_ever_fit = queue
+            .settings()
+            .max_bytes
+            .is_none_or(|max| load.bytes <= max);
+        let admitted =
+            match takes_only_returns && !is_return || is_redrive && !queue.has_room_for(load) {
+                true => Err(PublishError::QueueFull),
+                false => self.admitter().letter_target(index, new, &mut plan.added),
+            };
+        let obstacle = match admitted {
+            Ok(target) => {
+                let earlier = key
+                    .into_iter()
+                    .chain([whole])
+                    .find(|it| blocked.contains(it));
+                let Some(obstacle) = earlier.filter(|_| !takes_only_returns) else {
+                    plan.outcome.is_stored = true;
+                    return plan.targets.push(target);
+                };
+                obstacle
+            }
+            Err(error) if !offer.options.waits_for_room => {
+                let is_full = matches!(error, PublishError::QueueFull | PublishError::Limited(_));
+                // A redrive tells a full destination from one that will never take the message.
+                plan.outcome.failure = Some(match is_redrive && !is_full {
+                    true => DeadLetterProblem::Limit,
+                    false => DeadLetterProblem::Refused,
+                });
+                return plan.refusals.push((index, error));
+            }
+            Err(PublishError::Limited(Limit::KeyLength(..))) => key.unwrap_or(whole),
+            Err(PublishError::QueueFull | PublishError::Limited(_)) if can_ever_fit => whole,
+            Err(_) => Obstacle::Other,
+        };
+        let problem = match offer.options.waits_for_room {
+            true => DeadLetterProblem::Refused,
+            false => DeadLetterProblem::Storage,
+        };
+        plan.outcome.waits.push(Wait { obstacle, problem });
+    }
+
+    /// Carries out a plan in one atomic step. `finish` adds the changes of a local source to it.
+    pub(crate) fn commit(
+        &mut self,
+        cx: &mut Cx<'_>,
+        offer: &Offer<'_>,
+        plan: Plan,
+        finish: impl FnOnce(&mut QueueStore, &mut Cx<'_>, Outcome),
+    ) {
+        if self.store.atomic.is_open() {
+            let outcome = self.store_letter(cx, offer, plan);
+            return finish(self.store, cx, outcome);
+        }
+        let mut step = self.writer().begin_atomic(cx);
+        let outcome = self.store_letter(&mut step.cx(), offer, plan);
+        finish(self.store, &mut step.cx(), outcome);
+        self.writer().commit_atomic(step);
+    }
+
+    fn store_letter(&mut self, cx: &mut Cx<'_>, offer: &Offer<'_>, mut plan: Plan) -> Outcome {
+        let (message, new) = (&offer.arrival.message, &offer.incoming());
+        let stamp = match offer.origin {
+            Origin::Call(stamp) => stamp,
+            Origin::Local(_) => (!plan.outcome.waits.is_empty()).then(BatchStamp::default),
+            Origin::Unstored => None,
+        };
+        let receipt = Some(Receipt {
+            id: message.id,
+            position: offer.options.position,
+        });
+        let mut log = |store: &mut QueueStore, index, receipt: Option<Receipt>| {
+            let (queue, source) = (store.queue(index), message.source);
+            let is_new =
+                |it: &BatchStamp| receipt.is_some() || *it > queue.transit.newest_stamp(source);
+            if let Some(stamp) = stamp.filter(is_new) {
+                let (target, receipts) = (queue.identity().id, Vec::from_iter(receipt));
+                store
+                    .agenda
+                    .receipts
+                    .on_received(QueuePair { target, source }, cx.now);
+                store.commit_relay(
+                    cx,
+                    index,
+                    RelayRecord::Received {
+                        source,
+                        stamp,
+                        receipts,
+                    },
+                );
+            }
+        };
+        for index in plan.repeats {
+            // The letter may be known only by a deduplication key, which expires.
+            let has_receipt = self
+                .store
+                .queue(index)
+                .transit
+                .has_receipt(message.source, message.id);
+            log(self.store, index, receipt.filter(|_| !has_receipt));
+        }
+        for (index, error) in plan.refusals {
+            let overflow = self.store.queue(index).settings().overflow;
+            let passes_on = overflow == AmqpOverflow::RejectDeadLetter && !offer.arrival.is_redrive;
+            if passes_on {
+                self.admitter().refuse(index, new, error);
+            }
+            log(self.store, index, receipt.filter(|_| passes_on));
+        }
+        for target in &mut plan.targets {
+            log(self.store, target.index, receipt);
+            if offer.origin == Origin::Call(None) {
+                target.keys.dedup = Some(receipt_key(message));
+            }
+        }
+        self.writer().put_letter(cx, new, plan.targets);
+        plan.outcome
+    }
+
+    fn admitter(&mut self) -> Admitter<'_> {
+        Admitter::new(self.store, self.inbound)
+    }
+
+    pub(super) fn writer(&mut self) -> Writer<'_> {
+        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
+    }
+}
+
+impl Offer<'_> {
+    fn incoming(&self) -> Incoming<'_> {
+        let message = &self.arrival.message;
+        Incoming {
+            content: &message.content,
+            buffer: None,
+            form: message.form,
+            attributes: &message.attributes,
+            key: &message.key,
+            weight: message.weight,
+            idempotency_key: &[],
+            delay_ms: message.delay_ms,
+            ttl_ms: message.ttl_ms,
+            priority: message.priority,
+            transient: self.is_transient,
+            parked: None,
+        }
+    }
+}
+
+impl Plan {
+    fn delay(&mut self, obstacle: Obstacle) {
+        let problem = DeadLetterProblem::Storage;
+        self.outcome.waits.push(Wait { obstacle, problem });
+    }
+}
+
+/// `None` unless the queue limits the length of each fairness key.
+fn key_obstacle(queue: &Queue, new: &Incoming<'_>) -> Option<Obstacle> {
+    queue.settings().max_key_messages?;
+    let hash = idempotency_hash(queue.fairness_key(new).as_bytes());
+    Some(Obstacle::Key(queue.identity().id, (hash >> 64) as u64))
+}
+
+/// The deduplication key for a letter of an unstamped batch. No client can choose it, because it is
+/// not UTF-8.
+fn receipt_key(message: &Message) -> u128 {
+    let (id, source) = (message.id.to_bytes(), message.source.0.to_be_bytes());
+    idempotency_hash(&[&[0xff][..], &id, &source].concat())
+}

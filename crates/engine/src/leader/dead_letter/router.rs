@@ -1,0 +1,204 @@
+//! Finds the target queues of a letter. With groups, the meta group does this for all.
+
+use tanda_model::call::{Address, Arrival, Letter, Message};
+use tanda_model::claims::claimed_weight;
+use tanda_model::ids::QueueIndex;
+use tanda_model::relay::{LetterOptions, Obstacle, Outcome};
+
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::routing::{RouteScratch, Router};
+use crate::leader::store::QueueStore;
+use crate::leader::watch::Watches;
+use crate::leader::x_death::copies::Hop;
+use crate::leader::x_death::death::Reason;
+use crate::leader::x_death::{DeadLetter, Death};
+use crate::{Content, DeadLetterProblem, VhostId};
+
+/// A letter as its targets store it.
+pub(crate) struct Routed {
+    pub(crate) arrival: Arrival,
+    /// The outcome before any target has answered.
+    pub(crate) outcome: Outcome,
+    /// `None` if the letter's properties have no delivery mode.
+    pub(super) persistent: Option<bool>,
+}
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct LetterRouter<'a> {
+    store: &'a QueueStore,
+    consumers: &'a mut Consumers,
+    routes: &'a mut RouteScratch,
+    watches: &'a mut Watches,
+}
+
+impl LetterRouter<'_> {
+    pub(crate) fn route(
+        &mut self,
+        cx: &mut Cx<'_>,
+        letter: Letter,
+        options: LetterOptions,
+    ) -> Routed {
+        let Letter {
+            vhost,
+            message,
+            address,
+        } = letter;
+        match address {
+            Address::Queue { name, is_dry_run } => {
+                let mut routed = self.route_redrive(vhost, message, &name);
+                routed.arrival.queues.retain(|_| !is_dry_run);
+                routed
+            }
+            Address::Exchange {
+                reason,
+                source,
+                exchange,
+                routing_key,
+                at_least_once,
+            } => {
+                let death = Death {
+                    reason: Reason::of_public(reason),
+                    at: cx.now,
+                    wall_offset: self.store.config.wall_offset,
+                    queue: &source,
+                    exchange: &exchange,
+                    routing_key: routing_key.as_deref(),
+                };
+                let options = LetterOptions {
+                    waits_for_room: at_least_once,
+                    ..options
+                };
+                self.route_dead_letter(cx, vhost, &message, &death, options)
+            }
+        }
+    }
+
+    fn route_redrive(&self, vhost: VhostId, message: Message, name: &str) -> Routed {
+        let target = match self
+            .store
+            .find_in(vhost, name)
+            .map(|it| self.store.queue(it))
+        {
+            None => Err(DeadLetterProblem::NoRoute),
+            Some(queue) if queue.is_dead_letter() => Err(DeadLetterProblem::Cycle),
+            Some(queue) => Ok((queue.identity().id, false)),
+        };
+        Routed {
+            arrival: Arrival {
+                message,
+                queues: target.into_iter().collect(),
+                is_redrive: true,
+            },
+            outcome: target.err().map(Outcome::failed).unwrap_or_default(),
+            persistent: None,
+        }
+    }
+
+    fn route_dead_letter(
+        &mut self,
+        cx: &mut Cx<'_>,
+        vhost: VhostId,
+        message: &Message,
+        death: &Death<'_>,
+        options: LetterOptions,
+    ) -> Routed {
+        let original = Content::new(message.form, &message.content);
+        let mut letter = DeadLetter::new(original, message.id, death);
+        let (keys, mut found) = (core::mem::take(&mut letter.keys), Vec::new());
+        let keys: Vec<_> = keys.iter().map(String::as_str).collect();
+        let content = Content::new(letter.form, &letter.content);
+        let routed = self
+            .router()
+            .route(vhost, death.exchange, &keys, content, &mut found);
+        if self.router().passed_delayed_exchange() {
+            letter.delay();
+        }
+        found.retain(|_| routed.is_ok());
+        let watches = core::mem::take(&mut self.routes.watches);
+        // A target without priorities must still pass on one that the properties lack.
+        let carried = letter.priority.map_or(message.priority, |_| 0);
+        let problem = match letter.exclude(self.store, death.reason, carried, &mut found) {
+            _ if routed.is_err() => Some(DeadLetterProblem::RouteTooCostly),
+            Some(DeadLetterProblem::NoRoute) if !watches.is_empty() && !options.waits_for_room => {
+                None
+            }
+            problem => problem,
+        };
+        let outcome = match problem {
+            Some(problem) if options.waits_for_room && found.is_empty() => {
+                Outcome::waiting(Obstacle::Other, problem)
+            }
+            problem => problem.map(Outcome::failed).unwrap_or_default(),
+        };
+        if !watches.is_empty() && outcome.waits.is_empty() && !options.was_routed {
+            let content = Content::new(letter.form, &letter.content);
+            self.watches
+                .notify(cx, self.consumers, content, &keys, &watches);
+        }
+        let targets = found.into_iter().map(|it| self.store.queue(it).identity());
+        let arrival = Arrival {
+            queues: targets
+                .map(|it| (it.id, letter.history.has(&it.name)))
+                .collect(),
+            is_redrive: false,
+            message: Message {
+                form: letter.form,
+                content: letter.content.into(),
+                attributes: letter.attributes.into(),
+                key: letter.fairness_key,
+                weight: claimed_weight(original),
+                priority: letter.priority.unwrap_or(message.priority),
+                delay_ms: letter.delay_ms,
+                ..*message
+            },
+        };
+        Routed {
+            arrival,
+            outcome,
+            persistent: letter.persistent,
+        }
+    }
+
+    fn router(&mut self) -> Router<'_> {
+        Router::new(&self.store.state, self.watches, self.routes)
+    }
+}
+
+impl DeadLetter {
+    /// Removes from `found` the queues that must not get this dead letter, and counts its copies.
+    /// Returns the problem when none is left or the limit on copies removed one.
+    fn exclude(
+        &mut self,
+        store: &QueueStore,
+        reason: Reason,
+        priority: u8,
+        found: &mut Vec<QueueIndex>,
+    ) -> Option<DeadLetterProblem> {
+        let queues = &store.state.queues;
+        found.retain(|it| store.config.has_all_settings() || !queues.at(*it).is_dead_letter());
+        let routed = found.len();
+        found.retain(|index| !self.is_cycle(reason, &queues.at(*index).identity().name));
+        let forwards = |index: &QueueIndex| {
+            store
+                .lookup()
+                .with_dead_letters(*index)
+                .any(|it| queues.at(it).dead_letters.is_some())
+        };
+        let hop = Hop {
+            forwarders: found.iter().filter(|index| forwards(index)).count(),
+            is_cyclic: found.len() < routed,
+            deaths: self.history.deaths_since_rejection(),
+        };
+        let Some(copies) = self.copies.after(hop) else {
+            found.retain(|index| !forwards(index));
+            return Some(DeadLetterProblem::Limit);
+        };
+        self.attributes = copies.attributes(self.cause.as_deref(), priority);
+        match (routed, found.len()) {
+            (0, _) => Some(DeadLetterProblem::NoRoute),
+            (_, 0) => Some(DeadLetterProblem::Cycle),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Batches of dead letters and redriven messages, and what becomes of each (ADR 26).
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::call::Fate;
+use crate::{DeadLetterProblem, Millis, QueueId};
+
+/// The cluster version from which groups exchange a [`Batch`], and targets keep receipts.
+pub const RECEIPTS_VERSION: u16 = 3;
+
+/// Letters of one source queue, or their arrivals in one group.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Batch<T> {
+    /// `None` before [`RECEIPTS_VERSION`], when only `items` is sent.
+    pub stamp: Option<BatchStamp>,
+    /// What earlier letters of the source wait for. These letters must not overtake them.
+    pub blocked: BTreeSet<Obstacle>,
+    /// The letters or arrivals.
+    pub items: Vec<T>,
+    /// One for each item.
+    pub options: Vec<LetterOptions>,
+}
+
+impl<T> Batch<T> {
+    /// An empty batch.
+    pub const fn new(stamp: Option<BatchStamp>, blocked: BTreeSet<Obstacle>) -> Self {
+        Self {
+            stamp,
+            blocked,
+            items: Vec::new(),
+            options: Vec::new(),
+        }
+    }
+
+    /// The batch of a call from before [`RECEIPTS_VERSION`].
+    pub fn unstamped(items: Vec<T>) -> Self {
+        Self {
+            options: vec![LetterOptions::default(); items.len()],
+            items,
+            ..Self::new(None, BTreeSet::new())
+        }
+    }
+
+    /// Adds an item.
+    pub fn push(&mut self, item: T, options: LetterOptions) {
+        self.items.push(item);
+        self.options.push(options);
+    }
+}
+
+/// Orders the batches of one source queue, across its leaders and moves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct BatchStamp {
+    /// The [stamp](crate::Located::as_of) of the queue's last move; `u64::MAX` once it is deleted.
+    pub moved: u64,
+    /// The index of the next entry in the log of the queue's group.
+    pub log_index: u64,
+    /// The time of that group's leader.
+    pub sent_at: Millis,
+}
+
+/// How the targets treat one letter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LetterOptions {
+    /// The letter's position in its source.
+    pub position: u64,
+    /// The source keeps the letter for a target that refuses it.
+    pub waits_for_room: bool,
+    /// Topic watches have already seen the letter.
+    pub was_routed: bool,
+}
+
+/// What a letter waits for. Letters with the same obstacle are retried in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Obstacle {
+    /// A target that is full or unavailable.
+    Queue(QueueId),
+    /// A fairness key, by its hash, that has reached its limit in a target.
+    Key(QueueId, u64),
+    /// A cause that says nothing about other letters, such as a missing route.
+    Other,
+}
+
+impl Obstacle {
+    /// The target, if there is one.
+    pub const fn queue(self) -> Option<QueueId> {
+        match self {
+            Self::Queue(id) | Self::Key(id, _) => Some(id),
+            Self::Other => None,
+        }
+    }
+}
+
+/// One reason to send a letter again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Wait {
+    /// What the letter waits for.
+    pub obstacle: Obstacle,
+    /// The cause, for operators. With `Storage`, the target may have the letter.
+    pub problem: DeadLetterProblem,
+}
+
+/// The result of one attempt to send a letter.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// At least one target has the letter.
+    pub is_stored: bool,
+    /// Why some or all targets will not get the letter.
+    pub failure: Option<DeadLetterProblem>,
+    /// Empty if the source is done with the letter.
+    pub waits: Vec<Wait>,
+}
+
+impl Outcome {
+    /// The outcome of a letter that must be sent again.
+    pub fn waiting(obstacle: Obstacle, problem: DeadLetterProblem) -> Self {
+        Self {
+            waits: vec![Wait { obstacle, problem }],
+            ..Self::default()
+        }
+    }
+
+    /// The outcome of a letter that reaches no target.
+    pub fn failed(problem: DeadLetterProblem) -> Self {
+        Self {
+            failure: Some(problem),
+            ..Self::default()
+        }
+    }
+
+    /// Adds the outcome in further targets.
+    pub fn merge(&mut self, other: Self) {
+        self.is_stored |= other.is_stored;
+        self.failure = self.failure.or(other.failure);
+        self.waits.extend(other.waits);
+    }
+
+    /// Whether the letter waits for space, or for a target that did not answer.
+    pub fn waits_for_storage(&self) -> bool {
+        (self.waits.iter()).any(|it| it.problem == DeadLetterProblem::Storage)
+    }
+
+    /// The answer to an unstamped batch.
+    pub fn to_fate(&self) -> Fate {
+        if self.waits_for_storage() {
+            return Fate::Unknown;
+        }
+        let problem = self.waits.first().map(|it| it.problem).or(self.failure);
+        problem.map_or(Fate::Stored, Fate::Failed)
+    }
+
+    /// Reads the answer to an unstamped batch; `None` if it says nothing.
+    pub fn of_fate(fate: Fate, waits_for_room: bool) -> Option<Self> {
+        Some(match fate {
+            Fate::Unknown => return None,
+            Fate::Failed(problem) if waits_for_room => Self::waiting(Obstacle::Other, problem),
+            Fate::Failed(problem) => Self::failed(problem),
+            Fate::Stored => Self {
+                is_stored: true,
+                ..Self::default()
+            },
+        })
+    }
+}
