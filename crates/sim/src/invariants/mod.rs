@@ -33,6 +33,7 @@ pub(crate) mod one_place;
 pub(crate) mod protocol;
 pub(crate) mod purge_is_exact;
 pub(crate) mod quotas;
+pub(crate) mod receipts_end;
 pub(crate) mod recovers;
 pub(crate) mod replay_same;
 pub(crate) mod replicas_equal;

@@ -9,7 +9,9 @@ use crate::failure::{Check, Violation, ensure};
 use crate::host::{Conn, FarEnd};
 use crate::invariants::log_shrinks::{self, Fixed};
 use crate::invariants::statistics::{self, Counted};
-use crate::invariants::{fair_in_windows, gone_peers, nothing_lost, protocol, recovers};
+use crate::invariants::{
+    fair_in_windows, gone_peers, nothing_lost, protocol, receipts_end, recovers,
+};
 use crate::random::Random;
 
 use super::World;
@@ -71,6 +73,7 @@ impl World {
         }
         nothing_lost::when_drained(&self.history)?;
         fair_in_windows::when_drained(&self.history, self.hosts.operated().config.engine.quantum)?;
+        self.await_receipts()?;
         // A cluster sends heartbeats all the while, so the wait is expensive.
         let is_skipped = self.history.leaders.exist && !self.placement.one_in(8);
         if !self
@@ -83,6 +86,35 @@ impl World {
         self.restart()?;
         self.run_until_idle()?;
         self.check_zero()
+    }
+
+    fn await_receipts(&mut self) -> Check {
+        let began = self.now;
+        loop {
+            let of_group = |group: &_| {
+                self.hosts[self.leader_of(*group)?]
+                    .member_of(*group)?
+                    .node()
+            };
+            let single = self
+                .hosts
+                .operated()
+                .node()
+                .filter(|_| !self.history.leaders.exist);
+            let nodes = self
+                .cluster
+                .groups
+                .keys()
+                .filter_map(of_group)
+                .chain(single);
+            let receipts: usize = nodes.map(|it| it.engine().status().receipts()).sum();
+            if receipts == 0 {
+                return Ok(());
+            }
+            receipts_end::while_some_remain(receipts, began.until(self.now))?;
+            self.wait()?;
+            self.run_until_idle()?;
+        }
     }
 
     fn remove_binder(&mut self) -> Check {
