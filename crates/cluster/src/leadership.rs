@@ -20,6 +20,7 @@ use crate::lease::LEASE_MS;
 use crate::packet::{Body, Outbox, TrafficClass};
 use crate::peers::{Peer, Peers};
 use crate::route_notifier::RouteNotifier;
+use crate::suspension::{SuspendedRequests, is_for_lease};
 use tanda_engine::{
     CALLS, ClusterChange, GroupHint, GroupReply, GroupRequest, GroupView, RemainingGraces,
 };
@@ -41,6 +42,7 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) gateway: Gateway,
     pub(crate) changes: Changes,
     pub(crate) routes: RouteNotifier,
+    suspended: SuspendedRequests,
     since: Millis,
     backlog_bytes_max: usize,
     /// The commit index, and the time when it last advanced or covered the whole log.
@@ -115,6 +117,7 @@ impl<D: Disk> Leadership<D> {
             gateway: Gateway::new(term.into()),
             changes: Changes::default(),
             routes: RouteNotifier::default(),
+            suspended: SuspendedRequests::default(),
             since: now,
             backlog_bytes_max: config.backlog_bytes_max,
             progress: (0, now),
@@ -143,7 +146,35 @@ impl<D: Disk> Leadership<D> {
             && !store.is_log_behind()
     }
 
-    pub(crate) fn handle(&mut self, now: Millis, mut request: Request) {
+    pub(crate) fn handle(&mut self, now: Millis, request: Request) {
+        let must_wait = !self.suspended.is_empty() || self.node.is_suspended(now);
+        if must_wait && !is_for_lease(&request) {
+            self.suspended.push(now, request, &mut self.gateway);
+        } else {
+            self.execute(now, request);
+        }
+        self.resume(now);
+    }
+
+    /// Runs one pass of the node. Returns whether it has more work.
+    pub(crate) fn run_node(&mut self, now: Millis) -> bool {
+        // Acknowledgements and attachments that have waited go before the timers that they stop.
+        self.resume(now);
+        self.suspended.expire(now, &mut self.gateway);
+        self.is_running() && self.node.run(now)
+    }
+
+    fn resume(&mut self, now: Millis) {
+        while !self.suspended.is_empty()
+            && !self.node.is_suspended(now)
+            && self.has_capacity()
+            && let Some(request) = self.suspended.pop()
+        {
+            self.execute(now, request);
+        }
+    }
+
+    fn execute(&mut self, now: Millis, mut request: Request) {
         if !self.is_running() || self.gateway.is_stale(&request) {
             return;
         }

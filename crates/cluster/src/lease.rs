@@ -15,8 +15,7 @@ use tanda_engine::{GroupId, Millis};
 
 use crate::published::PublishedState;
 
-/// Longer than an election, so that clients stay connected during one.
-pub(crate) const LEASE_MS: u64 = 3_000;
+pub(crate) const LEASE_MS: u64 = tanda_engine::NODE_LEASE_MS;
 const RENEW_MS: u64 = 400;
 /// Data groups renew less often: no client depends on their leases, and a renewal takes seven
 /// packets.

@@ -42,6 +42,7 @@ mod role;
 mod route_lease;
 mod route_notifier;
 mod stage;
+mod suspension;
 mod transfer;
 mod view;
 mod voters;

@@ -305,7 +305,7 @@ impl<D: Disk> GroupMembership<D> {
         }
         self.synchronize(cx)?;
         let mut has_work = match cx.role {
-            Role::Leader(it) => it.is_running() && it.node.run(cx.now),
+            Role::Leader(it) => it.run_node(cx.now),
             Role::Follower(it) => it.run(cx.now, self.replication.group.synced()),
             Role::Closed(_) => false,
         };

@@ -44,6 +44,7 @@ impl<D: Disk> Opened<D> {
     ) -> Result<Self, OpenError> {
         let has_groups = config.info.shards > 0;
         config.node.engine.has_groups = has_groups;
+        config.node.engine.has_policy_leases = has_groups;
         let mut follower = Follower::open(Arc::clone(disk), config.node.clone(), now, progress)?;
         if follower.has_single_node_data() {
             if !config.init {

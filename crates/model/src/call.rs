@@ -13,6 +13,9 @@ use crate::{
     ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
 };
 
+/// The cluster version from which a data group serves only under a policy lease.
+pub const POLICY_LEASE_VERSION: u16 = 3;
+
 /// A request from one engine to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Call(pub CallKind);
@@ -47,6 +50,13 @@ pub enum CallKind {
     ArriveBatch(Box<Batch<Arrival>>),
     /// From a target's group: has this source removed its letters at these positions?
     CheckReceipts(QueueId, Vec<u64>),
+    /// To the meta group: asks for a policy lease. Needs [`POLICY_LEASE_VERSION`].
+    RenewLease {
+        /// The requesting group.
+        group: GroupId,
+        /// The group has received a change, and is applying it to its queues.
+        is_applying: bool,
+    },
 }
 
 /// A command from the meta group to a data group.
@@ -135,6 +145,8 @@ pub enum ReturnKind {
     SourceIn(GroupId),
     /// The source of the check was deleted, and any of these groups may have its last letters.
     SourceDeleted(Vec<GroupId>),
+    /// Whether [`CallKind::RenewLease`] was granted.
+    Lease(bool),
 }
 
 /// The part of the catalog that data groups need.
@@ -414,7 +426,7 @@ impl Call {
             CallKind::RelayBatch(all) => all.items.iter().map(|it| of(&it.message)).sum(),
             CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
             CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
-            CallKind::Deleted(_) => 0,
+            CallKind::Deleted(_) | CallKind::RenewLease { .. } => 0,
             CallKind::Updated(_, definition) => definition.memory_bytes(),
         }
     }
@@ -446,11 +458,11 @@ impl Call {
 
 impl Return {
     /// Whether only an engine that still leads may send this result. The meta group verifies what
-    /// a survey reports.
+    /// a survey reports, and a new leader allows for the leases that a deposed one grants.
     pub const fn needs_leadership(&self) -> bool {
         !matches!(
             self.0,
-            ReturnKind::Surveyed(_) | ReturnKind::SurveyedWithRefusals(..)
+            ReturnKind::Surveyed(_) | ReturnKind::SurveyedWithRefusals(..) | ReturnKind::Lease(_)
         )
     }
 

@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 /// The newest cluster version of this release (docs/formats/replication.md).
 pub const CLUSTER_VERSION: u16 = 3;
 
+/// How long a node serves after its last contact with the meta leader. It is longer than an
+/// election, so that clients stay connected during one.
+pub const NODE_LEASE_MS: u64 = 3_000;
+
 /// The number of a node. It starts at 1 and is never reused.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,

@@ -32,6 +32,8 @@ pub struct EngineConfig {
     pub is_replicated: bool,
     /// Whether the broker has data groups. Needs `is_replicated`.
     pub has_groups: bool,
+    /// Whether the node holds back a data group's requests while that group has no policy lease.
+    pub has_policy_leases: bool,
     /// The group whose engine this is.
     pub group: crate::GroupId,
     /// The cluster version in force, which decides what the engine may store and send. A single
@@ -86,6 +88,7 @@ impl Default for EngineConfig {
             has_script_host: false,
             is_replicated: false,
             has_groups: false,
+            has_policy_leases: false,
             group: crate::GroupId::META,
             cluster_version: crate::CLUSTER_VERSION,
             wall_offset: crate::WallOffset::ZERO,

@@ -89,8 +89,8 @@ pub use auth::user_table::{
 pub use call::{Call, Return};
 pub use call_probe::CallProbe;
 pub use cluster::{
-    CLUSTER_VERSION, ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, NodeId,
-    NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,
+    CLUSTER_VERSION, ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership,
+    NODE_LEASE_MS, NodeId, NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,
 };
 pub use config::{Defaults, EngineConfig, Limits};
 pub use content::{Content, ContentError, Form, Headers};

@@ -102,6 +102,13 @@ impl<D: Disk> Node<D> {
         self.engine.status().is_rebalancing(self.store.engine_now())
     }
 
+    /// See `Status::is_suspended`.
+    #[must_use]
+    pub fn is_suspended(&mut self, now: Millis) -> bool {
+        self.store.advance(now);
+        self.engine.status().is_suspended(self.store.engine_now())
+    }
+
     /// Sets [`tanda_engine::EngineConfig::cluster_version`].
     pub const fn set_cluster_version(&mut self, version: u16) {
         self.engine.conditions().set_cluster_version(version);

@@ -215,6 +215,11 @@ impl Gateway {
         }
     }
 
+    /// Ends every session. The forwarders then open new ones.
+    pub fn end_all_sessions(&mut self) {
+        self.end_sessions(|_| true);
+    }
+
     fn end_sessions(&mut self, has_ended: impl Fn(&GatewaySession) -> bool) {
         while let Some(at) = self.sessions.iter().position(&has_ended) {
             self.end_session(at);

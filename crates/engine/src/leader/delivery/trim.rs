@@ -214,7 +214,13 @@ impl Trimmer<'_> {
         });
         let limited: Vec<QueueIndex> = limited.map(|(index, _)| index).collect();
         for index in limited {
-            self.drop_overflow(cx, index);
+            if !self.store.is_suspended(cx.now) {
+                self.drop_overflow(cx, index);
+            } else if self.store.queue(index).is_over(0, 0) {
+                self.store
+                    .agenda
+                    .scan_later(self.store.state.queues.at_mut(index));
+            }
             self.store.touch(index);
         }
     }

@@ -85,7 +85,7 @@ impl ThrottleWaker<'_> {
     }
 
     /// Releases messages waiting for withdrawn throttles.
-    fn drain_queues(&mut self, now: Millis) {
+    pub(crate) fn drain_queues(&mut self, now: Millis) {
         let Some(index) = self.throttles.draining.pop() else {
             return;
         };

@@ -313,10 +313,11 @@ impl Engine {
 
     /// Replies, after the data groups have the change if they need a copy of it.
     pub(super) fn answer(&mut self, cx: &mut Cx<'_>, to: ReplyTo, reply: AdminReply) {
-        if self.directory.hints.is_empty() || !sharing::is_shared_change(&reply) {
+        if !sharing::is_shared_change(&reply) || self.directory.data_groups().next().is_none() {
             return cx.answer(to, reply);
         }
         self.sharing
+            .confirmations
             .hold(cx.now, self.store.shared.version, to, reply);
     }
 

@@ -125,6 +125,10 @@ impl Engine {
                 self.relay(cx, to, *batch);
                 None
             }
+            CallKind::RenewLease { group, is_applying } => {
+                self.sharer().on_lease_request(cx, to, group, is_applying);
+                None
+            }
             CallKind::Tokens(request) => Some(self.granting().grant_tokens(cx, request)),
         }
     }
@@ -146,6 +150,15 @@ impl Engine {
             CallPurpose::Export(id) => self.mover().on_exported(cx, id, result),
             CallPurpose::Import(id) => self.mover().on_imported(cx, id, result),
             CallPurpose::Share(version) => self.sharer().on_shared(cx, group, version, result),
+            CallPurpose::Lease(asked_at) if result == Some(ReturnKind::Lease(true)) => {
+                let was_suspended = self.store.is_suspended(cx.now);
+                self.store.policy_lease.on_granted(asked_at);
+                if was_suspended {
+                    // No client could use a queue meanwhile.
+                    self.conditions().on_serving(cx.now);
+                }
+            }
+            CallPurpose::Lease(_) => self.store.policy_lease.on_refused(cx.now),
             CallPurpose::Survey => self.sharer().on_surveyed(cx, group, result),
             CallPurpose::Arrive(relay, recipients) => {
                 self.relays.on_arrived(cx, relay, &recipients, result)
@@ -357,6 +370,7 @@ impl Engine {
         if self.store.is_data_group() {
             self.granting().run_tokens(cx);
             self.orders().answer_applied(cx);
+            self.orders().renew_lease(cx);
         } else {
             self.sharer().run_sharing(cx);
             self.mover().place_due(cx);

@@ -381,6 +381,7 @@ impl Engine {
             &mut self.throttles,
             &mut self.policies,
             &mut self.sharing,
+            &mut self.calls,
         )
     }
 

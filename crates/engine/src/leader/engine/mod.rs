@@ -108,6 +108,9 @@ impl Engine {
         }
         self.dispatch(cx, request);
         self.routes.end_step();
+        if self.store.is_suspended(now) {
+            return;
+        }
         self.flow().run_handovers();
         if !self.store.agenda.are_dead_letters_costly {
             self.dead_letters().run_dead_letters(cx);
@@ -129,6 +132,15 @@ impl Engine {
         let cx = &mut Cx { now, journal, out };
         self.store.metrics.now = now;
         self.routes.end_step();
+        if self.store.is_suspended(now) {
+            ThrottleWaker::new(&mut self.store, &mut self.consumers, &mut self.throttles)
+                .drain_queues(now);
+            // A data group's walks have no replies.
+            drop(self.reconfigurer().walk_slice(cx));
+            self.orders().answer_applied(cx);
+            self.orders().renew_lease(cx);
+            return self.store.agenda.policies.is_walking();
+        }
         for _ in 0..CLIENT_TIMERS_MAX {
             let Some(consumer) = self.store.agenda.pop_ack_timer(now) else {
                 break;
@@ -180,7 +192,12 @@ impl Engine {
     /// When `run` must next be called if no request arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
+        let renewal = self.store.policy_lease.next_time(&self.store.config);
+        if self.store.is_suspended(self.store.metrics.now) {
+            return renewal;
+        }
         let times = [
+            renewal,
             self.store.agenda.next_timer(),
             self.store.agenda.ledgers.next_time(),
             self.store.state.keyspaces.next_time(),

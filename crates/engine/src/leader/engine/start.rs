@@ -77,7 +77,7 @@ impl Engine {
             directory: Directory::default(),
             moves: Moves::default(),
             transfers: Transfers::default(),
-            sharing: Sharing::default(),
+            sharing: Sharing::new(now),
             relays: Relays::default(),
             grantor: Grantor::default(),
             departures: Departures::default(),
@@ -128,7 +128,9 @@ impl Engine {
         if !self.store.config.has_groups {
             self.run_orphans(cx);
         }
-        self.run_timers(cx);
+        if !self.store.is_suspended(cx.now) {
+            self.run_timers(cx);
+        }
         self.kv().run_kv(cx);
         self.trimmer().drop_overflows(cx);
         self.store.run_paging(cx, u32::MAX);

@@ -11,7 +11,7 @@ use super::relay::Recipients;
 use crate::leader::context::Cx;
 use crate::leader::jobs::Job;
 use crate::record::orphan::Orphan;
-use crate::{CALLS, Event, GroupId, GroupReply, QueueId};
+use crate::{CALLS, Event, GroupId, GroupReply, Lsn, Millis, QueueId};
 
 /// What a call is for.
 #[derive(Debug)]
@@ -24,6 +24,8 @@ pub(crate) enum CallPurpose {
     Export(QueueId),
     Import(QueueId),
     Share(u64),
+    /// With the time of the request.
+    Lease(Millis),
     Survey,
     /// A part of the relay with this number.
     Arrive(u64, Recipients),
@@ -75,11 +77,18 @@ impl Calls {
         call: CallKind,
         purpose: CallPurpose,
     ) {
+        // A slow disk must not cost a group its lease.
+        let is_lease = matches!(purpose, CallPurpose::Lease(_));
+        let after = if is_lease {
+            Lsn::ZERO
+        } else {
+            cx.journal.end()
+        };
         let token = self.next_ticket;
         self.next_ticket = token.wrapping_add(1);
         self.open.insert(token, (to, purpose));
         let reply = Box::new(GroupReply::Call(to, Call(call)).into());
-        cx.emit(CALLS, cx.journal.end(), Event::Admin { token, reply });
+        cx.emit(CALLS, after, Event::Admin { token, reply });
     }
 
     pub(super) fn order(

@@ -67,6 +67,16 @@ impl Directory {
         self.counts.get(&group).copied().unwrap_or(0)
     }
 
+    /// The data groups, with repetitions. A new leader knows their queues before it has hints.
+    pub(crate) fn data_groups(&self) -> impl Iterator<Item = GroupId> + Clone {
+        let occupied = self
+            .counts
+            .iter()
+            .filter(|(group, count)| !group.is_meta() && **count > 0);
+        let hinted = self.hints.iter().map(|it| it.group);
+        hinted.chain(occupied.map(|(group, _)| *group))
+    }
+
     /// The number of queues in the data groups that a node leads.
     pub(super) fn led_by(&self, hints: &[GroupHint], node: Option<NodeId>) -> u32 {
         let led = hints.iter().filter(|it| it.leader == node);

@@ -8,6 +8,7 @@
 //! | [`directory`], [`moves`] | [`orders`], [`copy`], [`import`] | create, find and move queues |
 //! | [`moves`] | [`export`], [`import`] | move queues in cluster version 1 |
 //! | [`sharing`] | [`orders`] | copy policies, virtual hosts and quotas |
+//! | [`confirmations`] | [`orders`] | grant policy leases |
 //! | [`relay`] | [`departures`], [`orphans`], [`arrivals`] | carry dead letters and redrives |
 //! | [`receipts`] | [`receipts`] | end the bookkeeping of those that have arrived |
 //! | [`grantor`] | [`grantor`] | hold throttles across groups |
@@ -15,6 +16,7 @@
 pub(crate) mod arrivals;
 pub(crate) mod balance;
 pub(crate) mod calls;
+pub(crate) mod confirmations;
 pub(crate) mod copy;
 pub(crate) mod departures;
 pub(crate) mod directory;

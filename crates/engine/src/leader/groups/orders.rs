@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::call::{Return, ReturnKind, Shared, SharedConfig, Survey};
+use tanda_model::call::{CallKind, Return, ReturnKind, Shared, SharedConfig, Survey};
 use tanda_routing::TopologyRecord;
 
+use super::calls::{CallPurpose, Calls};
 use super::sharing::Sharing;
 use crate::leader::context::Cx;
 use crate::leader::policy::Policies;
@@ -14,7 +15,7 @@ use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
-use crate::{ConfigChange, ConfigScope, GroupReply, ParameterKey, ReplyTo};
+use crate::{ConfigChange, ConfigScope, GroupId, GroupReply, ParameterKey, ReplyTo};
 
 /// Copies the meta group's settings, and reports this group's queues.
 #[derive(derive_more::Constructor)]
@@ -23,6 +24,7 @@ pub(crate) struct Orders<'a> {
     throttles: &'a mut Throttles,
     policies: &'a mut Policies,
     sharing: &'a mut Sharing,
+    calls: &'a mut Calls,
 }
 
 impl Orders<'_> {
@@ -141,6 +143,21 @@ impl Orders<'_> {
             for to in core::mem::take(&mut self.sharing.unapplied) {
                 cx.answer(to, GroupReply::Return(Return(ReturnKind::Done)).into());
             }
+        }
+    }
+
+    pub(crate) fn renew_lease(&mut self, cx: &mut Cx<'_>) {
+        if self
+            .store
+            .policy_lease
+            .take_request(&self.store.config, cx.now)
+        {
+            let call = CallKind::RenewLease {
+                group: self.store.config.group,
+                is_applying: !self.sharing.unapplied.is_empty(),
+            };
+            self.calls
+                .call(cx, GroupId::META, call, CallPurpose::Lease(cx.now));
         }
     }
 

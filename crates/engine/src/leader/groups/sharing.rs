@@ -1,36 +1,36 @@
 //! Copies virtual hosts, policies, runtime configuration and quotas from the meta group to the data
 //! groups, and compares each group's queues with the directory.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::call::{ByteLimit, Order, ReturnKind, Shared, SharedConfig};
+use tanda_model::call::{ByteLimit, Order, Return, ReturnKind, Shared, SharedConfig};
 use tanda_model::group::QueuePlacement;
 
 use super::calls::{CallPurpose, Calls};
+use super::confirmations::Confirmations;
 use super::directory::Directory;
 use super::grantor::Grantor;
 use super::locate::Locator;
-use crate::leader::context::Cx;
+use crate::leader::context::{Cx, reply_after};
+use crate::leader::policy::lease::PolicyLease;
 use crate::leader::store::QueueStore;
 use crate::manage::{policy, quotas};
 use crate::record::catalog::CatalogRecord;
 use crate::state::runtime_config::ConfigKey;
 use crate::{
-    AdminReply, GroupHint, GroupId, Millis, QueueId, ReplyTo, Subject, VHOST_SCOPE_VERSION, manage,
+    AdminReply, GroupHint, GroupId, GroupReply, Lsn, Millis, QueueId, ReplyTo, Subject,
+    VHOST_SCOPE_VERSION, manage,
 };
 
-/// How long the reply to a change waits for a group that has a leader.
-const WAIT_MS: u64 = 2_000;
 const RETRY_MS: u64 = 100;
 /// The interval of comparisons, and of surveys while no quota limits stored bytes.
 const COMPARE_MS: u64 = 10_000;
 const QUOTA_MS: u64 = 250;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Sharing {
     copies: BTreeMap<GroupId, GroupCopy>,
-    /// Replies with their deadline and the version that they wait for.
-    held: VecDeque<(Millis, u64, ReplyTo, AdminReply)>,
+    pub(crate) confirmations: Confirmations,
     /// In a data group, the `Share` orders that are answered once their policies apply.
     pub(super) unapplied: Vec<ReplyTo>,
 }
@@ -51,6 +51,14 @@ struct GroupCopy {
 }
 
 impl Sharing {
+    pub(crate) const fn new(now: Millis) -> Self {
+        Self {
+            copies: BTreeMap::new(),
+            confirmations: Confirmations::new(now),
+            unapplied: Vec::new(),
+        }
+    }
+
     pub(crate) fn on_hints(&mut self, old: &[GroupHint], new: &[GroupHint]) {
         // A new leader has lost what is not logged.
         let is_new = |it: &&GroupHint| {
@@ -68,20 +76,12 @@ impl Sharing {
         }
     }
 
-    pub(crate) fn hold(&mut self, now: Millis, version: u64, to: ReplyTo, reply: AdminReply) {
-        self.held
-            .push_back((now.after_ms(WAIT_MS), version, to, reply));
-    }
-
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let timers = self
             .copies
             .values()
             .flat_map(|it| [it.retry_at, it.survey_at]);
-        timers
-            .flatten()
-            .chain(self.held.front().map(|it| it.0))
-            .min()
+        timers.flatten().chain(self.confirmations.next_time()).min()
     }
 
     /// The stored bytes of a subject in all data groups but one.
@@ -93,13 +93,14 @@ impl Sharing {
     }
 }
 
-/// Whether a reply reports a change that the data groups must have first.
+/// Whether a reply reports a change that the data groups must have first. A deletion that finds no
+/// policy counts too, because it may repeat one whose reply was lost.
 pub(crate) fn is_shared_change(reply: &AdminReply) -> bool {
     use policy::Reply::{ClearPolicy, SetPolicies, SetPolicy, SetVhostMetadata};
     if let AdminReply::Manage(reply) = reply {
         return matches!(
             **reply,
-            manage::Reply::Policy(SetPolicy(Ok(_)) | ClearPolicy(true) | SetVhostMetadata(Ok(())))
+            manage::Reply::Policy(SetPolicy(Ok(_)) | ClearPolicy(_) | SetVhostMetadata(Ok(())))
                 | manage::Reply::Policy(SetPolicies(Ok(_)))
                 | manage::Reply::Quotas(quotas::Reply::ChangeQuota(Ok(_)))
         );
@@ -170,6 +171,23 @@ impl Sharer<'_> {
             .order(cx, group, order, CallPurpose::Share(version));
     }
 
+    pub(crate) fn on_lease_request(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        group: GroupId,
+        is_applying: bool,
+    ) {
+        let is_granted = self.sharing.confirmations.renew(cx.now, group, is_applying);
+        if !is_granted {
+            // The hints may not name the group's new leader yet.
+            self.share_with(cx, group);
+        }
+        // The answer depends on no record, so a slow disk must not delay it.
+        let reply = GroupReply::Return(Return(ReturnKind::Lease(is_granted)));
+        reply_after(cx, to, Lsn::ZERO, reply.into());
+    }
+
     fn byte_limits(&self, group: GroupId) -> Vec<ByteLimit> {
         let mut limits = self.store.quotas.byte_limits();
         for it in &mut limits {
@@ -188,6 +206,7 @@ impl Sharer<'_> {
         let copy = self.sharing.copies.entry(group).or_default();
         if result == Some(ReturnKind::Done) {
             copy.confirmed = copy.confirmed.max(Some(version));
+            self.sharing.confirmations.on_applied(group, version);
             // The change may be a new quota.
             copy.survey_at = copy.survey_at.map(|at| at.min(cx.now.after_ms(QUOTA_MS)));
         } else {
@@ -197,7 +216,6 @@ impl Sharer<'_> {
     }
 
     pub(crate) fn run_sharing(&mut self, cx: &mut Cx<'_>) {
-        let mut confirmed = Some(u64::MAX);
         for at in 0..self.directory.hints.len() {
             let Some(hint) = self.directory.hints.get(at).copied() else {
                 break;
@@ -207,7 +225,6 @@ impl Sharer<'_> {
                 (copy.retry_at, copy.survey_at) = (None, None);
                 continue;
             }
-            confirmed = confirmed.min(copy.confirmed);
             // Changes that arrive while a `Share` is in flight go together in the next.
             let is_due = match copy.retry_at {
                 Some(_) => copy.retry_at.take_if(|at| *at <= cx.now).is_some(),
@@ -227,11 +244,10 @@ impl Sharer<'_> {
                 self.calls.order(cx, hint.group, order, CallPurpose::Survey);
             }
         }
-        let now = cx.now;
-        let is_due = |it: &mut (Millis, u64, _, _)| it.0 <= now || Some(it.1) <= confirmed;
-        while let Some((.., to, reply)) = self.sharing.held.pop_front_if(is_due) {
-            cx.answer(to, reply);
-        }
+        let has_leases = PolicyLease::is_in_use(&self.store.config);
+        self.sharing
+            .confirmations
+            .release(cx, self.directory.data_groups(), has_leases);
     }
 
     pub(crate) fn on_surveyed(

@@ -49,6 +49,13 @@ impl<'a> Status<'a> {
         }
     }
 
+    /// Whether a data group lacks its policy lease. The engine then runs no timer, and the node
+    /// must hold back every request but those that bring policies or a lease.
+    #[must_use]
+    pub fn is_suspended(&self, now: Millis) -> bool {
+        self.store.is_suspended(now)
+    }
+
     /// Messages stored since startup, excluding moves between queues.
     #[must_use]
     pub const fn stored(self) -> u64 {

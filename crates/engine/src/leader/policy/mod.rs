@@ -5,6 +5,7 @@
 //! each object: at startup, when the object is created, and in slices when a policy changes.
 
 pub(crate) mod agenda;
+pub(crate) mod lease;
 pub(crate) mod overlay;
 pub(crate) mod preview;
 pub(crate) mod set;

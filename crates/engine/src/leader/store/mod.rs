@@ -27,6 +27,7 @@ use crate::leader::history::Histories;
 use crate::leader::metrics::Metrics;
 use crate::leader::paging::PagingPass;
 use crate::leader::paging::pager::Pager;
+use crate::leader::policy::lease::PolicyLease;
 use crate::leader::pressure::Pressure;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
@@ -81,6 +82,7 @@ pub(crate) struct QueueStore {
     /// Incremented whenever an exchange, a binding or a queue is created or deleted.
     pub(crate) topology_version: u64,
     pub(crate) shared: SharedChanges,
+    pub(crate) policy_lease: PolicyLease,
 
     // Buffers for records.
     pub(crate) record: Vec<u8>,
@@ -123,6 +125,7 @@ impl QueueStore {
             catalog_lsn: cx.journal.end(),
             topology_version: 0,
             shared: SharedChanges::default(),
+            policy_lease: PolicyLease::default(),
             record: Vec::new(),
             atomic: Atomic::default(),
             positions: Vec::new(),
@@ -163,6 +166,12 @@ impl QueueStore {
 
     pub(crate) const fn is_data_group(&self) -> bool {
         !self.config.group.is_meta()
+    }
+
+    /// See [`PolicyLease::is_missing`].
+    #[inline]
+    pub(crate) fn is_suspended(&self, now: Millis) -> bool {
+        self.policy_lease.is_missing(&self.config, now)
     }
 
     /// Applies a decision about a message. The caller logs it, together with others of its kind.
