@@ -15,6 +15,8 @@ use crate::{
 
 /// The cluster version from which a data group serves only under a policy lease.
 pub const POLICY_LEASE_VERSION: u16 = 3;
+/// The cluster version that has [`CallKind::Settings`].
+pub const SETTINGS_REPORT_VERSION: u16 = 3;
 
 /// A request from one engine to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -57,6 +59,19 @@ pub enum CallKind {
         /// The group has received a change, and is applying it to its queues.
         is_applying: bool,
     },
+    /// To the meta group: replaces `Updated` from [`SETTINGS_REPORT_VERSION`] on.
+    Settings(SettingsReport),
+}
+
+/// The current settings of some queues of a data group.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SettingsReport {
+    /// The reporting group.
+    pub group: GroupId,
+    /// The index in that group's log. A delayed report has a lower one.
+    pub as_of: u64,
+    /// Each queue with its settings.
+    pub queues: Vec<(QueueId, crate::settings::QueueDefinition)>,
 }
 
 /// A command from the meta group to a data group.
@@ -427,6 +442,11 @@ impl Call {
             CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
             CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
             CallKind::Deleted(_) | CallKind::RenewLease { .. } => 0,
+            CallKind::Settings(it) => it
+                .queues
+                .iter()
+                .map(|(_, queue)| queue.memory_bytes())
+                .sum(),
             CallKind::Updated(_, definition) => definition.memory_bytes(),
         }
     }

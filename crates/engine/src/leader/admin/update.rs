@@ -1,15 +1,16 @@
 //! Changes the settings of a queue, after the script host has checked new scripts.
 
-use tanda_model::call::CallKind;
+use tanda_model::call::{ReturnKind, SettingsReport};
 use tanda_model::ids::QueueIndex;
 use tanda_model::settings::{Changes, QueueDefinition, Resolver, Setting, SettingError, Source};
 
 use super::validate::{check_changes, script_bytes, storable};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
-use crate::leader::groups::calls::{CallPurpose, Calls};
+use crate::leader::groups::reports::SettingsReports;
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
+use crate::leader::script::updates::Admission;
 use crate::leader::script::{AfterCheck, ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
 use crate::manage::settings::ChangeSettings;
@@ -28,7 +29,7 @@ pub(crate) struct Updater<'a> {
     throttles: &'a mut Throttles,
     policies: &'a mut Policies,
     scripts: &'a mut Scripts,
-    calls: &'a mut Calls,
+    reports: &'a mut SettingsReports,
 }
 
 impl Updater<'_> {
@@ -58,10 +59,22 @@ impl Updater<'_> {
     }
 
     pub(crate) fn on_change_settings(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: ChangeSettings) {
+        let it = match self.scripts.updates.admit(to, it) {
+            Admission::Ready(it) => it,
+            Admission::Waiting => return,
+            Admission::TooMany => {
+                let problem = "too many updates of the queue wait for the check of a script; \
+                               try again when they are answered"
+                    .to_owned();
+                let error = UpdateQueueError::ScriptRefused { problem };
+                return cx.answer(to, AdminReply::Updated(Err(error)));
+            }
+        };
         let scripts = it.changes.values().filtered(Setting::is_script);
         if scripts.iter().next().is_some()
             && let Ok((_, record)) = self.check(&it)
         {
+            self.scripts.updates.begin_check(&it);
             return self.script_jobs().check_scripts(
                 (record.id, &record.name),
                 &scripts,
@@ -70,6 +83,13 @@ impl Updater<'_> {
             );
         }
         self.finish(cx, to, &it);
+    }
+
+    /// Handles the updates that have waited for the check of this one.
+    pub(crate) fn continue_after(&mut self, cx: &mut Cx<'_>, checked: &ChangeSettings) {
+        for (to, next) in self.scripts.updates.end_check(checked) {
+            self.on_change_settings(cx, to, next);
+        }
     }
 
     /// Applies changes whose scripts are valid. The queue may have moved while they were checked.
@@ -92,6 +112,20 @@ impl Updater<'_> {
         cx.answer(to, AdminReply::Updated(result));
     }
 
+    /// In the meta group: copies the settings of the queues that the reporting group still has.
+    pub(crate) fn on_report(&mut self, cx: &mut Cx<'_>, report: SettingsReport) -> ReturnKind {
+        if !self.reports.accept(&report) {
+            return ReturnKind::Busy;
+        }
+        for (id, definition) in report.queues {
+            let placement = self.store.index_of(id).map(|it| self.store.placement(it));
+            if placement.is_some_and(|it| it.group(GroupId::META) == report.group) {
+                self.on_updated_elsewhere(cx, id, definition);
+            }
+        }
+        ReturnKind::Done
+    }
+
     /// In the meta group: copies the settings that a data group has changed.
     pub(crate) fn on_updated_elsewhere(
         &mut self,
@@ -101,6 +135,7 @@ impl Updater<'_> {
     ) {
         if let Some(index) = self.store.index_of(id)
             && !self.store.queue(index).is_listed()
+            && *self.store.queue(index).definition() != definition
         {
             let record = QueueRecord {
                 definition,
@@ -169,16 +204,11 @@ impl Updater<'_> {
                 self.store.lease_log().write_leases_now_committed(cx, index);
             }
         }
-        let notice = CallKind::Updated(record.id, Box::new(record.definition.clone()));
+        self.reports.add(self.store, record.id);
         self.put(cx, record);
         if changes.0.iter().any(|it| it.0.is_script()) {
             self.script_jobs()
                 .replace_scripts(index, changes.has(Setting::OnEnqueue));
-        }
-        // The meta group routes dead letters, and lists the queue while its group is unavailable.
-        if self.store.is_data_group() && self.store.config.has_all_settings() {
-            self.calls
-                .call(cx, GroupId::META, notice, CallPurpose::Notice);
         }
     }
 

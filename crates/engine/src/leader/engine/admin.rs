@@ -306,7 +306,10 @@ impl Engine {
             // Nothing would delete the queue of a connection that has ended.
             AfterCheck::Declare(it) if it.exclusive && self.consumers.conn(to.conn).is_none() => {}
             AfterCheck::Declare(it) => self.declarer().finish(cx, to, &it),
-            AfterCheck::Update(it) => self.updater().finish(cx, to, &it),
+            AfterCheck::Update(it) => {
+                self.updater().finish(cx, to, &it);
+                self.updater().continue_after(cx, &it);
+            }
             AfterCheck::Nothing(_) => cx.answer(to, AdminReply::ScriptsChecked(Ok(()))),
         }
     }

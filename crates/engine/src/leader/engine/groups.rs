@@ -125,6 +125,7 @@ impl Engine {
                 self.relay(cx, to, *batch);
                 None
             }
+            CallKind::Settings(report) => Some(self.updater().on_report(cx, report)),
             CallKind::RenewLease { group, is_applying } => {
                 self.sharer().on_lease_request(cx, to, group, is_applying);
                 None
@@ -159,6 +160,7 @@ impl Engine {
                 }
             }
             CallPurpose::Lease(_) => self.store.policy_lease.on_refused(cx.now),
+            CallPurpose::Settings => self.sharing.reports.on_result(cx.now, result),
             CallPurpose::Survey => self.sharer().on_surveyed(cx, group, result),
             CallPurpose::Arrive(relay, recipients) => {
                 self.relays.on_arrived(cx, relay, &recipients, result)
@@ -236,6 +238,7 @@ impl Engine {
                         let graces = Placements::new(&mut self.store, &mut self.directory)
                             .place_here(cx, index, since);
                         self.activator().thaw(cx, index, graces);
+                        self.sharing.reports.add(&self.store, queue);
                     }
                     ReturnKind::Done
                 }
@@ -371,6 +374,9 @@ impl Engine {
             self.granting().run_tokens(cx);
             self.orders().answer_applied(cx);
             self.orders().renew_lease(cx);
+            self.sharing
+                .reports
+                .send_due(cx, &self.store, &mut self.calls);
         } else {
             self.sharer().run_sharing(cx);
             self.mover().place_due(cx);

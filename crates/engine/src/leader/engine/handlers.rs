@@ -310,7 +310,7 @@ impl Engine {
             &mut self.throttles,
             &mut self.policies,
             &mut self.scripts,
-            &mut self.calls,
+            &mut self.sharing.reports,
         )
     }
 

@@ -408,6 +408,7 @@ impl Engine {
             Request::ScriptDone { job, outcome } => {
                 match self.script_runner().on_script_done(cx, *job, outcome) {
                     Some(AfterScript::Checked(to, then)) => self.on_scripts_checked(cx, to, then),
+                    Some(AfterScript::UpdateRefused(it)) => self.updater().continue_after(cx, &it),
                     Some(AfterScript::Resume(job)) => self.jobs.push_back(*job),
                     None => {}
                 }

@@ -26,6 +26,7 @@ pub(crate) enum CallPurpose {
     Share(u64),
     /// With the time of the request.
     Lease(Millis),
+    Settings,
     Survey,
     /// A part of the relay with this number.
     Arrive(u64, Recipients),

@@ -9,6 +9,7 @@
 //! | [`moves`] | [`export`], [`import`] | move queues in cluster version 1 |
 //! | [`sharing`] | [`orders`] | copy policies, virtual hosts and quotas |
 //! | [`confirmations`] | [`orders`] | grant policy leases |
+//! | [`reports`] | [`reports`] | copy the queues' settings |
 //! | [`relay`] | [`departures`], [`orphans`], [`arrivals`] | carry dead letters and redrives |
 //! | [`receipts`] | [`receipts`] | end the bookkeeping of those that have arrived |
 //! | [`grantor`] | [`grantor`] | hold throttles across groups |
@@ -32,5 +33,6 @@ pub(crate) mod orders;
 pub(crate) mod orphans;
 pub(crate) mod receipts;
 pub(crate) mod relay;
+pub(crate) mod reports;
 pub(crate) mod running_move;
 pub(crate) mod sharing;

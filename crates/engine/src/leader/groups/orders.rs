@@ -42,6 +42,7 @@ impl Orders<'_> {
             self.store.commit(cx, ParameterRecord { key, value }.into());
             // The new leader of the meta group does not know this group's throttles.
             self.throttles.redeclare();
+            self.sharing.reports.on_new_meta_leader();
         }
         known.filter(|known| *known > epoch)
     }

@@ -11,6 +11,7 @@ use super::confirmations::Confirmations;
 use super::directory::Directory;
 use super::grantor::Grantor;
 use super::locate::Locator;
+use super::reports::SettingsReports;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::policy::lease::PolicyLease;
 use crate::leader::store::QueueStore;
@@ -31,6 +32,7 @@ const QUOTA_MS: u64 = 250;
 pub(crate) struct Sharing {
     copies: BTreeMap<GroupId, GroupCopy>,
     pub(crate) confirmations: Confirmations,
+    pub(crate) reports: SettingsReports,
     /// In a data group, the `Share` orders that are answered once their policies apply.
     pub(super) unapplied: Vec<ReplyTo>,
 }
@@ -51,10 +53,11 @@ struct GroupCopy {
 }
 
 impl Sharing {
-    pub(crate) const fn new(now: Millis) -> Self {
+    pub(crate) fn new(now: Millis) -> Self {
         Self {
             copies: BTreeMap::new(),
             confirmations: Confirmations::new(now),
+            reports: SettingsReports::default(),
             unapplied: Vec::new(),
         }
     }
@@ -81,7 +84,11 @@ impl Sharing {
             .copies
             .values()
             .flat_map(|it| [it.retry_at, it.survey_at]);
-        timers.flatten().chain(self.confirmations.next_time()).min()
+        timers
+            .flatten()
+            .chain(self.confirmations.next_time())
+            .chain(self.reports.next_time())
+            .min()
     }
 
     /// The stored bytes of a subject in all data groups but one.

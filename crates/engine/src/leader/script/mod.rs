@@ -17,6 +17,7 @@ mod enqueue;
 mod failure;
 mod reclassify;
 pub(crate) mod runner;
+pub(crate) mod updates;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::policy::arguments::refused;
 use tanda_model::settings::{QueueDefinition, Setting, Values};
 
+use self::updates::WaitingUpdates;
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::jobs::Job;
@@ -49,6 +51,7 @@ const STEP_MESSAGES: usize = 1024;
 pub(crate) struct Scripts {
     /// Jobs not yet taken by the host.
     pub(crate) jobs: Vec<ScriptJob>,
+    pub(crate) updates: WaitingUpdates,
     newest_ticket: u64,
     newest_version: u64,
     /// Jobs in flight, by ticket.
@@ -85,13 +88,14 @@ impl Scripts {
 
     /// The administrative requests that wait for a script.
     pub(crate) fn waiting_replies(&self) -> impl Iterator<Item = ReplyTo> {
-        self.out.values().filter_map(|it| match it {
+        let running = self.out.values().filter_map(|it| match it {
             ScriptPurpose::Check(reply, _) => Some(*reply),
             ScriptPurpose::Redrive(job, _) => Some(job.reply),
             ScriptPurpose::Publish(..)
             | ScriptPurpose::Reclassify(..)
             | ScriptPurpose::Failure(..) => None,
-        })
+        });
+        running.chain(self.updates.replies())
     }
 }
 

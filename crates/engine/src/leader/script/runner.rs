@@ -11,6 +11,7 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::jobs::Job;
 use crate::leader::jobs::redrive::{FinishedJob, Redriver};
 use crate::leader::store::QueueStore;
+use crate::manage::settings::ChangeSettings;
 use crate::throttle::registry::Throttles;
 use crate::{ReplyTo, ScriptJob, ScriptOutcome};
 
@@ -21,6 +22,8 @@ const STEP_QUEUES: usize = 64;
 pub(crate) enum AfterScript {
     /// The scripts of a request to create or update a queue are checked.
     Checked(ReplyTo, AfterCheck),
+    /// An update was refused for its scripts.
+    UpdateRefused(ChangeSettings),
     /// A redrive can continue.
     Resume(Box<Job>),
 }
@@ -76,6 +79,9 @@ impl ScriptRunner<'_> {
                     }
                 };
                 cx.answer(reply, wanted.refusal(problem));
+                if let AfterCheck::Update(update) = wanted {
+                    return Some(AfterScript::UpdateRefused(update));
+                }
             }
             ScriptPurpose::Publish(queue, items) => {
                 self.enqueue_hook().on_enqueue_done(
