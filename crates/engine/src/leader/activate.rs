@@ -14,6 +14,7 @@ use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
+use crate::leader::throttle::kept::KeptThrottles;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entry, Slot};
 use crate::throttle::registry::Throttles;
@@ -85,6 +86,7 @@ impl Activator<'_> {
             self.store.agenda.measure_later(queue);
         }
         if self.store.config.is_replicated {
+            KeptThrottles::new(self.store, self.throttles, index).inherit(cx.now);
             self.graces().await_clients(serves_at, index);
         }
         self.script_jobs().set_scripts(index);
@@ -119,7 +121,7 @@ impl Activator<'_> {
     }
 
     fn graces(&mut self) -> Graces<'_> {
-        Graces::new(self.store, self.consumers, self.grace)
+        Graces::new(self.store, self.consumers, self.throttles, self.grace)
     }
 
     fn script_jobs(&mut self) -> ScriptJobs<'_> {

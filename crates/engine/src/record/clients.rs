@@ -1,6 +1,9 @@
 //! The part of a queue's record that only a cluster writes: the clients that the next leader
 //! waits for, and the queue's group.
 
+use std::sync::Arc;
+
+use super::declared_throttles::DeclaredThrottles;
 use super::reader::Reader;
 use crate::{ConnId, NodeId, Origin, ReplayError};
 use tanda_model::group::{GroupId, QueuePlacement};
@@ -9,9 +12,10 @@ const HAS_OWNER: u8 = 1;
 const HAS_SOLE: u8 = 2;
 const SOLE_IS_EXCLUSIVE: u8 = 4;
 const HAS_HOME: u8 = 8;
+const HAS_THROTTLES: u8 = 16;
 
 /// The clients and the home of a queue.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct QueueClients {
     /// The connection that an exclusive queue belongs to.
     pub(crate) owner: Option<Origin>,
@@ -19,6 +23,8 @@ pub(crate) struct QueueClients {
     pub(crate) subscriptions: u32,
     pub(crate) sole: Option<SoleConsumer>,
     pub(crate) home: QueuePlacement,
+    /// Those of the queue, and those of its dead-letter queue.
+    pub(crate) throttles: Option<Arc<[DeclaredThrottles; 2]>>,
 }
 
 /// An exclusive consumer, or a single active consumer.
@@ -41,7 +47,8 @@ impl QueueClients {
             (u8::from(self.owner.is_some()) * HAS_OWNER)
                 | (u8::from(self.sole.is_some()) * HAS_SOLE)
                 | (u8::from(is_exclusive) * SOLE_IS_EXCLUSIVE)
-                | (u8::from(self.home != QueuePlacement::default()) * HAS_HOME),
+                | (u8::from(self.home != QueuePlacement::default()) * HAS_HOME)
+                | (u8::from(self.throttles.is_some()) * HAS_THROTTLES),
         );
         out.extend_from_slice(&self.subscriptions.to_be_bytes());
         if let Some(owner) = self.owner {
@@ -54,11 +61,14 @@ impl QueueClients {
         if self.home != QueuePlacement::default() {
             put_home(out, self.home);
         }
+        for declared in self.throttles.as_deref().into_iter().flatten() {
+            declared.encode(out);
+        }
     }
 
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
         let flags = reader.u8()?;
-        if flags & !(HAS_OWNER | HAS_SOLE | SOLE_IS_EXCLUSIVE | HAS_HOME) != 0 {
+        if flags & !(HAS_OWNER | HAS_SOLE | SOLE_IS_EXCLUSIVE | HAS_HOME | HAS_THROTTLES) != 0 {
             return Err(reader.problem(&format!("a queue's clients have unknown flags ({flags})")));
         }
         let mut clients = Self {
@@ -77,6 +87,13 @@ impl QueueClients {
         }
         if flags & HAS_HOME != 0 {
             clients.home = read_home(reader)?;
+        }
+        if flags & HAS_THROTTLES != 0 {
+            let both = [
+                DeclaredThrottles::decode(reader)?,
+                DeclaredThrottles::decode(reader)?,
+            ];
+            clients.throttles = Some(Arc::new(both));
         }
         Ok(clients)
     }

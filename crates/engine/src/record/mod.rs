@@ -9,6 +9,7 @@ pub(crate) mod catalog;
 pub(crate) mod classified;
 pub(crate) mod clients;
 pub(crate) mod control;
+pub(crate) mod declared_throttles;
 pub(crate) mod definition;
 pub(crate) mod image;
 pub(crate) mod ledger;

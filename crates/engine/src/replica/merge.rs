@@ -276,7 +276,7 @@ fn home_of(queue: &QueueRecord) -> QueuePlacement {
 }
 
 fn with_home(mut queue: QueueRecord, home: QueuePlacement) -> CatalogRecord {
-    let mut clients = queue.clients.as_deref().copied().unwrap_or_default();
+    let mut clients = queue.clients.as_deref().cloned().unwrap_or_default();
     clients.home = home;
     queue.clients = clients.boxed();
     CatalogRecord::Queue(Box::new(queue))

@@ -1,5 +1,7 @@
 //! Tells the next leader which clients to wait for.
 
+use std::sync::Arc;
+
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::consumers::Consumers;
@@ -7,6 +9,7 @@ use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::clients::{QueueClients, SoleConsumer};
+use crate::record::declared_throttles::{DECLARED_THROTTLES_VERSION, DeclaredThrottles};
 use crate::record::queue::QueueRecord;
 
 /// Logs each queue's clients when they change.
@@ -23,7 +26,7 @@ impl ClientLog<'_> {
         while let Some(id) = self.store.agenda.changed_clients.pop_first() {
             let index = self.store.index_of(id);
             // A dead-letter queue has no record of its own.
-            if let Some(index) = index.filter(|it| !self.store.queue(*it).is_dead_letter())
+            if let Some(index) = index.map(|it| self.store.state.queues.dedup_owner(it))
                 && self.store.placement(index).is_here()
                 && let clients = self.current_clients(index)
                 && clients != self.store.queue(index).clients()
@@ -59,7 +62,31 @@ impl ClientLog<'_> {
             home: queue.placement(),
             subscriptions,
             sole: queue.awaited_sole().or_else(|| self.sole_consumer(index)),
+            throttles: self.throttles_of_pair(index),
         }
+    }
+
+    fn throttles_of_pair(&self, source: QueueIndex) -> Option<Arc<[DeclaredThrottles; 2]>> {
+        if self.store.config.cluster_version < DECLARED_THROTTLES_VERSION {
+            return None;
+        }
+        let both = [Some(source), self.store.dead_letters_of(source)]
+            .map(|index| index.map(|it| self.throttles_of(it)).unwrap_or_default());
+        both.iter().any(|it| !it.is_empty()).then(|| Arc::new(both))
+    }
+
+    fn throttles_of(&self, index: QueueIndex) -> DeclaredThrottles {
+        let queue = self.store.queue(index);
+        let kept = queue.awaited.as_ref().map(|it| it.throttles.clone());
+        let mut all = kept.unwrap_or_default();
+        let attached = queue
+            .consumers
+            .iter()
+            .filter_map(|it| self.consumers.at(*it));
+        for spec in attached.flat_map(|it| &it.options.throttles) {
+            all.add(spec, 1);
+        }
+        all
     }
 
     pub(super) fn sole_consumer(&self, index: QueueIndex) -> Option<SoleConsumer> {

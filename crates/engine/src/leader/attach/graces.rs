@@ -9,6 +9,8 @@ use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
+use crate::leader::throttle::kept::KeptThrottles;
+use crate::throttle::registry::Throttles;
 use crate::{AttachedConsumer, Millis, QueueId, RemainingGraces};
 
 /// Keeps the places of detached clients for a time.
@@ -16,6 +18,7 @@ use crate::{AttachedConsumer, Millis, QueueId, RemainingGraces};
 pub(crate) struct Graces<'a> {
     store: &'a mut QueueStore,
     consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
     grace: &'a mut Grace,
 }
 
@@ -23,6 +26,7 @@ impl Graces<'_> {
     /// Keeps what the clients of the previous leader had in a queue.
     pub(crate) fn await_clients(&mut self, now: Millis, index: QueueIndex) {
         let queue = self.store.queue_mut(index);
+        self.grace.await_throttles(now, queue);
         let clients = queue.clients();
         if queue.definition().exclusive {
             (self.grace).await_owner(now, clients.owner.unwrap_or_default(), queue);
@@ -56,6 +60,7 @@ impl Graces<'_> {
     /// Returns the queue if it must now be deleted.
     #[must_use]
     fn end_grace(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<QueueIndex> {
+        KeptThrottles::new(self.store, self.throttles, index).end(cx.now, cx.now);
         let queue = self.store.queue_mut(index);
         if queue.end_grace(cx.now) {
             queue.used_at = cx.now;

@@ -22,6 +22,7 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::settle::returns::Requeuer;
 use crate::leader::store::QueueStore;
+use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::watch::Watches;
 use crate::throttle::registry::Throttles;
 use crate::{
@@ -137,6 +138,11 @@ impl Connections<'_> {
             self.store.queue_mut(index).on_subscription_attached();
             self.subscriptions()
                 .start_subscription(cx.now, index, consumer, &it.spec);
+            // Such a consumer may be sent to another node next, and needs time to subscribe there.
+            if !it.spec.needs_leader {
+                KeptThrottles::new(self.store, self.throttles, index)
+                    .on_attached(cx.now, &it.spec.throttles);
+            }
         } else {
             self.store.queue_mut(index).cancelled.push(consumer);
             self.flow().drop_idle_getter(index, consumer);
@@ -153,6 +159,8 @@ impl Connections<'_> {
             if let Some(lease) = queue.unclaimed_lease(it) {
                 queue.lease(lease.slot, number, Holder::UNKNOWN, now, Millis::NEVER);
                 self.flow().hold(now, number, lease.slot);
+            } else {
+                self.flow().hold_without_lease(now, number, it.id);
             }
         }
     }
@@ -214,6 +222,11 @@ impl Connections<'_> {
         }
         if let Some(sole) = sole.filter(|sole| sole.number == it.number) {
             self.grace.await_sole(cx.now, sole, queue);
+        }
+        for spec in &it.options.throttles {
+            KeptThrottles::new(self.store, self.throttles, index).keep(cx.now, spec, 1);
+            self.grace
+                .await_throttles(cx.now, self.store.queue_mut(index));
         }
         let abandoned = Requeuer::new(self.store, self.consumers, self.throttles).end_consumer(
             cx,

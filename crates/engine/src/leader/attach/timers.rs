@@ -46,6 +46,14 @@ impl Grace {
         (awaited.sole, awaited.sole_until) = (Some(sole), until);
     }
 
+    /// Starts the grace of the queue's kept throttles, if it has any.
+    pub(super) fn await_throttles(&mut self, now: Millis, queue: &mut Queue) {
+        let timer = Timer::Consumers(queue.identity().id);
+        if let Some(awaited) = queue.awaited.as_mut().filter(|it| !it.throttles.is_empty()) {
+            awaited.throttles_until = self.arm(now, timer);
+        }
+    }
+
     /// Starts the grace of a consumer again, unless it has ended.
     pub(super) fn renew(&mut self, now: Millis, it: &AttachedConsumer, queue: &mut Queue) {
         for held in &it.held {
@@ -62,6 +70,9 @@ impl Grace {
         }
         if it.state == ConsumerState::Live && queue.awaited_subscriptions() > 0 {
             self.await_subscriptions(now, 0, queue);
+        }
+        if it.state == ConsumerState::Live && !it.spec.throttles.is_empty() {
+            self.await_throttles(now, queue);
         }
         if let Some(sole) = queue.awaited_sole().filter(|sole| sole.number == it.number) {
             self.await_sole(now, sole, queue);

@@ -8,7 +8,6 @@ use std::ops::RangeInclusive;
 
 use tanda_model::settle::holder_of;
 
-use crate::leader::queue::leases::Lease;
 use crate::{MessageId, Millis, SettleItem, SettleQueue};
 
 /// The time of each delivery, by its consumer and message.
@@ -16,8 +15,12 @@ use crate::{MessageId, Millis, SettleItem, SettleQueue};
 pub(crate) struct CancelledDeliveries(BTreeMap<(u32, MessageId), Millis>);
 
 impl CancelledDeliveries {
-    pub(crate) fn insert(&mut self, id: MessageId, lease: Lease) {
-        self.0.insert((holder_of(lease.consumer), id), lease.since);
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn insert(&mut self, consumer: u64, id: MessageId, since: Millis) {
+        self.0.insert((holder_of(consumer), id), since);
     }
 
     /// Call with a settlement that has found no lease.

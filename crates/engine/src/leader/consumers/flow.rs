@@ -8,7 +8,7 @@ use super::conn::Conn;
 use super::{Consumer, Consumers};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
-use crate::{ConnId, ConsumerState, LeaseMode, Millis, PoolChange, SubId};
+use crate::{ConnId, ConsumerState, LeaseMode, MessageId, Millis, PoolChange, SubId};
 
 const CHECKS_MAX: usize = 1024;
 
@@ -198,9 +198,31 @@ impl FlowControl<'_> {
             return;
         };
         it.holds.push(now, slot);
+        let index = it.queue;
         if let Some(ms) = it.options.ack_timeout_ms.filter(|_| it.ack_timer.is_none()) {
             self.arm_ack_timer(consumer, now.after_ms(ms));
         }
+        if !self.consumers.cancelled.is_empty() {
+            // This delivery replaces one whose lease was lost.
+            let id = self.store.queue(index).entries.at(slot).id;
+            self.consumers.cancelled.remove(number, id);
+        }
+    }
+
+    /// Starts the timeout of an attached consumer's delivery whose message was cancelled, or whose
+    /// lease has ended. Either occupies the prefetch until it is settled.
+    pub(crate) fn hold_without_lease(&mut self, now: Millis, number: u64, id: MessageId) {
+        let Some(consumer) = self.consumers.index_of(number) else {
+            return;
+        };
+        let found = self.consumers.at(consumer);
+        let Some(it) = found.filter(|it| it.options.lease == LeaseMode::Connection) else {
+            return;
+        };
+        if let Some(ms) = it.options.ack_timeout_ms.filter(|_| it.ack_timer.is_none()) {
+            self.arm_ack_timer(consumer, now.after_ms(ms));
+        }
+        self.consumers.cancelled.insert(number, id, now);
     }
 
     /// Stops tracking a settled message.

@@ -9,6 +9,7 @@ use super::{Consumer, Consumers};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
+use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::throttle::namespace;
 use crate::throttle::registry::Throttles;
 use crate::{
@@ -188,6 +189,9 @@ impl Subscriptions<'_> {
         queue.exclusive = queue.exclusive.filter(|other| *other != consumer);
         queue.used_at = cx.now;
         self.gate().withdraw(cx.now, index, &throttles);
+        if !throttles.is_empty() {
+            self.store.note_clients(index);
+        }
     }
 
     /// Ends every subscription of a deleted queue.
@@ -223,6 +227,7 @@ impl Subscriptions<'_> {
 
     /// Removes all consumers of a queue whose schedule ends, and leaves their leases as they are.
     fn remove_consumers(&mut self, now: Millis, index: QueueIndex) -> Vec<Consumer> {
+        KeptThrottles::new(self.store, self.throttles, index).end(now, Millis::NEVER);
         let queue = self.store.queue_mut(index);
         let mut all = core::mem::take(&mut *queue.consumers);
         all.append(&mut queue.cancelled);

@@ -153,6 +153,11 @@ impl ThrottleWaker<'_> {
         let to = from.saturating_add(MIGRATE_QUEUES);
         self.throttles.migrate_from = (to < self.store.state.queues.end()).then_some(to);
         for index in from..to {
+            // The new version may log the declarations.
+            let queue = self.store.state.queues.get(index);
+            if queue.is_some_and(|it| it.throttled.applying().next().is_some()) {
+                self.store.note_clients(index);
+            }
             if let Some(queue) = self.store.state.queues.get(index)
                 && current(&self.store.config, self.throttles, queue)
                     != configured(&self.store.config, queue)
@@ -161,7 +166,9 @@ impl ThrottleWaker<'_> {
                     .consumers
                     .iter()
                     .filter_map(|it| self.consumers.at(*it));
-                let specs = consumers.flat_map(|it| &it.options.throttles);
+                let specs = consumers
+                    .flat_map(|it| &it.options.throttles)
+                    .chain(queue.kept_throttles());
                 let specs: Vec<_> = specs.chain(queue.policy.throttles()).cloned().collect();
                 self.gate().withdraw(now, index, &specs);
                 self.gate().declare(now, index, &specs);

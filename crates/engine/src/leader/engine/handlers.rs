@@ -131,7 +131,12 @@ impl Engine {
     }
 
     pub(super) fn graces(&mut self) -> Graces<'_> {
-        Graces::new(&mut self.store, &mut self.consumers, &mut self.grace)
+        Graces::new(
+            &mut self.store,
+            &mut self.consumers,
+            &mut self.throttles,
+            &mut self.grace,
+        )
     }
 
     pub(super) fn kv(&mut self) -> Kv<'_> {

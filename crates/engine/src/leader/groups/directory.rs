@@ -152,7 +152,7 @@ impl Placements<'_> {
         home: QueuePlacement,
     ) {
         let mut record = self.store.state.queues.record(index);
-        let mut clients = record.clients.as_deref().copied().unwrap_or_default();
+        let mut clients = record.clients.as_deref().cloned().unwrap_or_default();
         clients.home = home;
         record.clients = clients.boxed();
         self.directory.uncount(self.store.placement(index));

@@ -58,7 +58,8 @@ impl Freezer<'_> {
             ScriptJobs::new(self.store, self.scripts).abandon_scripts(cx, index, self.replies);
             self.drop_schedule(cx.now, index);
         }
-        Graces::new(self.store, self.consumers, self.grace).resume_graces(graces, cx.now);
+        Graces::new(self.store, self.consumers, self.throttles, self.grace)
+            .resume_graces(graces, cx.now);
     }
 
     fn drop_schedule(&mut self, now: Millis, index: QueueIndex) {

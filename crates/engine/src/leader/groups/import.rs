@@ -146,7 +146,7 @@ impl Importer<'_> {
         home: QueuePlacement,
     ) -> Option<QueueIndex> {
         self.store.state.topology.vhost_name(record.vhost)?;
-        let mut clients = record.clients.as_deref().copied().unwrap_or_default();
+        let mut clients = record.clients.as_deref().cloned().unwrap_or_default();
         clients.home = home;
         record.clients = clients.boxed();
         let index = self.store.write_queue(cx, record);

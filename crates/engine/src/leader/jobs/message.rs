@@ -151,7 +151,9 @@ impl MessageActions<'_> {
                 .index_of(lease.consumer)
                 .and_then(|it| self.consumers.at(it));
             if holder.is_some_and(|it| it.options.lease == LeaseMode::Connection) {
-                self.consumers.cancelled.insert(before.id, lease);
+                self.consumers
+                    .cancelled
+                    .insert(lease.consumer, before.id, lease.since);
             }
             FlowControl::new(self.store, self.consumers).on_settled(lease.consumer, slot);
         }

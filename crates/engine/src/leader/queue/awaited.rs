@@ -5,8 +5,9 @@ use tanda_model::attach::RemainingGrace;
 use super::Queue;
 use super::leases::{Holder, Lease};
 use crate::record::clients::SoleConsumer;
+use crate::record::declared_throttles::DeclaredThrottles;
 use crate::state::queue::entries::Slot;
-use crate::{ConnId, HeldLease, Millis};
+use crate::{ConnId, HeldLease, Millis, ThrottleSpec};
 
 /// How long a detached connection keeps its leases, its exclusive queues and its subscriptions'
 /// places.
@@ -22,6 +23,9 @@ pub(crate) struct Awaited {
     pub(crate) subscriptions_until: Millis,
     pub(crate) sole: Option<SoleConsumer>,
     pub(crate) sole_until: Millis,
+    /// The declarations of detached consumers, which stay in force.
+    pub(crate) throttles: DeclaredThrottles,
+    pub(crate) throttles_until: Millis,
     /// The graces of a frozen queue, which do not run.
     pub(crate) suspended: RemainingGrace,
 }
@@ -66,6 +70,11 @@ impl Queue {
         self.awaited.as_ref()?.sole
     }
 
+    pub(crate) fn kept_throttles(&self) -> impl Iterator<Item = &ThrottleSpec> {
+        let kept = self.awaited.iter().flat_map(|it| it.throttles.iter());
+        kept.map(|(spec, _)| spec)
+    }
+
     /// Whether the queue has a subscription or a blocked pop, or waits for a subscription.
     pub(crate) fn has_consumers(&self) -> bool {
         !self.consumers.is_empty() || self.awaited_subscriptions() > 0
@@ -94,7 +103,7 @@ impl Queue {
             .is_some();
         let has_ended = awaited.subscriptions_until <= now;
         let had_any = has_ended && core::mem::take(&mut awaited.subscriptions) > 0;
-        if has_ended && awaited.sole.is_none() {
+        if has_ended && awaited.sole.is_none() && awaited.throttles.is_empty() {
             self.awaited = None;
         }
         had_any

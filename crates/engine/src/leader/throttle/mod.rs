@@ -1,5 +1,6 @@
 //! Throttle checks in the scheduler: admitting, parking and waking messages.
 
 pub(crate) mod admit;
+pub(crate) mod kept;
 pub(crate) mod namespace;
 pub(crate) mod wanted;

@@ -173,7 +173,7 @@ impl QueueState {
     }
 
     pub(crate) fn clients(&self) -> QueueClients {
-        self.clients.as_deref().copied().unwrap_or_default()
+        self.clients.as_deref().cloned().unwrap_or_default()
     }
 
     pub(crate) fn placement(&self) -> QueuePlacement {

@@ -1,0 +1,83 @@
+//! Keeps the throttles of detached consumers in force. The consumers that reach a new leader first
+//! would otherwise empty the queue.
+
+use std::slice;
+
+use tanda_model::ids::QueueIndex;
+
+use super::admit::ThrottleGate;
+use super::namespace;
+use crate::leader::store::QueueStore;
+use crate::throttle::registry::Throttles;
+use crate::{Millis, ThrottleSpec};
+
+/// Declares each distinct throttle of one queue's detached consumers once.
+#[derive(derive_more::Constructor)]
+pub(crate) struct KeptThrottles<'a> {
+    store: &'a mut QueueStore,
+    throttles: &'a mut Throttles,
+    index: QueueIndex,
+}
+
+impl KeptThrottles<'_> {
+    /// Keeps the declarations that the previous leader has logged.
+    pub(crate) fn inherit(&mut self, now: Millis) {
+        let source = self.store.state.queues.dedup_owner(self.index);
+        let logged = self.store.queue(source).clients().throttles;
+        let Some([of_source, of_dead_letters]) = logged.as_deref() else {
+            return;
+        };
+        let own = if source == self.index {
+            of_source
+        } else {
+            of_dead_letters
+        };
+        for (spec, consumers) in own.iter() {
+            self.keep(now, spec, consumers);
+        }
+    }
+
+    pub(crate) fn keep(&mut self, now: Millis, spec: &ThrottleSpec, consumers: u32) {
+        let specs = slice::from_ref(spec);
+        // A consumer with a conflicting declaration cannot attach either.
+        if namespace::check(self.store, self.throttles, self.index, specs).is_err() {
+            return;
+        }
+        let awaited = self
+            .store
+            .queue_mut(self.index)
+            .awaited
+            .get_or_insert_default();
+        if awaited.throttles.add(spec, consumers) {
+            ThrottleGate::new(self.store, self.throttles).declare(now, self.index, specs);
+        }
+    }
+
+    /// Call after an attached consumer has declared its throttles again.
+    pub(crate) fn on_attached(&mut self, now: Millis, specs: &[ThrottleSpec]) {
+        for spec in specs {
+            let awaited = self.store.queue_mut(self.index).awaited.as_mut();
+            if awaited.is_some_and(|it| it.throttles.remove_consumer(spec)) {
+                self.withdraw(now, spec);
+            }
+        }
+    }
+
+    /// Withdraws the declarations if their grace ends by `by`.
+    pub(crate) fn end(&mut self, now: Millis, by: Millis) {
+        let awaited = self.store.queue_mut(self.index).awaited.as_mut();
+        if let Some(awaited) = awaited.filter(|it| it.throttles_until <= by) {
+            for (spec, _) in core::mem::take(&mut awaited.throttles).iter() {
+                self.withdraw(now, spec);
+            }
+        }
+    }
+
+    fn withdraw(&mut self, now: Millis, spec: &ThrottleSpec) {
+        ThrottleGate::new(self.store, self.throttles).withdraw(
+            now,
+            self.index,
+            slice::from_ref(spec),
+        );
+    }
+}
