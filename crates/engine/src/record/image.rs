@@ -1,6 +1,7 @@
 //! Snapshot records: messages and deduplication keys as of one log position.
 
 use super::classified::UnclassifiedFields;
+use super::lifetime::Lifetime;
 use super::page::PagedLane;
 use super::reader::{Reader, decode_form, decode_narrow};
 use super::{Kind, begin, put_len, put_short, put_varint};
@@ -64,7 +65,7 @@ pub(crate) struct Image<'a> {
     pub(crate) attributes: bool,
     pub(crate) unclassified: Option<UnclassifiedFields<'a>>,
     /// The message's own expiry time.
-    pub(crate) expires: Option<Millis>,
+    pub(crate) expires: Option<Lifetime>,
     pub(crate) form: Form,
     /// Only in queues with a byte limit.
     pub(crate) body_len: Option<u32>,
@@ -118,8 +119,8 @@ impl Image<'_> {
         if let Some(fields) = &self.unclassified {
             fields.encode(out);
         }
-        if let Some(at) = self.expires {
-            out.extend_from_slice(&at.0.to_be_bytes());
+        if let Some(lifetime) = self.expires {
+            lifetime.encode(out);
         }
         if self.form != Form::Fila {
             out.push(self.form.byte());
@@ -259,7 +260,7 @@ impl<'a> Image<'a> {
             image.unclassified = Some(UnclassifiedFields::decode(reader)?);
         }
         if has(has::EXPIRES) {
-            image.expires = Some(reader.millis()?);
+            image.expires = Some(Lifetime::decode(reader)?);
         }
         if has(has::FORM) {
             image.form = decode_form(reader)?;

@@ -13,6 +13,7 @@ pub(crate) mod declared_throttles;
 pub(crate) mod definition;
 pub(crate) mod image;
 pub(crate) mod ledger;
+pub(crate) mod lifetime;
 pub(crate) mod orphan;
 pub(crate) mod page;
 pub(crate) mod parameter;

@@ -2,6 +2,7 @@
 
 use super::atomic::HEADER;
 use super::classified::UnclassifiedFields;
+use super::lifetime::Lifetime;
 use super::reader::{Reader, decode_form};
 use super::{Kind, begin, put_short};
 use crate::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
@@ -84,7 +85,7 @@ pub(crate) struct StoredMessage<'a> {
     pub(crate) attributes: bool,
     pub(crate) unclassified: Option<UnclassifiedFields<'a>>,
     /// The message's own expiry time, which replaces the queue's TTL.
-    pub(crate) expires: Option<Millis>,
+    pub(crate) expires: Option<Lifetime>,
     pub(crate) form: Form,
     /// The length of the body, in a queue with a limit on bytes.
     pub(crate) body_len: Option<u32>,
@@ -173,8 +174,8 @@ impl<'a> StoredMessage<'a> {
         if let Some(fields) = &self.unclassified {
             fields.encode(out);
         }
-        if let Some(at) = self.expires {
-            out.extend_from_slice(&at.0.to_be_bytes());
+        if let Some(lifetime) = self.expires {
+            lifetime.encode(out);
         }
         if self.form != Form::Fila {
             out.push(self.form.byte());
@@ -220,7 +221,9 @@ impl<'a> StoredMessage<'a> {
         self.unclassified = has(more::UNCLASSIFIED)
             .then(|| UnclassifiedFields::decode(reader))
             .transpose()?;
-        self.expires = has(more::EXPIRES).then(|| reader.millis()).transpose()?;
+        self.expires = has(more::EXPIRES)
+            .then(|| Lifetime::decode(reader))
+            .transpose()?;
         self.form = if has(more::FORM) {
             decode_form(reader)?
         } else {

@@ -6,6 +6,7 @@ use super::page::{PagedLane, decode_pages, encode_page_loaded, encode_pages};
 use super::reader::Header;
 use super::stored::{StoredAt, StoredHead, StoredMessage};
 use super::*;
+use crate::record::lifetime::Lifetime;
 use crate::storage::page_ref::PageRef;
 use crate::{Form, Lsn, MessageId, PageSlot, SegmentUse};
 
@@ -129,7 +130,7 @@ fn truncated_records_are_errors() {
         priority: 4,
         attributes: true,
         unclassified: Some(known()),
-        expires: Some(Millis(1_234_567)),
+        expires: Some(Lifetime::fixed(Millis(1_234_567))),
         form: Form::Amqp,
         body_len: Some(7),
         is_spilled: true,
@@ -236,7 +237,10 @@ fn image(n: u64) -> Image<'static> {
         body_len: (!plain).then_some(4),
         is_spilled: !plain,
         unclassified: (!plain).then(known),
-        expires: (!plain).then_some(Millis(77)),
+        expires: (!plain).then_some(Lifetime {
+            ends_at: Millis(77),
+            ttl_from: Millis(5),
+        }),
         form: if plain { Form::Fila } else { Form::Fire },
     }
 }

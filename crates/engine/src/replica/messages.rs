@@ -10,6 +10,7 @@ use super::pages::PageOrigin;
 use crate::record::atomic::{absolute, is_relative};
 use crate::record::classified::{Classified, ClassifiedFields};
 use crate::record::image::{Image, ImageContent, KeyImage};
+use crate::record::lifetime::Lifetime;
 use crate::record::reader::{Header, Reader};
 use crate::record::relay::RelayRecord;
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
@@ -221,7 +222,10 @@ impl MessageReplay<'_> {
             n => return Err(reader.problem(&format!("move reason {n} is unknown"))),
         };
         let (old, new) = (reader.positions()?, reader.positions()?);
-        let expires = reader.has_more().then(|| reader.millis()).transpose()?;
+        let expires = reader
+            .has_more()
+            .then(|| Lifetime::decode(reader))
+            .transpose()?;
         if old.len() != new.len() {
             return Err(reader.problem("a move has unequal lists of positions"));
         }

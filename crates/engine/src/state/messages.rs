@@ -7,6 +7,7 @@ use super::queues::{QueueRole, Queues};
 use crate::record::MoveReason;
 use crate::record::classified::Classified;
 use crate::record::image::{Image, KeyImage};
+use crate::record::lifetime::Lifetime;
 use crate::record::page::PagedLane;
 use crate::record::relay::RelayRecord;
 use crate::record::stored::StoredMessage;
@@ -37,7 +38,7 @@ pub(crate) enum MessageChange<'a> {
         position: u64,
         reason: MoveReason,
         /// The end of its TTL in the new queue.
-        expires: Option<Millis>,
+        expires: Option<Lifetime>,
     },
     /// A page was read back. The slots of its messages are appended to `slots`.
     PageLoaded {

@@ -103,7 +103,7 @@ impl Writer<'_> {
             priority: queue.priority(new),
             attributes: !new.attributes.is_empty(),
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
-            expires: queue.expiry_of(id, ttl_ms, due),
+            expires: queue.expiry_of(id, ttl_ms, due, &self.store.config),
             form: new.form,
             body_len: queue.measure_body(new.form, new.content),
             is_spilled,

@@ -14,8 +14,9 @@ use super::Queue;
 use super::delayed::DueKey;
 use super::oldest::Subset;
 use super::throttled::BucketRef;
+use crate::record::lifetime::{Lifetime, TTL_START_VERSION};
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{MessageId, Millis};
+use crate::{EngineConfig, MessageId, Millis};
 
 /// A queue's expiry state.
 #[derive(Debug)]
@@ -27,7 +28,7 @@ pub(crate) struct Expiry {
     /// Pending messages that cannot be found by position, with their locations. May include
     /// messages leased since.
     index: Index,
-    /// The same for messages under the queue's TTL. They are listed by enqueue time, so that a
+    /// The same for messages under the queue's TTL. They are listed by its start, so that a
     /// policy can change the TTL.
     by_age: Index,
     /// Set while the messages that preceded a new TTL are being listed.
@@ -142,27 +143,44 @@ impl Expiry {
 }
 
 impl Queue {
-    /// The own expiry time of a new message with this `ttl_ms` that is delayed until `due`; `None`
-    /// when the queue's TTL gives the time.
+    /// The lifetime of a new message with this `ttl_ms` that is delayed until `due`; `None` when
+    /// its enqueue time and the queue's TTL are enough.
+    #[inline]
     pub(crate) fn expiry_of(
         &self,
         id: MessageId,
         ttl_ms: Option<u64>,
         due: Option<Millis>,
-    ) -> Option<Millis> {
-        let shortest = [ttl_ms, self.expiry.ttl_ms].into_iter().flatten().min()?;
+        config: &EngineConfig,
+    ) -> Option<Lifetime> {
         // Only the queue's own TTL can stand in for the message's, since a policy may be removed.
-        let declared_ms = self.own_settings().message_ttl_ms;
-        let is_shorter = ttl_ms.is_some_and(|ms| declared_ms.is_none_or(|it| ms < it));
-        let is_own = due.is_some() || is_shorter;
-        is_own.then(|| due.unwrap_or_else(|| id.enqueued_at()).after_ms(shortest))
+        let is_shorter = |ms| self.own_settings().message_ttl_ms.is_none_or(|it| ms < it);
+        let start = due.or_else(|| ttl_ms.is_some_and(is_shorter).then(|| id.enqueued_at()))?;
+        self.lifetime_from(start, ttl_ms, config)
+    }
+
+    /// The lifetime of a message whose own TTL and the queue's count from `start`.
+    pub(crate) fn lifetime_from(
+        &self,
+        start: Millis,
+        ttl_ms: Option<u64>,
+        config: &EngineConfig,
+    ) -> Option<Lifetime> {
+        let shortest = [ttl_ms, self.expiry.ttl_ms].into_iter().flatten().min()?;
+        if ttl_ms == Some(shortest) || config.cluster_version < TTL_START_VERSION {
+            return Some(Lifetime::fixed(start.after_ms(shortest)));
+        }
+        Some(Lifetime {
+            ends_at: ttl_ms.map_or(Millis::NEVER, |ms| start.after_ms(ms)),
+            ttl_from: start,
+        })
     }
 
     /// A message's effective expiry time.
     pub(crate) fn expires_at(&self, slot: Slot) -> Option<Millis> {
         let entry = self.entries.at(slot);
         if entry.flags.has(Flags::EXPIRES) {
-            return self.own_expiry(slot);
+            return self.own_expiry(slot)?.end(self.expiry.ttl_ms);
         }
         let ttl_ms = self.expiry.ttl_ms?;
         Some(entry.id.enqueued_at().after_ms(ttl_ms))
@@ -170,19 +188,29 @@ impl Queue {
 
     /// Indexes a pending message.
     pub(super) fn list_expiry(&mut self, slot: Slot, expiry_location: ExpiryLocation) {
-        if let Some((at, is_own)) = self.listed_at(slot) {
+        for (at, is_own) in self.listed_at(slot).into_iter().flatten() {
             let index = self.expiry.index_mut(is_own);
             index.insert((at, slot), expiry_location);
         }
     }
 
-    /// The time under which a message is listed, and whether that is its own expiry time.
-    fn listed_at(&self, slot: Slot) -> Option<(Millis, bool)> {
+    /// The times under which a message is listed, and whether each is its own expiry time.
+    fn listed_at(&self, slot: Slot) -> [Option<(Millis, bool)>; 2] {
         let entry = self.entries.at(slot);
-        if entry.flags.has(Flags::EXPIRES) {
-            return Some((self.own_expiry(slot)?, true));
+        if !entry.flags.has(Flags::EXPIRES) {
+            return [
+                None,
+                self.expiry.ttl_ms.map(|_| (entry.id.enqueued_at(), false)),
+            ];
         }
-        self.expiry.ttl_ms.map(|_| (entry.id.enqueued_at(), false))
+        let lifetime = self.own_expiry(slot);
+        let own = lifetime.map(|it| (it.ends_at, true));
+        let aged = self
+            .expiry
+            .ttl_ms
+            .and(lifetime)
+            .map(|it| (it.ttl_from, false));
+        [own, aged].map(|it| it.filter(|(at, _)| *at != Millis::NEVER))
     }
 
     /// Lists at most `budget` of the messages that preceded a new TTL. Returns true when done.
@@ -202,10 +230,13 @@ impl Queue {
                 Some(last.map_or(Indexing::SlotsFrom(0), |_| Indexing::DelayedAfter(last)))
             }
             Some(Indexing::SlotsFrom(from)) => {
-                use Location::{Behind, Parked, Stopped};
+                use Location::{Behind, Parked, Ready, Stopped};
                 let budget = budget / 4;
                 for slot in self.entries.live_slots(from, budget).collect::<Vec<_>>() {
-                    if matches!(self.entries.at(slot).location, Behind | Parked | Stopped) {
+                    let entry = self.entries.at(slot);
+                    if matches!(entry.location, Behind | Parked | Stopped)
+                        || entry.location == Ready && entry.flags.has(Flags::EXPIRES)
+                    {
                         self.list_expiry(slot, ExpiryLocation::Known);
                     }
                 }
@@ -243,9 +274,10 @@ impl Queue {
     }
 
     fn unlist_listed(&mut self, slot: Slot) {
-        if !(self.expiry.index.is_empty() && self.expiry.by_age.is_empty())
-            && let Some((at, is_own)) = self.listed_at(slot)
-        {
+        if self.expiry.index.is_empty() && self.expiry.by_age.is_empty() {
+            return;
+        }
+        for (at, is_own) in self.listed_at(slot).into_iter().flatten() {
             self.expiry.index_mut(is_own).remove(&(at, slot));
         }
     }
@@ -291,6 +323,8 @@ impl Queue {
         if let Some((_, slot, is_own)) = self.expiry.first().filter(|it| it.0 <= now)
             && let Some((_, expiry_location)) = self.expiry.index_mut(is_own).pop_first()
         {
+            // The message may be in the other index too.
+            self.unlist_listed(slot);
             return if self.take_listed(slot, expiry_location) {
                 Expired::Message(slot)
             } else {
@@ -352,9 +386,8 @@ impl Queue {
         for ((at, slot), is_own) in own.chain(aged) {
             let is_there = self.entries.live(*slot).is_some();
             assert!(is_there, "{name}: slot {slot} expires and is free");
-            assert_eq!(
-                self.listed_at(*slot),
-                Some((*at, is_own)),
+            assert!(
+                self.listed_at(*slot).contains(&Some((*at, is_own))),
                 "{name}: {slot} expires"
             );
         }
@@ -364,10 +397,12 @@ impl Queue {
                 continue;
             };
             let entry = self.entries.at(slot);
-            let is_own = entry.flags.has(Flags::EXPIRES);
+            let lifetime = self.own_expiry(slot);
+            let is_own = lifetime.is_some_and(|it| it.ends_at == at);
+            let ttl_from = lifetime.map_or_else(|| entry.id.enqueued_at(), |it| it.ttl_from);
             let listed = match entry.location {
                 _ if !is_own && self.expiry.indexing.is_some() => false,
-                Location::Ready => is_own,
+                Location::Ready => lifetime.is_some(),
                 Location::Throttled => is_own || entry.position >= self.expiry.ttl_from,
                 Location::Delayed => due.get(&slot).is_none_or(|due| at < *due),
                 Location::Parked | Location::Stopped => true,
@@ -381,10 +416,7 @@ impl Queue {
                 | Location::HeldForRedrive => false,
             };
             let found = self.expiry.index.contains_key(&(at, slot))
-                || self
-                    .expiry
-                    .by_age
-                    .contains_key(&(entry.id.enqueued_at(), slot));
+                || self.expiry.by_age.contains_key(&(ttl_from, slot));
             assert!(
                 found || !listed,
                 "{name}: {} is missing from the expiry index",

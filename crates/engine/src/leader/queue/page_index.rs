@@ -56,7 +56,10 @@ impl Times {
             self.due = self.due.min((due, image.position));
         }
         match image.expires {
-            Some(at) => self.expires = self.expires.min(at),
+            Some(it) => {
+                self.expires = self.expires.min(it.ends_at);
+                self.enqueued = self.enqueued.min(it.ttl_from);
+            }
             None if kind == PageKind::Ready => {}
             None => self.enqueued = self.enqueued.min(image.id.enqueued_at()),
         }

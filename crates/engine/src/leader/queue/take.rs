@@ -95,7 +95,10 @@ impl Queue {
             *budget -= 1;
             self.take_delayed(due, slot);
             self.make_ready_or_delayed(slot, None);
-            if instant.is_none() && self.own_expiry(slot) == Some(due) {
+            let ends_at = self
+                .own_expiry(slot)
+                .and_then(|it| it.end(self.expiry.ttl_ms));
+            if instant.is_none() && ends_at == Some(due) {
                 instant = Some(due);
             }
         }

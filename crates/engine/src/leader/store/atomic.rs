@@ -21,7 +21,7 @@ use crate::{
 
 /// Maximum record bytes per message and queue, excluding content and keys (a record of its own with
 /// every field). Also bounds a settlement.
-const MESSAGE_BYTES_MAX: usize = 160;
+const MESSAGE_BYTES_MAX: usize = 176;
 
 /// Bytes remaining in an atomic step's record. An oversized record fails the log, so any step whose
 /// size a client controls must reserve here first.

@@ -108,9 +108,7 @@ impl Messages<'_> {
         let expires = self
             .store
             .queue(to)
-            .expiry
-            .ttl_ms
-            .map(|ms| cx.now.after_ms(ms));
+            .lifetime_from(cx.now, None, &self.store.config);
         let mut bytes_left = MEASURED_BYTES_MAX;
         for slots in slots.chunks(POSITIONS_MAX) {
             let (mut old, mut new) = (Vec::new(), Vec::new());
@@ -154,9 +152,9 @@ impl Messages<'_> {
             self.store.record.extend(counted.map(|it| it as u8));
             put_positions(&mut self.store.record, &old);
             put_positions(&mut self.store.record, &new);
-            self.store
-                .record
-                .extend(expires.iter().flat_map(|at| at.0.to_be_bytes()));
+            if let Some(lifetime) = expires {
+                lifetime.encode(&mut self.store.record);
+            }
             let end = self.store.append(cx);
             self.store.queue_mut(from).last_lsn = end;
             let to = self.store.queue_mut(to);

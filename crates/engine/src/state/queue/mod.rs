@@ -43,6 +43,7 @@ use super::queues::UNNAMED;
 use crate::manage::browse::Load;
 use crate::record::clients::QueueClients;
 use crate::record::control::{Control, ControlRecord};
+use crate::record::lifetime::Lifetime;
 use crate::record::queue::{Identity, Role};
 use crate::{DeliveryDurability, EngineConfig, Ledger, Millis, PageSlot, ReplayError};
 use tanda_model::group::QueuePlacement;
@@ -61,7 +62,7 @@ part!(MixedPages);
 part!(Spilled, (), |()| Spilled::new());
 part!(Column<Timing>, (), |()| Column::new());
 part!(Column<[u8; 16]>, (), |()| Column::new());
-part!(Column<Millis>, (), |()| Column::new());
+part!(Column<Lifetime>, (), |()| Column::new());
 part!(Column<u32>, (), |()| Column::new());
 
 #[derive(Debug)]
@@ -87,7 +88,7 @@ pub(crate) struct QueueState {
     timings: Lazy<Column<Timing>>,
     /// Hashes of ordering keys, as bytes: a `u128` would double the column by its alignment.
     groups: Lazy<Column<[u8; 16]>>,
-    expiries: Lazy<Column<Millis>>,
+    expiries: Lazy<Column<Lifetime>>,
     body_lens: Lazy<Column<u32>>,
     spilled: Lazy<Spilled>,
     /// A dead letter has an entry only while it is being redriven.
@@ -358,7 +359,7 @@ impl QueueState {
     }
 
     /// A message's own expiry time, which replaces the queue's TTL.
-    pub(crate) fn own_expiry(&self, slot: Slot) -> Option<Millis> {
+    pub(crate) fn own_expiry(&self, slot: Slot) -> Option<Lifetime> {
         self.expiries.get(slot)
     }
 

@@ -7,6 +7,7 @@ use super::ledger::LedgerChange;
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::Millis;
+use crate::record::lifetime::Lifetime;
 use crate::record::page::PagedLane;
 use crate::record::{DEAD_LETTER_MARKER_MAX, MoveReason};
 
@@ -46,7 +47,7 @@ impl Moving {
         queue: &mut QueueState,
         position: u64,
         reason: MoveReason,
-        expires: Option<Millis>,
+        expires: Option<Lifetime>,
     ) -> Slot {
         let Self {
             mut entry,

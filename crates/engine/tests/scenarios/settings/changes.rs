@@ -145,8 +145,11 @@ fn cluster_version_1_takes_only_what_every_node_can_store() {
 }
 
 #[test]
-fn a_message_that_expires_by_a_removed_ttl_is_still_dead_lettered() {
-    for (name, value) in [("message-ttl", "100"), ("ttl-header", "t")] {
+fn after_the_removal_of_a_ttl_a_message_stays_or_is_dead_lettered_by_its_own() {
+    for (name, value, queue) in [
+        ("message-ttl", "100", "jobs"),
+        ("ttl-header", "t", "jobs.dlq"),
+    ] {
         for other_updates in [0, 40] {
             let mut b = scripted();
             let update = |b: &mut Broker, from| {
@@ -162,7 +165,7 @@ fn a_message_that_expires_by_a_removed_ttl_is_still_dead_lettered() {
             update(&mut b, 100);
             b.restart(0);
             b.advance(1_000);
-            assert_eq!(b.take_all("jobs.dlq"), "a", "{name}");
+            assert_eq!(b.take_all(queue), "a", "{name}");
         }
     }
 }
