@@ -10,6 +10,7 @@
 use std::collections::VecDeque;
 use std::collections::vec_deque;
 use tanda_engine::GroupReply;
+use tanda_engine::call::{Call, CallKind, Return, ReturnKind};
 
 use hashbrown::HashMap;
 use tanda_engine::{
@@ -235,6 +236,21 @@ pub(crate) fn needs_barrier(event: &Event) -> bool {
         if matches!(&**reply, AdminReply::Group(it)
             if matches!(&**it, GroupReply::Return(result) if !result.needs_leadership())));
     !is_plain_call && !is_survey && !is_monitoring && failed_answer(ConnId(0), event).is_some()
+}
+
+/// Whether the event asks for a policy lease or answers that. Neither depends on a record.
+pub(crate) fn is_lease_traffic(event: &Event) -> bool {
+    let Event::Admin { reply, .. } = event else {
+        return false;
+    };
+    let AdminReply::Group(reply) = &**reply else {
+        return false;
+    };
+    matches!(
+        **reply,
+        GroupReply::Call(_, Call(CallKind::RenewLease { .. }))
+            | GroupReply::Return(Return(ReturnKind::Lease(_)))
+    )
 }
 
 /// Whether the event is a delivery to the subscription `sub_token`.

@@ -9,7 +9,7 @@ use tanda_engine::{
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
 use crate::buffers::Buffers;
-use crate::effects::{EffectQueue, failed_answer, is_ordered, needs_barrier};
+use crate::effects::{EffectQueue, failed_answer, is_lease_traffic, is_ordered, needs_barrier};
 use crate::keys::PublishedTables;
 use crate::log_journal::LogJournal;
 use crate::memory::MemoryWatch;
@@ -401,6 +401,8 @@ impl<D: Disk> Node<D> {
         for mut output in outputs.drain(..) {
             let floor = if is_ordered(&output.event) {
                 for_ordered
+            } else if is_lease_traffic(&output.event) {
+                Lsn::ZERO
             } else {
                 for_all
             };

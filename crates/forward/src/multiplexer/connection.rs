@@ -99,7 +99,10 @@ impl MultiplexedConnection {
             }
             self.barrier
                 .take_if(|it| self.dispatcher.pipeline.get(*it).is_none());
-            match self.held.pop_front_if(|_| self.barrier.is_none()) {
+            let may_start = |next: &mut Request| {
+                self.barrier.is_none() && !self.dispatcher.pipeline.would_overtake(next)
+            };
+            match self.held.pop_front_if(may_start) {
                 Some(request) => self.accept(cx, request),
                 None => return,
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tanda_model::{
     AdminReply, AdminRequest, AttachedConsumer, Event, GroupId, Millis, QueueKey, Request,
-    SubRequest,
+    SubRequest, manage,
 };
 
 use super::batch::SplitBatch;
@@ -123,4 +123,14 @@ pub(super) const fn is_deletion(request: &Request) -> bool {
             ..
         }
     )
+}
+
+pub(super) fn is_update(request: &Request) -> bool {
+    let Request::Admin { request, .. } = request else {
+        return false;
+    };
+    if let AdminRequest::Manage(request) = request {
+        return matches!(**request, manage::Request::ChangeSettings(_));
+    }
+    matches!(request, AdminRequest::UpdateQueue { .. })
 }

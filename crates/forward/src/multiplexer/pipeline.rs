@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::{AttachedConsumer, GroupId, Millis, QueueId};
+use tanda_model::{AttachedConsumer, GroupId, Millis, QueueId, Request};
 
-use super::operation::{Operation, Work};
+use super::operation::{Operation, Work, is_update};
 use crate::request_kind::RequestKind;
 
 /// How long an operation waits for its queue to be located.
@@ -83,6 +83,15 @@ impl Pipeline {
             };
             Some(&**consumer)
         })
+    }
+
+    /// Whether the request updates a queue whose previous update is unanswered. If the queue moves,
+    /// the groups may refuse the two in either order.
+    pub(super) fn would_overtake(&self, request: &Request) -> bool {
+        let Some(key) = is_update(request).then(|| request.queue()).flatten() else {
+            return false;
+        };
+        self.all.values().any(|operation| matches!(&operation.work, Work::Single(it) if it.key == key && is_update(&it.request)))
     }
 
     pub(super) fn waiting(&self) -> impl Iterator<Item = &Operation> {
