@@ -9,6 +9,7 @@
 
 mod catching_up;
 mod client;
+mod consumers;
 mod damage;
 mod early_election;
 mod failover;
@@ -19,5 +20,6 @@ mod net;
 mod partial_failures;
 mod recovery;
 mod routes;
+mod settings;
 mod upgrade;
 mod votes;

@@ -314,6 +314,14 @@ impl Scheduler<'_> {
     ) {
         let queue = self.store.queue_mut(index);
         let consumer = turn.consumer;
+        if !self.consumers.cancelled.is_empty()
+            && let Some(number) = self.consumers.at(consumer).map(|it| it.number)
+        {
+            // This delivery replaces one whose lease was lost.
+            self.consumers
+                .cancelled
+                .remove(number, queue.entries.at(slot).id);
+        }
         let Some((it, conn, budgets)) = self.consumers.with_budgets(consumer) else {
             return;
         };

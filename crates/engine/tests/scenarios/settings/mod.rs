@@ -6,9 +6,11 @@ mod dead_letter_queues;
 mod each;
 mod history;
 mod import;
+mod lifetimes;
 mod messages;
 mod presets;
 mod random;
+mod update_order;
 
 use bytes::Bytes;
 use tanda_engine::manage::policy::SetPolicy;

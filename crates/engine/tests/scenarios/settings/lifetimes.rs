@@ -1,0 +1,92 @@
+//! A changed TTL reaches the messages whose TTL does not simply count from their publish.
+
+use tanda_engine::{ApplyTo, PolicyKind, Settlement};
+
+use crate::scenarios::broker::{Broker, job};
+use crate::scenarios::policies::small;
+
+/// Enough to fill pages.
+const COUNT: u64 = 40;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Path {
+    Delayed,
+    OwnTtl,
+    DelayedWithOwnTtl,
+    DeadLettered,
+    Redriven,
+}
+
+const PATHS: [Path; 5] = [
+    Path::Delayed,
+    Path::OwnTtl,
+    Path::DelayedWithOwnTtl,
+    Path::DeadLettered,
+    Path::Redriven,
+];
+
+fn set_policy(b: &mut Broker, pairs: &str) {
+    b.apply_policy((PolicyKind::Regular, ApplyTo::FilaQueues), "^jobs", pairs)
+        .unwrap();
+}
+
+/// Returns the queue with the messages. Its TTL of 1 s, and their own of 9 s, start now.
+fn fill(b: &mut Broker, path: Path) -> &'static str {
+    b.define_queue("jobs", "queue-type=fila").unwrap();
+    set_policy(b, "message-ttl=1000");
+    let message = match path {
+        Path::Delayed => job("m").delay(100),
+        Path::OwnTtl => job("m").ttl(9_000),
+        Path::DelayedWithOwnTtl => job("m").delay(100).ttl(9_000),
+        Path::DeadLettered | Path::Redriven => job("m"),
+    };
+    for _ in 0..COUNT {
+        b.offer(message.clone());
+    }
+    if path != Path::OwnTtl {
+        b.advance(100);
+    }
+    if let Path::DeadLettered | Path::Redriven = path {
+        while b.take("jobs", Settlement::Reject).is_some() {}
+    }
+    if path == Path::Redriven {
+        assert_eq!(b.redrive("jobs.dlq", COUNT), COUNT);
+    }
+    if path == Path::DeadLettered {
+        "jobs.dlq"
+    } else {
+        "jobs"
+    }
+}
+
+#[test]
+fn a_message_expires_by_the_present_ttl_or_its_own() {
+    let changes: [(&[&str], u64); 5] = [
+        (&[], 1_000),
+        (&["message-ttl=500"], 500),
+        (&["message-ttl=20000"], 20_000),
+        (&["history=off"], u64::MAX),
+        (&["history=off", "message-ttl=3000"], 3_000),
+    ];
+    for (path, restarts) in PATHS.into_iter().flat_map(|it| [(it, 0), (it, 1), (it, 2)]) {
+        for (policies, ttl_ms) in changes {
+            let mut b = small();
+            let queue = fill(&mut b, path);
+            if restarts == 2 {
+                b.snapshot();
+            }
+            if restarts > 0 {
+                b.restart(0);
+            }
+            policies.iter().for_each(|it| set_policy(&mut b, it));
+            let has_own = matches!(path, Path::OwnTtl | Path::DelayedWithOwnTtl);
+            let ttl_ms = if has_own { ttl_ms.min(9_000) } else { ttl_ms };
+            let case = format!("{path:?} {restarts} {policies:?}");
+            b.advance(ttl_ms.min(60_000) - 1);
+            assert_eq!(b.counts(queue).depth, COUNT, "{case}");
+            b.advance(10);
+            let left = if ttl_ms == u64::MAX { COUNT } else { 0 };
+            assert_eq!(b.counts(queue).depth, left, "{case}");
+        }
+    }
+}
