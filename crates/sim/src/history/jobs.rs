@@ -56,6 +56,7 @@ pub(crate) struct Lease {
     pub(crate) queue: String,
     pub(crate) key: String,
     pub(crate) tag: u64,
+    pub(crate) consumer: u64,
     pub(crate) start: Millis,
     /// Only a timeout, a crash or the connection's end can end the lease before this time.
     pub(crate) end: Millis,

@@ -36,7 +36,7 @@ pub(crate) struct Write {
 pub(crate) enum WriteState {
     /// The write takes effect before the next one, or never.
     Unconfirmed,
-    /// The broker may execute the write at any later time.
+    /// The write may still be on its way from the client's node to the leader.
     Delayed,
     Confirmed(u64),
 }
@@ -65,19 +65,13 @@ impl FamilyHistory {
     }
 
     pub(crate) fn on_write_lost(&mut self, is_cluster: bool) {
+        // A late creation finds the queue, and changes nothing.
         if let Some(write) = self.writes.last_mut()
-            && match &write.operation {
-                // Other requests continue while the script host checks a script.
-                Operation::Update(it) => {
-                    is_cluster || it.values().iter().any(|it| it.0.is_script())
-                }
-                Operation::Policy(..) => is_cluster,
-                // A late creation finds the queue, and changes nothing.
-                Operation::Create
-                | Operation::Declare(_)
-                | Operation::Define(_)
-                | Operation::Bind => false,
-            }
+            && is_cluster
+            && matches!(
+                write.operation,
+                Operation::Update(_) | Operation::Policy(..)
+            )
         {
             write.state = WriteState::Delayed;
         }
@@ -123,8 +117,7 @@ impl FamilyHistory {
     /// The values that the queue or its policy may have had from `since` until now.
     pub(crate) fn given(&self, queue: &str, setting: Setting, since: u64) -> Vec<&SettingValue> {
         let own = self.possible(queue, Layer::Queue, setting, since);
-        // A policy reaches its queues some time after its confirm.
-        let of_policy = self.possible(queue, Layer::Policy, setting, 0);
+        let of_policy = self.possible(queue, Layer::Policy, setting, since);
         own.into_iter().chain(of_policy).flatten().collect()
     }
 
@@ -142,6 +135,7 @@ impl FamilyHistory {
             queue: batch.queue.to_string(),
             key: batch.fairness_key(item).to_owned(),
             tag,
+            consumer: batch.consumer,
             start,
             // The client does not notice when its node is cut off from the leader.
             end: if is_cluster && !is_timed {
@@ -213,15 +207,11 @@ impl FamilyHistory {
                 || has_default_limit
                 || is_capped(queue) && is_at_most_once
         };
-        // Without the policy, `dead-letter-on` is `failure` again, but expiry times may remain.
-        let is_of_policy = |it| {
-            self.possible(source, Layer::Policy, it, 0)
-                .iter()
-                .any(Option::is_some)
-        };
+        // Without the policy, `dead-letter-on` is `failure` again, but a message keeps its own TTL.
+        let ttl_headers = self.possible(source, Layer::Policy, S::TtlHeader, since);
         let may_revert = self.family.source_type == QueueType::Fila
             && is_default(source, S::DeadLetterOn)
-            && [S::MessageTtl, S::TtlHeader].into_iter().any(is_of_policy);
+            && ttl_headers.iter().any(Option::is_some);
         may_revert
             || is(source, S::DeadLetterQueue, SettingValue::Flag(false))
             || is(source, S::DeadLetterOn, "failure".into()) && evicts(source)

@@ -23,7 +23,12 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
     ensure(
         message.content == sent.content || adds_only_a_cause(message, sent),
         NAME,
-        || format!("{id:032x}: the content of message {tag} has changed"),
+        || {
+            format!(
+                "{id:032x}: message {tag} has changed to {:?}",
+                String::from_utf8_lossy(message.content)
+            )
+        },
     )?;
     let name = main_of(message.queue).0;
     ensure(name == sent.queue, NAME, || {
@@ -65,11 +70,32 @@ fn adds_only_a_cause(message: &DeliveryMessage<'_>, sent: &Sent) -> bool {
     message.queue != sent.queue
         && Content::new(Form::Fila, &sent.content).payload() == Ok(message.payload)
         && headers.by_ref().take(own.len()).eq(own)
-        && headers
-            .next()
-            .is_some_and(|it| it.0 == "x-dead-letter-reason")
-        && headers.next() == Some(("x-dead-letter-source", &sent.queue))
-        && headers.all(|it| it.0 == "x-dead-letter-error")
+        && is_cause(&headers.collect::<Vec<_>>(), sent)
+}
+
+/// The simulated consumers and scripts fail with one text, and each reason has its own errors.
+fn is_cause(headers: &[(&str, &str)], sent: &Sent) -> bool {
+    let [
+        ("x-dead-letter-reason", reason),
+        ("x-dead-letter-source", source),
+        rest @ ..,
+    ] = headers
+    else {
+        return false;
+    };
+    let error = match rest {
+        [] => None,
+        [("x-dead-letter-error", error)] => Some(*error),
+        _ => return false,
+    };
+    *source == sent.queue
+        && match *reason {
+            "max_attempts" => error == Some("not today"),
+            "on_failure" => matches!(error, None | Some("not today")),
+            "lease_expired" => error.is_none(),
+            "unclassified" => error.is_some(),
+            _ => false,
+        }
 }
 
 /// A message found in a restored broker.

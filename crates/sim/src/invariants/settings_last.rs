@@ -73,8 +73,8 @@ pub(crate) fn on_report(
     Ok(())
 }
 
-/// Checks the policy's values in the report of an idle broker.
-pub(crate) fn when_idle(
+/// Checks the policy's values in a report that was requested at `since`.
+pub(crate) fn of_policy(
     history: &FamilyHistory,
     queue: &str,
     since: u64,

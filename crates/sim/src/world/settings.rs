@@ -345,7 +345,7 @@ fn check_queue(
         since,
         &listing.settings,
     )?;
-    settings_last::when_idle(history, &listing.queue, since, &listing.settings)?;
+    settings_last::of_policy(history, &listing.queue, since, &listing.settings)?;
     settings_last::of_controls(&history.jobs, since, now, listing)?;
     jobs::when_listed(run, &history.jobs, since, listing)
 }

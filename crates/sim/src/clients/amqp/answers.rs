@@ -55,8 +55,10 @@ impl AmqpClient {
                     .note(cx.now, || format!("  channel closed: {text}"));
                 let outcome = unexpected::unavailable(&text).filter(|_| cx.history.leaders.exist);
                 let amqp = &cx.history.amqp;
+                let may_time_out = matches!(&self.channel.call, Some(Call::Commit(_, acked))
+                    if acked.iter().any(|(_, id)| amqp.has_ack_timeout(id)));
                 let is_late = text.contains(unexpected::LOST_LEASE)
-                    && (amqp.disturbed.contains(&self.conn) || amqp.has_ack_timeouts());
+                    && (amqp.disturbed.contains(&self.conn) || may_time_out);
                 if outcome.is_none() && !is_late && !self.was_refused(code, cx)? {
                     unexpected::on_close(code, &text)?;
                 }

@@ -286,11 +286,13 @@ impl SettingsClient {
     fn on_event(&mut self, event: Event, cx: &mut Cx<'_>) -> Check {
         match event {
             Event::Admin { token, reply } => return self.on_reply(token, *reply, cx),
-            Event::Queue(_, QueueEvent::Delivery(batch)) => return self.on_delivery(&batch, cx),
+            Event::Queue(token, QueueEvent::Delivery(batch)) => {
+                return self.on_delivery(token, &batch, cx);
+            }
             Event::Queue(token, QueueEvent::Got(got)) => {
                 self.conn.pending.remove(&token);
                 if let Some(batch) = got.ok().and_then(|it| it.batch) {
-                    return self.on_delivery(&batch, cx);
+                    return self.on_delivery(token, &batch, cx);
                 }
             }
             Event::Queue(token, QueueEvent::Settled(_)) => {
@@ -311,7 +313,11 @@ impl SettingsClient {
             | Event::Unavailable { token, .. } => {
                 // The timeout of one delivery ends all leases of its consumer.
                 if let Event::Queue(_, QueueEvent::SubscriptionEnded(AckTimedOut { .. })) = event {
-                    self.history.jobs.leases.retain(|it| it.is_timed);
+                    let ended = self.worker.consumers.remove(&token);
+                    self.history
+                        .jobs
+                        .leases
+                        .retain(|it| Some(it.consumer) != ended);
                 }
                 self.conn.subscriptions.retain(|_, it| *it != token);
                 let is_refused = matches!(
@@ -358,7 +364,8 @@ impl SettingsClient {
         }
     }
 
-    fn on_delivery(&mut self, batch: &DeliveryBatch, cx: &Cx<'_>) -> Check {
+    fn on_delivery(&mut self, token: u32, batch: &DeliveryBatch, cx: &Cx<'_>) -> Check {
+        self.worker.consumers.insert(token, batch.consumer);
         let drained = ConnRequest::Drained(batch.budget_bytes());
         self.conn
             .outgoing
@@ -388,6 +395,7 @@ impl SettingsClient {
             }
             Some(Pending::Show(queue, since)) => {
                 let report = settings_last::report_in(&queue, reply)?;
+                settings_last::of_policy(&self.history, &queue, since, &report)?;
                 settings_last::on_report(&self.history, &cx.history.checks, &queue, since, &report)
             }
             Some(Pending::Other | Pending::Publish(_)) | None => {

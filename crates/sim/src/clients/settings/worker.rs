@@ -1,5 +1,7 @@
 //! Checks a client's deliveries, and holds them until it settles them.
 
+use std::collections::BTreeMap;
+
 use tanda_engine::{
     Content, DeliveryBatch, QueueRequest, SettleBatch, SettleItem, SettleQueue, Settlement,
 };
@@ -16,6 +18,8 @@ use crate::invariants::{jobs, protocol};
 pub(super) struct Worker {
     /// The tags of deliveries, and the settlements that the client will send.
     held: Vec<(u64, SettleItem)>,
+    /// The consumer of each subscription and get, by token.
+    pub(super) consumers: BTreeMap<u32, u64>,
 }
 
 impl Worker {

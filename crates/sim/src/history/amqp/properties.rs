@@ -69,6 +69,18 @@ impl DecodedProperties {
         self
     }
 
+    /// Whether a dead letter's reason and source, if it has them, are those of its last death.
+    pub(crate) fn has_consistent_cause(&self) -> bool {
+        let text = |name| self.header(name).and_then(Plain::text);
+        let reason = match text("x-dead-letter-reason") {
+            None => return text("x-dead-letter-source").is_none(),
+            Some("max_attempts") => Some("rejected"),
+            reason => reason,
+        };
+        reason == text("x-last-death-reason")
+            && text("x-dead-letter-source") == text("x-last-death-queue")
+    }
+
     /// Strips the fields that the broker changes on redelivery or dead-lettering.
     pub(crate) fn without_history(mut self, has_died: bool) -> Self {
         let is_history = |name: &str| {
@@ -76,7 +88,8 @@ impl DecodedProperties {
                 || has_died
                     && (name == "x-death"
                         || name == "CC"
-                        || name.starts_with("x-dead-letter-")
+                        || name == "x-dead-letter-reason"
+                        || name == "x-dead-letter-source"
                         || name.starts_with("x-first-death-")
                         || name.starts_with("x-last-death-"))
         };

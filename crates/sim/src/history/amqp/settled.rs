@@ -119,7 +119,7 @@ impl Amqp {
     }
 
     /// Whether an acknowledgement of this copy may have been too late.
-    pub(super) fn has_ack_timeout(&self, (_, queue): &CopyId) -> bool {
+    pub(crate) fn has_ack_timeout(&self, (_, queue): &CopyId) -> bool {
         let queue = self.queues.get(queue);
         queue.is_some_and(|it| it.draw.ack_timeout_ms.is_some())
     }

@@ -72,6 +72,13 @@ fn is_same(message: &Arrived, sent: &Published) -> Check {
     }
     let has_died = !message.deaths.is_empty();
     let decoded = DecodedProperties::read(message.protocol, &message.properties);
+    ensure(
+        decoded
+            .as_ref()
+            .is_none_or(DecodedProperties::has_consistent_cause),
+        NAME,
+        || format!("the cause of message {tag} contradicts its history: {decoded:?}"),
+    )?;
     let decoded = decoded.map(|decoded| decoded.without_history(has_died));
     let expected = DecodedProperties::read(sent.protocol, &sent.properties);
     let expected = expected.map(|decoded| {
