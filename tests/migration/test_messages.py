@@ -212,3 +212,20 @@ def test_killing_the_command_and_each_broker_loses_nothing(migration: Migration,
     assert is_complete_and_ordered
     # A killed source also repeats the messages whose acknowledgements it had not synced.
     assert depth_before_kill - len(set(numbers[:depth_before_kill])) <= 2 * window
+
+
+def test_an_expiring_queue_stays_while_it_waits_for_its_turn(migration: Migration) -> None:
+    source, target, vhost = migration.source, migration.target, migration.vhost
+
+    def queues() -> list[str]:
+        return [it["name"] for it in target.api("GET", f"queues/{vhost}")]
+
+    migration.fill("jobs", numbered(3), arguments={"x-expires": 6000})
+    with source.channel(vhost) as old:
+        old.basic_consume("jobs", print)
+        with migration.running(stderr=subprocess.PIPE) as command:
+            assert any("imported the definitions" in line for line in command.stderr)
+            with target.channel(vhost) as new:
+                new.queue_declare("later", durable=True, arguments={"x-expires": 7000})
+            until(lambda: "later" not in queues(), "a younger queue has expired")
+            assert queues() == ["jobs"]

@@ -54,6 +54,7 @@ pub mod health;
 pub mod identity;
 pub mod import;
 pub mod key;
+pub mod ledger;
 pub mod message;
 pub mod node;
 pub mod overview;

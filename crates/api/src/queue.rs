@@ -38,6 +38,9 @@ pub struct Details {
     pub parent: Option<String>,
     pub config: Config,
     pub counts: Counts,
+    /// Absent until the cluster is finalized at version 3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ledger: Option<crate::ledger::Ledger>,
     /// The resources of the broker that are low: `memory`, `disk`.
     pub alarms: Vec<String>,
 }

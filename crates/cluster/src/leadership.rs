@@ -368,6 +368,7 @@ impl<D: Disk> Leadership<D> {
 
     fn begin_handover(&mut self, now: Millis, to: NodeId) {
         self.gateway.pause(now);
+        self.node.flush_ledgers();
         let step_ends_at = now.after_ms(HANDOVER_STEP_MS);
         self.handover = Some(Handover {
             to,

@@ -7,12 +7,13 @@ use rand_xoshiro::rand_core::SeedableRng;
 use tanda_engine::call::{Call, CallKind, Order, Return, ReturnKind};
 use tanda_engine::copy::CopyChunk;
 use tanda_engine::manage::controls::{ControlChange, SetControl};
+use tanda_engine::manage::monitor::ReadLedger;
 use tanda_engine::manage::quotas::{ChangeQuota, ListQuotas};
 use tanda_engine::{
     AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, GroupHint,
-    GroupId, GroupReply, GroupRequest, Journal, KeyKind, MessageId, MissingOrderingKey, NodeId,
-    Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request, Resource, Settlement, SubId,
-    SubRequest, Subject, VhostId, describe_snapshot, expand_state,
+    GroupId, GroupReply, GroupRequest, Journal, KeyKind, LEDGER_VERSION, Ledger, MessageId,
+    MissingOrderingKey, NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request,
+    Resource, Settlement, SubId, SubRequest, Subject, VhostId, describe_snapshot, expand_state,
 };
 
 use crate::harness::random::Random;
@@ -284,7 +285,8 @@ impl World {
 fn a_copy_equals_a_queue_that_changes_meanwhile() {
     for seed in 0..14 {
         println!("seed {seed}");
-        let mut w = World::new(seed, 2);
+        let version = if seed < 4 { 2 } else { LEDGER_VERSION };
+        let mut w = World::new(seed, version);
         (0..20).for_each(|_| w.change());
         w.begin_move();
         while w.answers.is_empty() {
@@ -301,6 +303,21 @@ fn a_copy_equals_a_queue_that_changes_meanwhile() {
             [0, 0, last.progress.messages]
         );
         w.groups[TARGET].restart(0);
+        let mut moved = Ledger::default();
+        for name in ["q", "q.dlq"] {
+            let request = ReadLedger {
+                vhost: VhostId::DEFAULT,
+                name: name.to_owned(),
+            };
+            let reply = w.groups[TARGET].admin(request.into_request());
+            moved += &ReadLedger::from_reply(reply).flatten().unwrap().ledger;
+        }
+        let mut counted = w.groups[w.source].engine.status().ledger_totals().clone();
+        if version < LEDGER_VERSION {
+            counted = Ledger::EMPTY;
+        }
+        counted.arrived = counted.departed_total() + last.progress.messages;
+        assert_eq!(moved, counted);
     }
 }
 

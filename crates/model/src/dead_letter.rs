@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::QueueId;
+use crate::expired_queues::ExpiredQueues;
 
 /// Maximum reports kept until the server takes them. Queue counters remain exact.
 const REPORTS_MAX: usize = 100;
@@ -100,13 +101,15 @@ pub struct DeadLetterReport {
 pub struct DeadLetterReports {
     by_queue: BTreeMap<(QueueId, DeadLetterProblem, DeadLetterFate), DeadLetterReport>,
     unlisted: u64,
+    /// These are logged at the same bounded rate.
+    pub expired_queues: ExpiredQueues,
 }
 
 impl DeadLetterReports {
     /// Whether there is nothing to report.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.by_queue.is_empty()
+        self.by_queue.is_empty() && self.expired_queues.listed.is_empty()
     }
 
     /// The reports, by queue.

@@ -21,6 +21,7 @@ pub mod counts;
 pub mod dead_letter;
 pub mod dead_letter_cause;
 mod error_pattern;
+pub mod expired_queues;
 pub mod explanation;
 pub mod group;
 pub mod ids;

@@ -181,6 +181,11 @@ impl<D: Disk> Node<D> {
         self.engine.items_within(batch, items, steps_max)
     }
 
+    /// See `Conditions::flush_ledgers`.
+    pub const fn flush_ledgers(&mut self) {
+        self.engine.conditions().flush_ledgers();
+    }
+
     /// See `Status::has_dead_letter_reports`.
     #[must_use]
     pub fn has_dead_letter_reports(&self) -> bool {

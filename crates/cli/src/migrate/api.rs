@@ -177,6 +177,18 @@ impl Queue {
         self.consumers.is_some_and(|it| it > 0)
     }
 
+    /// How long the queue may be unused: the lower of its argument and its policy.
+    pub(super) fn expires(&self) -> Option<Duration> {
+        let both = [
+            self.arguments.get("x-expires"),
+            self.effective_policy_definition.get("expires"),
+        ];
+        both.into_iter()
+            .filter_map(|it| it?.as_u64())
+            .min()
+            .map(Duration::from_millis)
+    }
+
     /// The argument `x-KEY`, or else the policy's key.
     pub(super) fn setting(&self, key: &str) -> Option<&Value> {
         let argument = self.arguments.get(format!("x-{key}"));

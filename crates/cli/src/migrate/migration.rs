@@ -105,6 +105,7 @@ impl Migration {
         let context = &self.context;
         let at_source = context.retries.run(|| context.source.api.queues()).await?;
         let on_tanda = context.retries.run(|| context.tanda.queues()).await?;
+        context.renewals.update(&at_source, &on_tanda);
         self.progress.retain(|id, it| {
             if !at_source.contains_key(id) {
                 it.deleted.update(|count| count + it.remaining());
@@ -133,6 +134,12 @@ impl Migration {
                 queue,
                 has_target_consumers,
             }));
+        }
+        if context.is_finishing {
+            // The source would delete an expiring queue that waits too long for its turn.
+            self.queued
+                .make_contiguous()
+                .sort_by_cached_key(|it| it.queue.expires().unwrap_or(Duration::MAX));
         }
         Ok(())
     }

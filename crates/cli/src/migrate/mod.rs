@@ -12,6 +12,7 @@ mod migration;
 mod pass;
 mod plan;
 mod refusals;
+mod renewals;
 mod retry;
 mod sink;
 mod source;
@@ -30,6 +31,7 @@ use self::{
     migration::Migration,
     plan::{Plan, PlanArgs},
     refusals::Refusals,
+    renewals::Renewals,
     retry::Retries,
     source::{Source, SourceArgs},
     summary::Summary,
@@ -96,6 +98,7 @@ pub(crate) async fn run(args: MigrateArgs, before: TargetArgs) -> Result<(), Fai
     let context = Rc::new(Context {
         refused_definitions: plan.import(&tanda).await?,
         refusals: Refusals::load(Rc::clone(&tanda), args.retry).await?,
+        renewals: Renewals::default(),
         retries: Retries::new(args.timeout),
         source,
         tanda,
@@ -131,6 +134,7 @@ async fn move_messages(context: &Rc<Context>) -> Result<Summary, Failure> {
     };
     tokio::select! {
         summary = work => Ok(summary?),
+        never = context.renewals.run(&context.tanda) => match never {},
         () = interrupted => {
             Err(Failure::Refused("interrupted; repeat the command to continue".to_owned()))
         }

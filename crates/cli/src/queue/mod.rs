@@ -9,6 +9,7 @@ mod delete;
 mod effective;
 mod explain;
 mod fila_settings;
+mod ledger;
 mod list;
 pub(crate) mod peek;
 mod purge;

@@ -6,7 +6,7 @@ use tanda_api::controls::{Controls, Pause};
 use tanda_api::queue::{Config, Details, FairnessKey, Script, Stats};
 use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
-use super::{Effective, controls, declaration::Declaration};
+use super::{Effective, controls, declaration::Declaration, ledger};
 use crate::{
     failure::Failure,
     health,
@@ -76,6 +76,10 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
     }
     out.line("")?;
     out.table(&settings.table())?;
+    if let Some(ledger) = &details.ledger {
+        out.line("")?;
+        out.table(&ledger::table(ledger))?;
+    }
     if let Some(controls) = controls {
         print_controls(&mut out, &decode(&controls)?)?;
     }

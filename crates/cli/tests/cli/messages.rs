@@ -95,6 +95,23 @@ fn messages_of_every_protocol_are_found_but_not_one_of_several() {
     assert_eq!(payloads(&broker), ["twice"; 2]);
     let metrics = http::send(broker.address("http"), "GET /metrics", "", "").text;
     assert!(metrics.contains("tanda_queue_messages_cancelled_total{vhost=\"/\",queue=\"q\"} 4"));
+    for series in [
+        r#"tanda_queue_messages_arrived_total{vhost="/",queue="q"} 6"#,
+        r#"tanda_queue_messages_departed_total{vhost="/",queue="q",reason="cancelled"} 4"#,
+        r#"tanda_messages_departed_total{reason="cancelled"} 4"#,
+    ] {
+        assert!(metrics.contains(series), "{series}");
+    }
+    assert_eq!(
+        broker.json("queue show q")["ledger"]["departed"]["cancelled"],
+        4
+    );
+    let shown = broker.ok("queue show q");
+    let words = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        words.contains("arrived 6 in the queue 2 cancelled 4"),
+        "{shown}"
+    );
     assert_eq!(broker.json("queue list")[0]["controls"], Value::Null);
 }
 

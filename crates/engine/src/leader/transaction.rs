@@ -196,6 +196,14 @@ impl Transaction<'_> {
                 .admitter()
                 .target(cx, index, &new, planned)
                 .inspect_err(|_| self.store.ledgers().on_refused(&[index], 1))?;
+            // A duplicate needs no room.
+            if self
+                .store
+                .remembered(cx, index, target.keys.dedup)
+                .is_some()
+            {
+                return Ok(target);
+            }
             // Count earlier messages of this transaction, which are not stored yet.
             let before = coming.entry(index).or_default();
             let queue = self.store.queue(index);

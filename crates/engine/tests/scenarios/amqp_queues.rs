@@ -623,6 +623,7 @@ fn an_unused_queue_expires() {
     b.advance(999);
     let sub = b.consumer(c, "w", consume("jobs", Some(1)));
     b.advance(10_000);
+    b.ack("jobs", ["a"]);
     b.cancel(sub, tanda_engine::Held::Requeue);
     b.advance(999);
     assert_eq!(b.counts("jobs").depth, 0);

@@ -261,6 +261,11 @@ fn a_late_duplicate_is_dropped_and_counted() {
     s.set_script(Some("v2"));
     assert_eq!(s.stats_of("jobs"), [2, 0, 0, 0]);
     assert_eq!(s.counts("jobs").late_duplicates, 1);
+    let totals = s.h.engine.status().ledger_totals().clone();
+    assert_eq!(
+        totals.departed(tanda_engine::DepartureReason::LateDuplicate),
+        1
+    );
     assert_eq!(s.publish(&[of("again", "2")]), ["#2 =dup"]);
     s.h.restart(0);
     assert_eq!(s.publish(&[of("again", "2")]), ["#3 =dup"]);

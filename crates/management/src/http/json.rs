@@ -2,12 +2,13 @@
 
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
+use tanda_api::ledger::Ledger;
 use tanda_api::{explain, node, queue};
 use tanda_engine::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, KeyStats, MissingOrderingKey,
     MissingThrottleKey, Ordering, Overflow, QueueConfig, QueueCounts, QueueDetails,
-    QueueExplanation, QueueStats, QueueSummary, ScriptFailure, ThrottleLimit, ThrottleSummary,
-    WallOffset,
+    QueueExplanation, QueueLedger, QueueStats, QueueSummary, ScriptFailure, ThrottleLimit,
+    ThrottleSummary, WallOffset,
 };
 use tanda_node::NodeStats;
 use tanda_runtime::{alarms::Alarms, platform, shard::ShardStatus};
@@ -141,7 +142,21 @@ pub(super) fn details(vhost: &str, details: &QueueDetails, alarms: Alarms) -> qu
         parent: details.parent.clone(),
         config: config(&details.config),
         counts: counts(&details.counts),
+        ledger: None,
         alarms: alarms.names().into_iter().map(str::to_owned).collect(),
+    }
+}
+
+pub(super) fn ledger(QueueLedger { length, ledger }: &QueueLedger) -> Ledger {
+    let reasons = ledger.departures().map(|(reason, _)| reason);
+    Ledger {
+        arrived: ledger.arrived,
+        length: *length,
+        departed: reasons
+            .map(|it| (it.name().to_owned(), ledger.departed(it)))
+            .collect(),
+        refused: ledger.refused,
+        duplicates: ledger.duplicates,
     }
 }
 

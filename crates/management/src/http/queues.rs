@@ -12,10 +12,11 @@ use tanda_api::{
     rabbit_queue::{ListedQueue, Queue},
 };
 use tanda_engine::{
-    MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
+    LEDGER_VERSION, MessageId, Permission, PurgeQueueError, QueueDetails, QueueLedger,
+    QueueNotFound, VhostId, admin_call,
     manage::consumers::CONSUMERS_MAX,
     manage::controls::ControlSummary,
-    manage::monitor::{QueueSample, SampleQueue, ServedKeys},
+    manage::monitor::{QueueSample, ReadLedger, SampleQueue, ServedKeys},
 };
 use tanda_runtime::client::ClientError;
 use tokio::task::spawn_blocking;
@@ -150,6 +151,18 @@ impl<'a> QueueRef<'a> {
         sample.ok_or_else(|| self.not_found())
     }
 
+    async fn ledger(&self) -> Result<Option<QueueLedger>, Problem> {
+        if self.state.client.cluster_version() < LEDGER_VERSION {
+            return Ok(None);
+        }
+        let request = ReadLedger {
+            vhost: self.vhost,
+            name: self.name.to_owned(),
+        };
+        let ledger = self.state.client.ask(request).await?;
+        ledger.ok_or_else(|| self.not_found()).map(Some)
+    }
+
     async fn describe(
         &self,
         vhost: &str,
@@ -179,6 +192,7 @@ impl<'a> QueueRef<'a> {
             viewer,
             attention: &state.attention.snapshot(),
             dead_letter_queue: None,
+            ledger: None,
             is_unavailable,
         };
         if is_unavailable {
@@ -262,7 +276,10 @@ async fn inspect(
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
     let alarms = state.node.alarms();
-    Ok(Json(json::details(&vhost, &details, alarms)))
+    Ok(Json(Details {
+        ledger: queue.ledger().await?.as_ref().map(json::ledger),
+        ..json::details(&vhost, &details, alarms)
+    }))
 }
 
 async fn stats(

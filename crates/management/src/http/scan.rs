@@ -8,7 +8,7 @@ mod groups;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tanda_engine::{
-    ClusterView, VhostInfo,
+    ClusterView, Ledger, VhostInfo,
     manage::{controls::ControlSummary, monitor::QueueSample},
 };
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
@@ -44,6 +44,8 @@ pub(super) struct QueueRow<'a> {
     pub(super) cluster: Option<&'a ClusterView>,
     pub(super) sample: &'a QueueSample,
     pub(super) controls: ControlSummary,
+    /// Only with [`Depth::Ledgers`], and if the ledger is known.
+    pub(super) ledger: Option<&'a Ledger>,
     pub(super) viewer: &'a Principal,
     pub(super) attention: &'a Snapshot,
     /// Only in a list that folds dead-letter queues.
@@ -52,11 +54,31 @@ pub(super) struct QueueRow<'a> {
     pub(super) is_unavailable: bool,
 }
 
+/// What a scan reads of each queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    Samples,
+    Ledgers,
+}
+
+static EMPTY_LEDGER: Ledger = Ledger::EMPTY;
+
 /// Calls `work` with the queues of `vhosts` that `principal` may see, in no particular order.
 pub(super) async fn with_queues<T: Send + 'static>(
     state: &ApiState,
     principal: &Principal,
     vhosts: Vec<VhostInfo>,
+    work: impl FnOnce(Vec<QueueRow<'_>>) -> T + Send + 'static,
+) -> Result<T, Problem> {
+    with_depth(state, principal, vhosts, Depth::Samples, work).await
+}
+
+/// Like [`with_queues`].
+pub(super) async fn with_depth<T: Send + 'static>(
+    state: &ApiState,
+    principal: &Principal,
+    vhosts: Vec<VhostInfo>,
+    depth: Depth,
     work: impl FnOnce(Vec<QueueRow<'_>>) -> T + Send + 'static,
 ) -> Result<T, Problem> {
     let scans = if principal.can_monitor() {
@@ -68,6 +90,10 @@ pub(super) async fn with_queues<T: Send + 'static>(
     let permit = permit.ok().and_then(Result::ok).ok_or_else(Problem::busy)?;
     let mut scan = QueueScan::begin(&state.client).await;
     let only = vhosts.first().filter(|_| vhosts.len() == 1).map(|it| it.id);
+    let ledgers = match depth == Depth::Ledgers && !vhosts.is_empty() {
+        true => scan.ledgers(only).await?,
+        false => None,
+    };
     let (controls, slices, unavailable) = if vhosts.is_empty() {
         (BTreeMap::new(), Vec::new(), Vec::new())
     } else {
@@ -87,14 +113,14 @@ pub(super) async fn with_queues<T: Send + 'static>(
         let rows = samples.filter_map(|(sample, is_unavailable)| {
             let vhost = *names.get(&sample.vhost)?;
             let may = sees_all || principal.has_any_permission(vhost, &sample.name);
+            let key = (sample.vhost, Arc::clone(&sample.name));
+            let ledgers = ledgers.as_ref().filter(|_| !is_unavailable);
             may.then_some(QueueRow {
                 vhost,
                 cluster: view.as_deref(),
                 sample,
-                controls: controls
-                    .get(&(sample.vhost, Arc::clone(&sample.name)))
-                    .copied()
-                    .unwrap_or_default(),
+                controls: controls.get(&key).copied().unwrap_or_default(),
+                ledger: ledgers.map(|all| all.get(&key).map_or(&EMPTY_LEDGER, |it| &it.ledger)),
                 viewer: &principal,
                 attention: &attention,
                 dead_letter_queue: None,

@@ -203,8 +203,8 @@ settings! {
         Durable = "durable", Flag, FIXED, defaults: [Is(true); 3], is_property: true;
         /// The queue is deleted when its last consumer ends.
         AutoDelete = "auto-delete", Flag, FIXED, defaults: [Is(false); 3], is_property: true;
-        /// The queue is deleted after this time without a consumer, get or declaration, even
-        /// if messages arrive.
+        /// The queue is deleted after this time without a consumer, get, declaration, import or
+/// running job, even if messages arrive.
         Expires = "expires", duration(1), LIMIT, is_source_only: true;
     }
     "Limits" {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 use tanda_cluster::Member;
-use tanda_engine::{GroupId, manage::monitor::BrokerReadings};
+use tanda_engine::{GroupId, Ledger, manage::monitor::BrokerReadings};
 use tanda_node::Node;
 
 use crate::disk::RealDisk;
@@ -19,6 +19,8 @@ pub(crate) struct NodeCounters(Mutex<BTreeMap<GroupId, GroupCounters>>);
 pub struct CounterTotals {
     /// Only the totals are meaningful, not the rates.
     pub messages: BrokerReadings,
+    /// The departures, refusals and duplicates of all queues.
+    pub ledger: Ledger,
     pub(crate) read_errors: u64,
     pub(crate) snapshot_failures: u64,
     /// Snapshots that other nodes have sent.
@@ -33,6 +35,8 @@ pub(super) struct GroupCounters(Arc<Mutex<Counts>>);
 struct Counts {
     ended_engines: BrokerReadings,
     engine: Option<BrokerReadings>,
+    ended_ledgers: Ledger,
+    ledger: Ledger,
     read_errors: Monotonic,
     snapshot_failures: Monotonic,
     snapshots_received: Monotonic,
@@ -58,6 +62,8 @@ impl NodeCounters {
             for readings in it.engine.iter().chain([&it.ended_engines]) {
                 sum.messages.add_group(*group, readings);
             }
+            sum.ledger += &it.ended_ledgers;
+            sum.ledger += &it.ledger;
             sum.read_errors += it.read_errors.total;
             sum.snapshot_failures += it.snapshot_failures.total;
             sum.snapshots_received += it.snapshots_received.total;
@@ -72,8 +78,11 @@ impl GroupCounters {
         let (mut it, node) = (self.0.lock(), member.node());
         if let Some(node) = node {
             it.engine = Some(node.engine().status().readings());
+            it.ledger.clone_from(node.engine().status().ledger_totals());
         } else if let Some(last) = it.engine.take() {
             it.ended_engines.add_group(group, &last);
+            let ledger = std::mem::take(&mut it.ledger);
+            it.ended_ledgers += &ledger;
         }
         it.read_errors.follow(node.map_or(0, Node::read_errors));
         let failures = member.store().map_or(0, |it| it.snapshot_failures().0);

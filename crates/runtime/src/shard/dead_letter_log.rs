@@ -1,5 +1,6 @@
-//! Logs dead letters that are dropped or have to wait, at a bounded rate.
+//! Logs dead letters that are dropped or have to wait, and expired queues, at a bounded rate.
 
+use tanda_engine::expired_queues::ExpiredQueues;
 use tanda_engine::{DeadLetterFate, DeadLetterReports, Millis};
 
 /// Minimum time between two log writes; reports accumulate meanwhile.
@@ -19,6 +20,7 @@ impl DeadLetterLog {
     #[cold]
     pub(super) fn write(&mut self, now: Millis, reports: &DeadLetterReports) {
         self.next_at = now.after_ms(INTERVAL_MS);
+        log_expired(&reports.expired_queues);
         for report in reports.iter() {
             let fate = match report.fate {
                 DeadLetterFate::Dropped => "were dropped",
@@ -41,5 +43,25 @@ impl DeadLetterLog {
                  them for one queue"
             );
         }
+    }
+}
+
+fn log_expired(queues: &ExpiredQueues) {
+    for queue in &queues.listed {
+        crate::log!(
+            warn,
+            vhost = &*queue.vhost,
+            queue = &*queue.name,
+            count = queue.messages,
+            "an unused queue expired, and its messages were deleted; to keep such messages, raise \
+             or remove the setting `expires`"
+        );
+    }
+    if queues.unlisted_messages > 0 {
+        crate::log!(
+            warn,
+            count = queues.unlisted_messages,
+            "more unused queues expired, and their messages were deleted"
+        );
     }
 }

@@ -125,12 +125,18 @@ impl<D: Disk> Driver<D> {
         self.node
             .note_disk_low(self.watches.alarms.borrow().disk_low);
         let handled = self.handle_slice(now, began);
+        if self.taken.stop {
+            self.node.flush_ledgers();
+        }
         let has_more = self.node.run(now);
         self.deferred.resume(|conn| self.node.is_blocked(conn));
         self.busy = has_more || !self.deferred.is_empty();
         self.node.take_script_jobs(&mut self.script_jobs);
         self.helpers.scripts.submit(&mut self.script_jobs);
-        if self.dead_letter_log_at().is_some_and(|at| at <= now) {
+        if self
+            .dead_letter_log_at()
+            .is_some_and(|at| at <= now || self.taken.stop)
+        {
             let reports = self.node.take_dead_letter_reports();
             self.dead_letter_log.write(now, &reports);
         }

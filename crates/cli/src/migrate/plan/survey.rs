@@ -37,7 +37,8 @@ const MOVE_RULES: [QueueRule; 3] = [
     ),
     (
         |it| it.setting("expires").is_some(),
-        "these queues expire on Tanda too, with their moved messages, unless a client uses them",
+        "these queues expire on Tanda too, with their moved messages, unless a client uses them \
+         after the migration; start their consumers on Tanda first",
     ),
     (
         |it| it.auto_delete && it.has_consumers(),

@@ -117,6 +117,7 @@ impl Remover<'_> {
 
     /// Ends the subscriptions of a queue that is being deleted, and stops counting it.
     pub(crate) fn release(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        self.store.ledgers().on_queue_deleted(cx, index);
         Subscriptions::new(self.store, self.consumers, self.throttles).end_subscriptions(cx, index);
         self.disown(index);
         let queue = self.store.state.queues.at_mut(index);

@@ -23,6 +23,10 @@ impl UnloggedLedgers {
         self.waiting.insert(queue);
     }
 
+    pub(crate) const fn flush(&mut self) {
+        self.due_at = Millis(0);
+    }
+
     pub(crate) fn next_time(&self) -> Option<Millis> {
         if !self.due.is_empty() {
             return Some(Millis(0));

@@ -87,6 +87,7 @@ impl Agenda {
             ack_timer,
             self.receipts.next_time(),
             self.emptied.next_time(),
+            self.ledgers.next_time(),
         ]
         .into_iter()
         .flatten()

@@ -301,6 +301,10 @@ impl Receiver<'_> {
         }
         for target in &mut plan.targets {
             log(self.store, target.index, receipt);
+            if offer.arrival.is_redrive {
+                self.store
+                    .note_job_step(target.index, self.store.metrics.now);
+            }
             if offer.origin == Origin::Call(None) {
                 target.keys.dedup = Some(receipt_key(message));
             }

@@ -199,7 +199,6 @@ impl Engine {
         let times = [
             renewal,
             self.store.agenda.next_timer(),
-            self.store.agenda.ledgers.next_time(),
             self.store.state.keyspaces.next_time(),
             self.consumers.budgets.waiters.next_deadline(),
             self.throttles.next_time(),
@@ -454,6 +453,6 @@ impl Engine {
             self.flow().run_handovers();
         }
         self.timers().trim_emptied(cx);
-        self.store.ledgers().write_due(cx, cx.now);
+        self.store.ledgers().write_due(cx);
     }
 }

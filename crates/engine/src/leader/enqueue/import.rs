@@ -66,6 +66,8 @@ impl MessageImporter<'_> {
         if queue.owner().is_some() {
             return Err(PublishError::Forbidden);
         }
+        self.store.note_use_until(index, cx.now);
+        let queue = self.store.queue(index);
         // The script's result could make a message a duplicate after it has been confirmed.
         if queue.holds_publishes() && queue.settings().dedup_needs_script() {
             return Err(PublishError::ScriptFailed);

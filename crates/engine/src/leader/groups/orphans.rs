@@ -17,7 +17,9 @@ use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::state::orphans::Orphans;
-use crate::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, Millis, QueueId};
+use crate::{
+    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Millis, QueueId,
+};
 
 const RETRY_MS: u64 = 200;
 const BATCHES_IN_FLIGHT_MAX: usize = 16;
@@ -99,6 +101,8 @@ impl OrphanKeeper<'_> {
         };
         let left = (self.store.queue(index).pending_dead_letters.len() - adopted) as u64;
         if left > 0 {
+            let totals = &mut self.store.metrics.totals;
+            totals.add_departures(DepartureReason::DeadLetterDropped, left);
             let problem = DeadLetterProblem::QueueDeleted;
             self.store
                 .messages()
@@ -166,6 +170,11 @@ impl OrphanKeeper<'_> {
                 continue;
             };
             positions.push(orphan.position);
+            let reason = match outcome.failure.is_some() && !outcome.is_stored {
+                true => DepartureReason::DeadLetterDropped,
+                false => DepartureReason::dead_lettered(orphan.reason),
+            };
+            self.store.metrics.totals.add_departures(reason, 1);
             if let Some(problem) = outcome.failure {
                 let report = DeadLetterReport {
                     vhost: self.store.lookup().vhost_text(orphan.vhost),

@@ -52,6 +52,13 @@ impl<'a> Conditions<'a> {
         self.store.space.shortage = cause;
     }
 
+    /// Has the next passes log the ledgers that wait for it. Call before the engine is stopped.
+    pub const fn flush_ledgers(&mut self) {
+        if !self.store.space.is_full || self.store.space.lacks_only_memory {
+            self.store.agenda.ledgers.flush();
+        }
+    }
+
     /// Suspends `x-expires` deletion until [`Self::on_serving`], since no client can connect yet.
     pub const fn on_preparing(&mut self) {
         *self.is_preparing = true;

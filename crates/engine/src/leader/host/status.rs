@@ -102,6 +102,12 @@ impl<'a> Status<'a> {
         self.store.metrics.read()
     }
 
+    /// The departures, refusals and duplicates since this engine's start.
+    #[must_use]
+    pub const fn ledger_totals(&self) -> &crate::Ledger {
+        &self.store.metrics.totals
+    }
+
     /// The sum of the counters of all exchanges since startup, deleted ones included.
     #[must_use]
     pub fn exchange_totals(self) -> ExchangeCounts {

@@ -89,6 +89,9 @@ impl Redriving {
     }
 
     pub(crate) fn slice(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
+        if !self.request.dry_run {
+            parts.store.note_job_step(self.from, cx.now);
+        }
         let queue = parts.store.queue_mut(self.from);
         while let Some(slot) = self.to_parent.held_for_redrive.pop_front() {
             queue.put_back(slot);

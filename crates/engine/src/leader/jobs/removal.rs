@@ -53,6 +53,9 @@ impl Removing {
         store: &mut QueueStore,
         throttles: &mut Throttles,
     ) -> Option<AdminReply> {
+        if !self.request.dry_run {
+            store.note_job_step(self.index, cx.now);
+        }
         let queue = store.state.queues.at_mut(self.index);
         // The window holds every message, so that `examined` shows the progress.
         let filled = self

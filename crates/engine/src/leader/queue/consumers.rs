@@ -57,11 +57,24 @@ impl Queue {
             && (entry.deliveries, u32::from(entry.redrives)) == (deliveries, redrives)
     }
 
-    /// When the queue expires unless it is used. Pending at-least-once dead letters prevent expiry.
+    /// When the queue expires unless it is used. `None` while it has work in progress.
     pub(crate) fn unused_until(&self) -> Option<Millis> {
         let expires_ms = self.settings().expires_ms?;
-        let holds_dead_letters = self.keeps_dead_letters() && self.pending_dead_letters.len() > 0;
-        (!self.has_consumers() && !holds_dead_letters).then(|| self.used_at.after_ms(expires_ms))
+        let is_busy = self.in_flight() > 0 || self.pending_dead_letters.len() > 0;
+        (!self.has_consumers() && !is_busy).then(|| self.used_at.after_ms(expires_ms))
+    }
+
+    /// Call after a change, so that `x-expires` counts from the end of the last lease.
+    #[inline]
+    pub(crate) fn follow_leases(&mut self, now: Millis) {
+        if self.settings().expires_ms.is_none() {
+            return;
+        }
+        if self.in_flight() > 0 {
+            self.used_at = Millis::NEVER;
+        } else if self.used_at == Millis::NEVER {
+            self.used_at = now;
+        }
     }
 
     /// Whether this is an auto-delete queue without consumers.

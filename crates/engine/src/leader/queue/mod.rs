@@ -132,7 +132,7 @@ pub(crate) struct Queue {
     pub(crate) owner: Option<Box<ConnId>>,
     /// The consumers of detached connections.
     pub(crate) awaited: Option<Box<Awaited>>,
-    /// The last declaration, get or consumer cancellation, for `x-expires`.
+    /// The end of the last use, for `x-expires`; [`Millis::NEVER`] while a message is in flight.
     pub(crate) used_at: Millis,
     /// Whether the queue is scheduled for delivery.
     pub(crate) runnable: bool,

@@ -1,5 +1,6 @@
 //! Counts what happens to messages, in their queue's ledger and in the broker's totals.
 
+use tanda_model::expired_queues::ExpiredQueue;
 use tanda_model::ids::QueueIndex;
 
 use super::QueueStore;
@@ -7,7 +8,7 @@ use crate::leader::context::Cx;
 use crate::record::ledger;
 use crate::state::messages::MessageChange;
 use crate::state::queue::ledger::LedgerChange;
-use crate::{DepartureReason, LEDGER_VERSION, Millis, PublishError, PublishResult};
+use crate::{DepartureReason, LEDGER_VERSION, PublishError, PublishResult};
 
 /// The ledgers that one pass writes.
 const WRITES_MAX: usize = 1024;
@@ -71,6 +72,28 @@ impl Ledgers<'_> {
         self.apply_unlogged(index, LedgerChange::Duplicate);
     }
 
+    /// Counts the messages of a queue that is being deleted, apart from its dead letters, which
+    /// may still be sent. Call before its subscriptions end.
+    pub(crate) fn on_queue_deleted(&mut self, cx: &Cx<'_>, index: QueueIndex) {
+        let queue = self.store.queue(index);
+        let messages = queue.messages() - queue.pending_dead_letters.len() as u64;
+        // Otherwise they are the spare copies of a move.
+        if messages == 0 || !queue.placement().is_here() {
+            return;
+        }
+        let mut reason = DepartureReason::QueueDeleted;
+        if queue.unused_until().is_some_and(|at| at <= cx.now) {
+            reason = DepartureReason::QueueExpired;
+            let expired = ExpiredQueue {
+                vhost: self.store.lookup().vhost_text(queue.identity().vhost),
+                name: queue.identity().name.clone(),
+                messages,
+            };
+            self.store.dead_letter_reports.expired_queues.add(expired);
+        }
+        self.store.metrics.totals.add_departures(reason, messages);
+    }
+
     /// Schedules the record of a ledger that replay could not derive from the other records.
     pub(crate) fn write_later(&mut self, index: QueueIndex) {
         let queue = self.store.queue(index);
@@ -80,19 +103,10 @@ impl Ledgers<'_> {
         }
     }
 
-    /// Writes some of the records that are due at `until`.
-    pub(crate) fn write_due(&mut self, cx: &mut Cx<'_>, until: Millis) {
-        if self
-            .store
-            .agenda
-            .ledgers
-            .next_time()
-            .is_none_or(|at| at > until)
-        {
-            return;
-        }
+    /// Writes some of the records that are due.
+    pub(crate) fn write_due(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..WRITES_MAX {
-            let Some(id) = self.store.agenda.ledgers.pop_due(until) else {
+            let Some(id) = self.store.agenda.ledgers.pop_due(cx.now) else {
                 break;
             };
             let queue = self.store.index_of(id).map(|it| self.store.queue(it));

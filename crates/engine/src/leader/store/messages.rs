@@ -103,6 +103,7 @@ impl Messages<'_> {
         let Move { from, to, reason } = how;
         self.store.count(to, Counter::Enqueue, slots.len());
         if reason == MoveReason::Redrive {
+            self.store.note_job_step(to, cx.now);
             self.store.history(from).record(slots, EventKind::Redriven);
         }
         let expires = self

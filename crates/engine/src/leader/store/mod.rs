@@ -55,6 +55,9 @@ use crate::{
 /// Target size of a record, so that a large batch is split.
 pub(crate) const RECORD_BYTES: usize = 1 << 20;
 
+/// A redrive or removal at the lowest rate takes one step in a second.
+const JOB_STEP_MS: u64 = 2_000;
+
 /// The replicated state, and the counters and schedules that are derived from it. Every handler
 /// changes queues through this type.
 pub(crate) struct QueueStore {
@@ -284,6 +287,7 @@ impl QueueStore {
             TenantGate(queue).catch_up(self.metrics.now);
         }
         queue.sweep();
+        queue.follow_leases(self.metrics.now);
         let may_reorder = queue.awaits_empty && queue.messages() == 0;
         self.agenda.paging.note(index, queue);
         if queue.hooks.is_some() {
@@ -335,6 +339,18 @@ impl QueueStore {
     pub(crate) fn note_use(&mut self, index: QueueIndex, now: Millis) {
         self.state.queues.at_mut(index).used_at = now;
         self.touch(index);
+    }
+
+    /// Keeps a queue from expiring between the steps of a redrive or a removal.
+    pub(crate) fn note_job_step(&mut self, index: QueueIndex, now: Millis) {
+        self.note_use_until(index, now.after_ms(JOB_STEP_MS));
+    }
+
+    /// Postpones `x-expires`. The timer fires early and is armed again.
+    pub(crate) fn note_use_until(&mut self, index: QueueIndex, until: Millis) {
+        // A dead-letter queue expires with its source.
+        let queue = self.queue_mut(self.state.queues.source_of(index).unwrap_or(index));
+        queue.used_at = queue.used_at.max(until);
     }
 
     /// Registers a message published at `at` that must be delivered immediately or expire.

@@ -29,6 +29,8 @@ pub(super) struct CounterOrigin {
 struct Series {
     source: CounterOrigin,
     counter: Monotonic,
+    /// The last reading.
+    value: u64,
     /// `None` during a scrape that has the series.
     scraped_at: Option<Instant>,
 }
@@ -52,8 +54,31 @@ impl CounterHistory {
                 series.counter.follow(0);
             }
             series.counter.follow(value);
+            series.value = value;
         }
         Some(series.counter.total)
+    }
+
+    /// Like [`Self::total`], for a count that outlasts its queue's leaders. A failover may take
+    /// back its last events, which must not look like a restart from zero.
+    pub(super) fn durable_total(
+        &mut self,
+        family: &Family,
+        labels: &Labels,
+        reading: Option<(QueueId, u64)>,
+    ) -> Option<u64> {
+        let reading = reading.map(|(queue, value)| {
+            let source = CounterOrigin {
+                queue,
+                ..CounterOrigin::default()
+            };
+            let known = self.0.get(&(family.name, labels.clone()));
+            let highest = known
+                .filter(|it| it.source == source)
+                .map_or(0, |it| it.value);
+            (source, value.max(highest))
+        });
+        self.total(family, labels, reading)
     }
 
     /// Adds a series with its [total](Self::total) to `family`.
@@ -82,6 +107,15 @@ impl CounterHistory {
 #[cfg(test)]
 mod tests {
     use super::{super::families::Families, *};
+
+    #[test]
+    fn a_durable_total_restarts_only_with_its_queue() {
+        let (mut history, family) = (CounterHistory::default(), Family::new("a_total", ""));
+        let totals = [(1, 5), (1, 4), (1, 6), (2, 1)].map(|(queue, value)| {
+            history.durable_total(&family, &Labels::new(), Some((QueueId(queue), value)))
+        });
+        assert_eq!(totals, [5, 5, 6, 7].map(Some));
+    }
 
     #[test]
     fn a_total_outlasts_leaders_and_outages_until_it_expires() {

@@ -5,6 +5,7 @@ mod catalog;
 mod cluster;
 mod counter_history;
 mod families;
+mod ledgers;
 mod objects;
 mod plugin;
 mod queues;
@@ -18,7 +19,10 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use prometheus_client::{encoding::prometheus_text, registry::Registry};
-use tanda_engine::{ClusterView, OwnState, manage::monitor::ReadBroker};
+use tanda_engine::{
+    ClusterView, OwnState,
+    manage::monitor::{ReadBroker, ReadLedgerTotals},
+};
 use tanda_runtime::settings;
 use tokio::{
     task::spawn_blocking,
@@ -81,6 +85,7 @@ async fn standard_text(
             identity(&mut families, state).await?;
             if sees_broker {
                 broker::messages(&mut families, &*state.client.ask(ReadBroker {}).await?);
+                ledgers::add_totals(&mut families, &state.client.ask(ReadLedgerTotals {}).await?);
             }
             Some(engine(&mut families, &mut history, state, auth).await?)
         }
@@ -121,6 +126,7 @@ async fn member(
         let totals = state.node.totals();
         cluster::add(families, view, totals.snapshots_received);
         broker::messages(families, &totals.messages);
+        ledgers::add_totals(families, &totals.ledger);
     }
     if !is_serving(view) {
         return None;
@@ -166,7 +172,8 @@ async fn top_queues(state: &ApiState, auth: &AuthContext) -> Result<TopQueues, P
     let mut vhosts = listing::vhosts(&state.client).await?;
     vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
     let queues_max = settings::count(state.config.metrics_queues_max);
-    let mut top = scan::with_queues(state, &auth.principal, vhosts, move |rows| {
+    let depth = scan::Depth::Ledgers;
+    let mut top = scan::with_depth(state, &auth.principal, vhosts, depth, move |rows| {
         TopQueues::select(rows, queues_max)
     })
     .await?;

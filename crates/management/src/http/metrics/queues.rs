@@ -2,16 +2,17 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use tanda_engine::ClusterView;
 use tanda_engine::manage::controls::ControlSummary;
 use tanda_engine::manage::monitor::{
     Counter, Depths, QueueSample, Readings, SERVED_QUEUES_MAX, Served, ServedKeys,
 };
+use tanda_engine::{ClusterView, Ledger};
 use tanda_runtime::client::{ClientError, LocalClient};
 
 use super::{
     counter_history::{CounterHistory, CounterOrigin},
     families::{Families, Labels},
+    ledgers::{self, LedgerRow},
 };
 use crate::http::scan::QueueRow;
 
@@ -32,13 +33,14 @@ struct Listed {
     vhost: String,
     sample: QueueSample,
     controls: ControlSummary,
+    ledger: Option<Ledger>,
     served: Served,
     /// `None` if the counters are unknown, or cannot be attributed to one leader.
     source: Option<CounterOrigin>,
 }
 
 /// A name, its help text, and its value.
-type Metric<T> = (&'static str, &'static str, fn(&T) -> u64);
+pub(super) type Metric<T> = (&'static str, &'static str, fn(&T) -> u64);
 
 const DEPTHS: [Metric<Depths>; 9] = [
     ("rabbitmq_queue_messages", "Messages in any state", |it| {
@@ -242,6 +244,12 @@ impl TopQueues {
 
     fn add_counters(&self, out: &mut Families, history: &mut CounterHistory) {
         let all = || self.listed.iter().chain(&self.unavailable);
+        let rows = all().map(|it| LedgerRow {
+            queue: it.sample.id,
+            labels: it.labels(None),
+            ledger: it.ledger.as_ref(),
+        });
+        ledgers::add_queues(out, history, &rows.collect::<Vec<_>>());
         for (name, help, value) in COUNTERS {
             let family = out.family(name, help);
             for it in all() {
@@ -314,6 +322,7 @@ impl Listed {
             vhost: row.vhost.to_owned(),
             sample: row.sample.clone(),
             controls: row.controls,
+            ledger: row.ledger.cloned(),
             served: Served::default(),
             source: (!row.is_unavailable).then_some(CounterOrigin {
                 queue,

@@ -186,6 +186,7 @@ fn only_the_samples_of_a_page_count_against_the_limit_of_a_list() {
     let (mut rounds, sample) = (Rounds::new(1 << 20), queue(1, 1, 1));
     (0..720).for_each(|_| rounds.next(vec![sample.clone()]));
     let row = QueueRow {
+        ledger: None,
         vhost: "/",
         cluster: None,
         sample: &sample,

@@ -7,11 +7,12 @@ use std::{
 };
 
 use tanda_engine::{
-    AdminCall, ClusterView, GroupId, GroupReply, GroupRequest, VhostId,
+    AdminCall, ClusterView, GroupId, GroupReply, GroupRequest, LEDGER_VERSION, QueueLedger,
+    VhostId,
     manage::controls::ControlSummary,
     manage::monitor::{
-        Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleQueues,
-        SampleTemporary, Slice, SumQueues, TemporaryQueue,
+        Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleLedgers,
+        SampleQueues, SampleTemporary, Slice, SumQueues, TemporaryQueue,
     },
     settings::SETTINGS_VERSION,
 };
@@ -104,6 +105,18 @@ impl<'a> QueueScan<'a> {
             .visit_despite_moves(move |from| SampleControls { vhost, from })
             .await?;
         Ok(slices.into_iter().flatten().collect())
+    }
+
+    /// The ledgers of the available queues, unless empty. `None` if the cluster has no ledgers yet.
+    pub(super) async fn ledgers(
+        &mut self,
+        vhost: Option<VhostId>,
+    ) -> Result<Option<BTreeMap<(VhostId, Arc<str>), QueueLedger>>, ClientError> {
+        if self.client.cluster_version() < LEDGER_VERSION {
+            return Ok(None);
+        }
+        let slices = self.visit_despite_moves(move |from| SampleLedgers { vhost, from });
+        Ok(Some(slices.await?.into_iter().flatten().collect()))
     }
 
     /// The available queues that would lose messages if connections closed.
