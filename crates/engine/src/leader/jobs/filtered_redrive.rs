@@ -89,7 +89,7 @@ impl Redriving {
     }
 
     pub(crate) fn slice(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
-        if !self.request.dry_run {
+        if self.request.dry_run.is_none() {
             parts.store.note_job_step(self.from, cx.now);
         }
         let queue = parts.store.queue_mut(self.from);
