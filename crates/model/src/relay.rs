@@ -70,6 +70,8 @@ pub struct LetterOptions {
     pub waits_for_room: bool,
     /// Topic watches have already seen the letter.
     pub was_routed: bool,
+    /// An earlier attempt got no answer, so the targets must refuse it if it still arrives.
+    pub is_in_doubt: bool,
 }
 
 /// What a letter waits for. Letters with the same obstacle are retried in order.
@@ -98,7 +100,7 @@ impl Obstacle {
 pub struct Wait {
     /// What the letter waits for.
     pub obstacle: Obstacle,
-    /// The cause, for operators. With `Storage`, the target may have the letter.
+    /// The cause, for operators.
     pub problem: DeadLetterProblem,
 }
 
@@ -107,6 +109,8 @@ pub struct Wait {
 pub struct Outcome {
     /// At least one target has the letter.
     pub is_stored: bool,
+    /// Some target has not answered, and may have the letter.
+    pub is_in_doubt: bool,
     /// Why some or all targets will not get the letter.
     pub failure: Option<DeadLetterProblem>,
     /// Empty if the source is done with the letter.
@@ -122,6 +126,14 @@ impl Outcome {
         }
     }
 
+    /// The outcome in a target that has not answered.
+    pub fn unanswered(target: QueueId) -> Self {
+        Self {
+            is_in_doubt: true,
+            ..Self::waiting(Obstacle::Queue(target), DeadLetterProblem::Storage)
+        }
+    }
+
     /// The outcome of a letter that reaches no target.
     pub fn failed(problem: DeadLetterProblem) -> Self {
         Self {
@@ -133,6 +145,7 @@ impl Outcome {
     /// Adds the outcome in further targets.
     pub fn merge(&mut self, other: Self) {
         self.is_stored |= other.is_stored;
+        self.is_in_doubt |= other.is_in_doubt;
         self.failure = self.failure.or(other.failure);
         self.waits.extend(other.waits);
     }

@@ -15,8 +15,10 @@ use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
+use crate::record::relay::RelayRecord;
 use crate::{GroupId, Millis, QueueId, Rebalancing, ReplayError, Replica, VhostId};
 use tanda_model::group::QueuePlacement;
+use tanda_model::relay::BatchStamp;
 use tanda_routing::TopologyRecord;
 
 /// The position of the queue's ID in a record's header.
@@ -94,14 +96,18 @@ impl Merge {
         let header = Header::decode(reader)?;
         self.read.insert(group);
         self.newest = self.newest.max(header.time);
+        if header.kind == Kind::Relay {
+            let (mut relay, mut record) = (RelayRecord::decode(reader)?, Vec::new());
+            // The source's stamps begin again in the new log.
+            if let RelayRecord::Received { stamp, .. } = &mut relay {
+                *stamp = BatchStamp::default();
+            }
+            relay.encode(&mut record, header.queue, header.time);
+            return Ok(self.on_messages(group, header.queue, record));
+        }
         if matches!(
             header.kind,
-            Kind::Image
-                | Kind::Relay
-                | Kind::Remembered
-                | Kind::Weights
-                | Kind::Control
-                | Kind::Ledger
+            Kind::Image | Kind::Remembered | Kind::Weights | Kind::Control | Kind::Ledger
         ) {
             return Ok(self.on_messages(group, header.queue, record));
         }

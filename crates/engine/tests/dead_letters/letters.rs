@@ -1,6 +1,8 @@
 //! Dead letters and redrives have the same results on one node and between groups.
 
-use tanda_engine::{AdminCall, Event, QueueEvent, QueueRequest, Request};
+use tanda_engine::{
+    AdminCall, AdminReply, AdminRequest, Event, QueueEvent, QueueRequest, Request, VhostId,
+};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::at_least_once::{AT_LEAST_ONCE, NO_TTL, REJECT_PUBLISH, max_length};
@@ -283,6 +285,41 @@ fn a_purge_leaves_rejected_messages() {
         net.advance(100);
         assert_eq!(net.purge("work"), 0);
         assert_eq!(drain(net, "dead"), numbers(5));
+    }
+}
+
+#[test]
+fn a_purge_takes_an_expired_backlog_that_waits_for_space() {
+    for net in &mut Network::both() {
+        net.queue("work", &dead_to("dead"));
+        net.queue("dead", &[]);
+        fill(net, "work", 3, |it| it.ttl(100));
+        let target = net.home("dead");
+        net.groups[target]
+            .engine
+            .conditions()
+            .set_storage_full(true);
+        net.advance(500);
+        assert_eq!(net.purge("work"), 3);
+    }
+}
+
+#[test]
+fn a_queue_is_not_empty_while_a_target_may_refuse_its_letters() {
+    for net in &mut Network::both() {
+        net.queue(
+            "work",
+            &[dead_to("missing"), vec![AT_LEAST_ONCE, NO_TTL]].concat(),
+        );
+        fill(net, "work", 1, |it| it);
+        let request = AdminRequest::RemoveQueue {
+            vhost: VhostId::DEFAULT,
+            name: "work".to_owned(),
+            if_unused: false,
+            if_empty: true,
+        };
+        let reply = net.admin(net.home("work"), request);
+        assert!(matches!(reply, AdminReply::QueueRemoved(Err(_))));
     }
 }
 

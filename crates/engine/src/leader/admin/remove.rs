@@ -83,7 +83,13 @@ impl Remover<'_> {
             let text = format!("{} in use", self.store.lookup().text_of(index));
             return Err(TopologyError::new(precondition, text));
         }
-        let messages = queue.depth() + queue.pending_dead_letters.waiting.held_up().messages;
+        // Letters in transit outlive their queue, but then no longer wait for a full target.
+        let waiting = &queue.pending_dead_letters.waiting;
+        let letters = match queue.keeps_dead_letters() {
+            true => waiting.len() as u64,
+            false => waiting.held_up().messages,
+        };
+        let messages = queue.depth() + letters;
         if only.empty && messages > 0 {
             let text = format!("{} not empty", self.store.lookup().text_of(index));
             return Err(TopologyError::new(precondition, text));

@@ -12,6 +12,7 @@
 pub(crate) mod departures;
 pub(crate) mod paired;
 pub(crate) mod receiver;
+mod refused;
 pub(crate) mod router;
 pub(crate) mod sender;
 pub(crate) mod source;

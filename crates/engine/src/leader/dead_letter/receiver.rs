@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use tanda_model::call::{Arrival, Message};
 use tanda_model::ids::QueueIndex;
-use tanda_model::relay::{BatchStamp, LetterOptions, Obstacle, Outcome, Wait};
+use tanda_model::relay::{BatchStamp, LetterOptions, Obstacle, Outcome, RECEIPTS_VERSION, Wait};
 
 use crate::leader::agenda::receipts::QueuePair;
 use crate::leader::consumers::Consumers;
@@ -25,6 +25,9 @@ use crate::manage::browse::Load;
 use crate::record::relay::{Receipt, RelayRecord};
 use crate::throttle::registry::Throttles;
 use crate::{AmqpOverflow, DeadLetterProblem, Limit, PublishError, idempotency_hash};
+
+/// A larger letter that the log has no room for does not hold back others.
+const SMALL_BYTES: usize = 64 << 10;
 
 /// A routed letter, as this engine's queues get it.
 pub(crate) struct Offer<'a> {
@@ -90,7 +93,8 @@ impl Receiver<'_> {
         // A move to one queue needs no memory, and lets a consumer there end the shortage.
         let is_move = candidates.len() == 1 && offer.origin != Origin::Unstored;
         let lacks_memory = space.is_full && space.lacks_only_memory && !is_move;
-        let lacks_disk = space.is_full && !space.lacks_only_memory;
+        let lacks_disk = space.is_full && !space.lacks_only_memory
+            || !cx.journal.has_room_for(new.content.len().min(SMALL_BYTES));
         // Each target may need a receipt, and the source a record.
         let fits = room.take_settlements(1 + candidates.len()).is_ok()
             && room
@@ -100,22 +104,43 @@ impl Receiver<'_> {
         if lacks_memory && !offer.options.waits_for_room && marks_one_of_several(new.attributes) {
             // Copies that wait for memory would themselves prolong the shortage.
             plan.outcome.failure = Some(DeadLetterProblem::Storage);
-        } else if lacks_disk {
+        } else if lacks_disk || lacks_memory {
             for candidate in candidates {
                 plan.delay(Obstacle::Queue(
                     self.store.queue(candidate.index).identity().id,
                 ));
             }
-        } else if lacks_memory || !fits {
+        } else if !fits {
             plan.delay(Obstacle::Other);
         } else {
-            if let Origin::Local(from) = offer.origin {
-                let from = self.store.queue(from);
-                plan.added.bytes = self.store.quotas.plan_move(from, new.stored_bytes());
+            let mut decided = self.plan_targets(offer, &candidates, blocked, offer.origin);
+            // A letter that also stays in its source frees no quota there.
+            if matches!(offer.origin, Origin::Local(_))
+                && decided.outcome.is_stored
+                && !decided.outcome.waits.is_empty()
+            {
+                decided = self.plan_targets(offer, &candidates, blocked, Origin::Unstored);
             }
-            for candidate in candidates {
-                self.plan_target(offer, candidate, blocked, &mut plan);
-            }
+            plan.outcome.merge(decided.outcome);
+            (plan.targets, plan.refusals) = (decided.targets, decided.refusals);
+        }
+        plan
+    }
+
+    fn plan_targets(
+        &mut self,
+        offer: &Offer<'_>,
+        candidates: &[Candidate],
+        blocked: &BTreeSet<Obstacle>,
+        origin: Origin,
+    ) -> Plan {
+        let mut plan = Plan::default();
+        if let Origin::Local(from) = origin {
+            let bytes = offer.incoming().stored_bytes();
+            plan.added.bytes = self.store.quotas.plan_move(self.store.queue(from), bytes);
+        }
+        for candidate in candidates {
+            self.plan_target(offer, *candidate, blocked, &mut plan);
         }
         plan
     }
@@ -125,20 +150,12 @@ impl Receiver<'_> {
         // The source has given up on a batch that a later one has overtaken, and the receipts for
         // its letters may be gone.
         let is_current = |index: &QueueIndex| {
-            let newest = || {
-                self.store
-                    .queue(*index)
-                    .transit
-                    .newest_stamp(message.source)
-            };
-            let is_overtaken =
-                matches!(offer.origin, Origin::Call(Some(stamp)) if stamp < newest());
-            // A node that was restored from a cluster's backup has the stamps of other logs.
-            !is_overtaken || !self.store.config.has_groups
+            let transit = &self.store.queue(*index).transit;
+            !matches!(offer.origin, Origin::Call(Some(stamp)) if stamp < transit.newest_stamp(message.source))
         };
         for &(id, is_return) in &offer.arrival.queues {
             match self.store.lookup().served(id).filter(is_current) {
-                None => plan.delay(Obstacle::Queue(id)),
+                None => plan.outcome.merge(Outcome::unanswered(id)),
                 Some(index) if self.has_letter(index, message) => {
                     plan.outcome.is_stored = true;
                     plan.repeats.push(index);
@@ -187,26 +204,24 @@ impl Receiver<'_> {
         // A message may always return to a queue in its history, ahead of other letters. Otherwise
         // a work queue and its retry queue, both full of dead letters, could deadlock.
         let takes_only_returns = is_restricted || queue.is_full_of_dead_letters(new, 0);
-        let load = Load {
-            messages: 1,
-            bytes: body_bytes(new.form, new.content),
+        let max_bytes = queue.settings().max_bytes;
+        let can_ever_fit = max_bytes.is_none_or(|max| body_bytes(new.form, new.content) <= max);
+        let checked = match takes_only_returns && !is_return {
+            true => Err(PublishError::QueueFull),
+            false if is_redrive => self.check_redrive(queue, new),
+            false => Ok(()),
         };
-        let can_ever_fit = queue
-            .settings()
-            .max_bytes
-            .is_none_or(|max| load.bytes <= max);
         let admitted =
-            match takes_only_returns && !is_return || is_redrive && !queue.has_room_for(load) {
-                true => Err(PublishError::QueueFull),
-                false => self.admitter().letter_target(index, new, &mut plan.added),
-            };
+            checked.and_then(|()| self.admitter().letter_target(index, new, &mut plan.added));
+        // Earlier letters may be waiting for the memory that this move helps to free.
+        let may_overtake = takes_only_returns || self.store.space.is_full;
         let obstacle = match admitted {
             Ok(target) => {
                 let earlier = key
                     .into_iter()
                     .chain([whole])
                     .find(|it| blocked.contains(it));
-                let Some(obstacle) = earlier.filter(|_| !takes_only_returns) else {
+                let Some(obstacle) = earlier.filter(|_| !may_overtake) else {
                     plan.outcome.is_stored = true;
                     return plan.targets.push(target);
                 };
@@ -230,6 +245,24 @@ impl Receiver<'_> {
             false => DeadLetterProblem::Storage,
         };
         plan.outcome.waits.push(Wait { obstacle, problem });
+    }
+
+    /// A redrive must cost no message: it causes no overflow, and cannot become a duplicate.
+    fn check_redrive(&self, queue: &Queue, new: &Incoming<'_>) -> Result<(), PublishError> {
+        if self.store.config.cluster_version < RECEIPTS_VERSION
+            && queue.holds_publishes()
+            && queue.settings().dedup_needs_script()
+        {
+            return Err(PublishError::ScriptFailed);
+        }
+        let load = Load {
+            messages: 1,
+            bytes: body_bytes(new.form, new.content),
+        };
+        queue
+            .has_room_for(load)
+            .then_some(())
+            .ok_or(PublishError::QueueFull)
     }
 
     /// Carries out a plan in one atomic step. `finish` adds the changes of a local source to it.
@@ -257,60 +290,73 @@ impl Receiver<'_> {
             Origin::Local(_) => (!plan.outcome.waits.is_empty()).then(BatchStamp::default),
             Origin::Unstored => None,
         };
-        let receipt = Some(Receipt {
-            id: message.id,
-            position: offer.options.position,
-        });
-        let mut log = |store: &mut QueueStore, index, receipt: Option<Receipt>| {
-            let (queue, source) = (store.queue(index), message.source);
-            let is_new =
-                |it: &BatchStamp| receipt.is_some() || *it > queue.transit.newest_stamp(source);
-            if let Some(stamp) = stamp.filter(is_new) {
-                let (target, receipts) = (queue.identity().id, Vec::from_iter(receipt));
-                store
-                    .agenda
-                    .receipts
-                    .on_received(QueuePair { target, source }, cx.now);
-                store.commit_relay(
-                    cx,
-                    index,
-                    RelayRecord::Received {
-                        source,
-                        stamp,
-                        receipts,
-                    },
-                );
-            }
-        };
-        for index in plan.repeats {
-            // The letter may be known only by a deduplication key, which expires.
-            let has_receipt = self
-                .store
-                .queue(index)
-                .transit
-                .has_receipt(message.source, message.id);
-            log(self.store, index, receipt.filter(|_| !has_receipt));
-        }
+        let mut takers = plan.repeats;
         for (index, error) in plan.refusals {
             let overflow = self.store.queue(index).settings().overflow;
-            let passes_on = overflow == AmqpOverflow::RejectDeadLetter && !offer.arrival.is_redrive;
-            if passes_on {
+            if overflow == AmqpOverflow::RejectDeadLetter && !offer.arrival.is_redrive {
                 self.admitter().refuse(index, new, error);
+                takers.push(index);
             }
-            log(self.store, index, receipt.filter(|_| passes_on));
         }
         for target in &mut plan.targets {
-            log(self.store, target.index, receipt);
+            takers.extend(stamp.map(|_| target.index));
             if offer.arrival.is_redrive {
-                self.store
-                    .note_job_step(target.index, self.store.metrics.now);
+                self.store.note_job_step(target.index, cx.now);
             }
             if offer.origin == Origin::Call(None) {
                 target.keys.dedup = Some(receipt_key(message));
             }
         }
+        if let Some(stamp) = stamp {
+            self.log_receipts(cx, offer, stamp, &takers);
+        }
         self.writer().put_letter(cx, new, plan.targets);
         plan.outcome
+    }
+
+    /// The queues in `takers` must not get the letter again.
+    fn log_receipts(
+        &mut self,
+        cx: &mut Cx<'_>,
+        offer: &Offer<'_>,
+        stamp: BatchStamp,
+        takers: &[QueueIndex],
+    ) {
+        let Message { id, source, .. } = offer.arrival.message;
+        let mut log = |store: &mut QueueStore, index, receipts| {
+            let pair = QueuePair {
+                target: store.queue(index).identity().id,
+                source,
+            };
+            store.agenda.receipts.on_received(pair, cx.now);
+            store.commit_relay(
+                cx,
+                index,
+                RelayRecord::Received {
+                    source,
+                    stamp,
+                    receipts,
+                },
+            );
+        };
+        for &index in takers {
+            if !self.store.queue(index).transit.has_receipt(source, id) {
+                let position = offer.options.position;
+                log(self.store, index, vec![Receipt { id, position }]);
+            }
+        }
+        for (target, _) in offer
+            .arrival
+            .queues
+            .iter()
+            .filter(|_| offer.options.is_in_doubt)
+        {
+            if let Some(index) = self.store.lookup().served(*target)
+                && self.store.queue(index).transit.newest_stamp(source) < stamp
+            {
+                log(self.store, index, Vec::new());
+            }
+        }
     }
 
     fn admitter(&mut self) -> Admitter<'_> {

@@ -88,7 +88,7 @@ impl<'a> Source<'a> {
     }
 
     fn hold(&mut self, cx: &Cx<'_>, mut waiter: Waiter, outcome: &Outcome) {
-        // A full disk gets no record that a restart can do without.
+        // The disk may be full. If no target has the letter, a restart may deliver it again.
         if outcome.is_stored || !outcome.waits_for_storage() {
             self.record(&mut waiter);
         }
@@ -106,11 +106,10 @@ impl<'a> Source<'a> {
             .waiting
             .hold(position, waiter, outcome, cx.now);
         // Every election and move delays some letters between groups.
-        let is_routine = waiter.is_in_doubt && outcome.waits_for_storage();
         if let Some(wait) = outcome
             .waits
             .first()
-            .filter(|_| !waiter.is_tried() && !is_routine)
+            .filter(|_| !waiter.is_tried() && !outcome.is_in_doubt)
         {
             (self.store.messages()).report(self.index, wait.problem, DeadLetterFate::Waiting, 1);
         }

@@ -102,11 +102,13 @@ impl Engine {
             // A backup may have read the source already, and then needs the receipts.
             CallKind::CheckReceipts(..) if cx.now < self.moves.held_until => Some(ReturnKind::Busy),
             CallKind::CheckReceipts(source, positions) => Some(
-                ReceiptChecker::new(&mut self.store, &mut self.calls, &self.orphans).answer(
-                    source,
-                    &positions,
+                ReceiptChecker::new(
+                    &mut self.store,
+                    &mut self.calls,
+                    &self.orphans,
                     &self.directory.hints,
-                ),
+                )
+                .answer(source, &positions),
             ),
             CallKind::Deleted(id) => {
                 let stale = self.locator().stale_entry(id);
@@ -165,10 +167,13 @@ impl Engine {
             CallPurpose::Arrive(relay, recipients) => {
                 self.relays.on_arrived(cx, relay, &recipients, result)
             }
-            CallPurpose::Receipts(check) => {
-                ReceiptChecker::new(&mut self.store, &mut self.calls, &self.orphans)
-                    .on_answer(cx, check, result)
-            }
+            CallPurpose::Receipts(check) => ReceiptChecker::new(
+                &mut self.store,
+                &mut self.calls,
+                &self.orphans,
+                &self.directory.hints,
+            )
+            .on_answer(cx, check, result),
             CallPurpose::Depart(departure) => {
                 self.departure_sender().on_departed(cx, &departure, result)
             }
@@ -363,7 +368,13 @@ impl Engine {
     /// Ends a pass: sends the calls that are due.
     pub(super) fn run_groups(&mut self, cx: &mut Cx<'_>) {
         self.run_orphans(cx);
-        ReceiptChecker::new(&mut self.store, &mut self.calls, &self.orphans).run(cx);
+        ReceiptChecker::new(
+            &mut self.store,
+            &mut self.calls,
+            &self.orphans,
+            &self.directory.hints,
+        )
+        .run(cx);
         self.transfers.discarder.run(cx, &mut self.store);
         if !self.store.config.has_groups {
             return;

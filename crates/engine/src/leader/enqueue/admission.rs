@@ -1,6 +1,7 @@
 //! Applies limits to a publisher: blocks it, or refuses its message with a text.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::relay::RECEIPTS_VERSION;
 
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
@@ -182,7 +183,10 @@ impl Admitter<'_> {
             let (owner, key) = queues.dedup_entry(index, *key);
             queues.at(owner).dedup.is_held(key)
         });
-        if let Some(parked) = &mut target.parked {
+        // Without a `dedup-key`, release 0.1.2 would take the exemption for a key.
+        let may_exempt = self.store.config.cluster_version >= RECEIPTS_VERSION
+            || queues.at(index).settings().dedup_key.is_some();
+        if let Some(parked) = target.parked.as_mut().filter(|_| may_exempt) {
             parked.known = Unclassified::exempt();
         }
         Ok(target)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use tanda_model::call::{Call, CallKind, Letter, Order, ReturnKind};
 use tanda_model::relay::Batch;
 
-use super::departures::Departure;
+use super::departures::SentBatch;
 use super::receipts::ReceiptCheck;
 use super::relay::Recipients;
 use crate::leader::context::Cx;
@@ -31,7 +31,7 @@ pub(crate) enum CallPurpose {
     /// A part of the relay with this number.
     Arrive(u64, Recipients),
     Receipts(ReceiptCheck),
-    Depart(Departure),
+    Depart(SentBatch),
     Orphans(QueueId, Vec<Orphan>),
     Redrive(Box<Job>),
     Tokens,

@@ -23,7 +23,7 @@ const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
 
 /// A batch in flight.
 #[derive(Debug)]
-pub(crate) struct Departure {
+pub(crate) struct SentBatch {
     queue: QueueId,
     stamp: BatchStamp,
     attempt: Attempt,
@@ -65,7 +65,7 @@ impl DepartureSender<'_> {
             return self.store.messages().retry_dead_letters(index, cx.now);
         }
         let queue = self.store.queue(index);
-        let departure = Departure {
+        let departure = SentBatch {
             queue: queue.identity().id,
             stamp: stamp(cx, Some(queue)),
             attempt,
@@ -123,7 +123,7 @@ impl DepartureSender<'_> {
     pub(crate) fn on_departed(
         &mut self,
         cx: &mut Cx<'_>,
-        sent: &Departure,
+        sent: &SentBatch,
         result: Option<ReturnKind>,
     ) {
         self.departures.in_flight_bytes -= sent.bytes;

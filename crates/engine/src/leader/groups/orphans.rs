@@ -206,6 +206,7 @@ impl OrphanKeeper<'_> {
 fn options_of(orphans: &[Orphan]) -> Vec<LetterOptions> {
     let options = |it: &Orphan| LetterOptions {
         position: it.position,
+        is_in_doubt: true,
         ..LetterOptions::default()
     };
     orphans.iter().map(options).collect()

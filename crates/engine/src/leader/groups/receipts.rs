@@ -41,6 +41,8 @@ pub(crate) struct ReceiptChecker<'a> {
     store: &'a mut QueueStore,
     calls: &'a mut Calls,
     orphans: &'a OrphanSchedule,
+    /// In the meta group, the data groups.
+    groups: &'a [GroupHint],
 }
 
 impl ReceiptChecker<'_> {
@@ -80,10 +82,10 @@ impl ReceiptChecker<'_> {
             receipts,
             unasked: None,
         };
-        if self.store.config.has_groups && self.store.lookup().served(source).is_none() {
+        if self.store.is_data_group() && self.store.lookup().served(source).is_none() {
             self.ask(cx, GroupId::META, check);
         } else {
-            let answer = self.answer(source, &check.positions(), &[]);
+            let answer = self.answer(source, &check.positions());
             self.on_answer(cx, check, Some(answer));
         }
         count
@@ -96,19 +98,14 @@ impl ReceiptChecker<'_> {
     }
 
     /// Says which of a source's letters are gone, or which groups can tell.
-    pub(crate) fn answer(
-        &self,
-        source: QueueId,
-        positions: &[u64],
-        groups: &[GroupHint],
-    ) -> ReturnKind {
+    pub(crate) fn answer(&self, source: QueueId, positions: &[u64]) -> ReturnKind {
         if self.orphans.has_any_of(source, &self.store.state.orphans) {
             return ReturnKind::Busy;
         }
         let Some(queue) = self.store.index_of(source).map(|it| self.store.queue(it)) else {
             return match self.store.is_data_group() {
                 true => ReturnKind::Missing,
-                false => ReturnKind::SourceDeleted(groups.iter().map(|it| it.group).collect()),
+                false => ReturnKind::SourceDeleted(self.groups.iter().map(|it| it.group).collect()),
             };
         };
         if queue.placement().is_frozen() {
@@ -135,7 +132,7 @@ impl ReceiptChecker<'_> {
             Some(ReturnKind::SourceIn(group)) => return self.ask(cx, group, check),
             // A new meta leader knows no groups at first.
             Some(ReturnKind::SourceDeleted(groups))
-                if !groups.is_empty() || !self.store.is_data_group() =>
+                if !groups.is_empty() || !self.store.config.has_groups =>
             {
                 check.unasked = Some(groups)
             }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use tanda_model::call::{Arrival, Return, ReturnKind};
-use tanda_model::relay::{BatchStamp, LetterOptions, Obstacle, Outcome};
+use tanda_model::relay::{BatchStamp, LetterOptions, Outcome};
 
 use crate::leader::context::Cx;
-use crate::{DeadLetterProblem, GroupReply, QueueId, ReplyTo};
+use crate::{GroupReply, QueueId, ReplyTo};
 
 #[derive(Debug, Default)]
 pub(crate) struct Relays {
@@ -76,14 +76,12 @@ impl Recipients {
         answers: impl IntoIterator<Item = Option<Outcome>>,
         outcomes: &mut [Outcome],
     ) {
-        let unavailable =
-            |id: &QueueId| Outcome::waiting(Obstacle::Queue(*id), DeadLetterProblem::Storage);
         for ((letter, queues), answer) in self.0.iter().zip(answers) {
             match (outcomes.get_mut(*letter), answer) {
                 (Some(outcome), Some(answer)) => outcome.merge(answer),
-                (Some(outcome), None) => {
-                    queues.iter().for_each(|id| outcome.merge(unavailable(id)))
-                }
+                (Some(outcome), None) => queues
+                    .iter()
+                    .for_each(|id| outcome.merge(Outcome::unanswered(*id))),
                 (None, _) => {}
             }
         }

@@ -15,7 +15,7 @@ use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
 use crate::leader::dead_letter::source::Source;
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
-use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
+use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter, WaiterState};
 use crate::leader::store::QueueStore;
 use crate::manage::browse::{Load, Skip};
 use crate::record::relay::RelayRecord;
@@ -60,6 +60,7 @@ impl Relayed {
             queue.pending_dead_letters.relayed += 1;
             Waiter {
                 is_in_doubt: true,
+                state: WaiterState::Resumed,
                 ..queue.waiter(slot, LetterKind::Redrive)
             }
         });

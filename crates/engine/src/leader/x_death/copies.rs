@@ -78,7 +78,7 @@ pub(crate) fn marks_dead_letter(attributes: &[u8]) -> bool {
     matches!(attributes, [_, _, 0, 0, ..])
 }
 
-/// Whether these are the attributes of a dead letter whose original has become several.
+/// Whether these are the attributes of a dead letter that is one of several copies.
 pub(crate) fn marks_one_of_several(attributes: &[u8]) -> bool {
     matches!(*attributes, [_, _, 0, 0, 0, 3, b'd', high, low, ..] if u16::from_be_bytes([high, low]) > 1)
 }

@@ -17,7 +17,7 @@ const SOURCE_BYTES: usize = 512;
 
 #[derive(Debug, Default)]
 pub(crate) struct Transit {
-    sources: BTreeMap<QueueId, Source>,
+    sources: BTreeMap<QueueId, Received>,
     receipt_count: usize,
     /// The destinations of this queue's unfinished redrives, by position.
     redrives: BTreeMap<u64, Arc<str>>,
@@ -25,9 +25,9 @@ pub(crate) struct Transit {
     pub(super) is_odd: bool,
 }
 
-/// A queue that has sent letters to this one.
+/// What this queue has received from one source.
 #[derive(Debug, Default)]
-struct Source {
+struct Received {
     newest: BatchStamp,
     /// The position of each stored letter that the source may send again.
     receipts: BTreeMap<MessageId, u64>,

@@ -45,6 +45,7 @@ impl Outgoing<'_> {
             position: self.0.entries.at(waiter.slot).position,
             waits_for_room: self.waits_for_room(waiter.kind),
             was_routed: waiter.was_routed,
+            is_in_doubt: waiter.is_in_doubt,
         }
     }
 

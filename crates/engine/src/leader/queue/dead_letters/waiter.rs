@@ -23,8 +23,8 @@ pub(crate) struct Waiter {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LetterKind {
     DeadLetter(Reason),
-    /// A publish that `reject-publish-dlx` has rejected. It was never confirmed, so it does not
-    /// wait for a route or for room.
+    /// A publish that `reject-publish-dlx` has rejected. It was never confirmed, so this leader
+    /// does not keep it for an exchange's missing route or full target.
     RejectedPublish,
     Redrive,
 }
@@ -32,11 +32,11 @@ pub(crate) enum LetterKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaiterState {
     New,
-    /// An earlier leader left the letter, and this one has no outcome yet.
+    /// An earlier leader or a redrive has left the letter without an outcome.
     Resumed,
-    /// The letter waits for space, or for a target that does not answer.
-    Delayed,
-    /// The letter has no route, or a target has refused it.
+    /// The letter waits for a target that does not answer.
+    Unanswered,
+    /// The letter has no route, or a target has no room for it.
     Refused,
 }
 
@@ -53,7 +53,7 @@ impl LetterKind {
 
 impl Waiter {
     pub(crate) const fn is_tried(&self) -> bool {
-        matches!(self.state, WaiterState::Delayed | WaiterState::Refused)
+        matches!(self.state, WaiterState::Unanswered | WaiterState::Refused)
     }
 
     /// A purge takes the backlog that expired or overflowed and cannot leave, but nothing that a
@@ -68,14 +68,13 @@ impl Waiter {
 
     /// The letter after an attempt that left it waiting.
     pub(super) fn after(self, outcome: &Outcome) -> Self {
-        let is_delayed = outcome.waits_for_storage();
         Self {
-            state: if is_delayed {
-                WaiterState::Delayed
+            state: if outcome.is_in_doubt {
+                WaiterState::Unanswered
             } else {
                 WaiterState::Refused
             },
-            is_in_doubt: self.is_in_doubt && is_delayed,
+            is_in_doubt: outcome.is_in_doubt,
             ..self
         }
     }

@@ -67,7 +67,7 @@ impl Waiting {
         self.by_position.len()
     }
 
-    /// The letters that are not simply in transit. A single node has no others.
+    /// The letters whose first attempt has failed, or that an earlier leader has left.
     pub(crate) fn held_up(&self) -> Load {
         let in_transit = if self.stall_ms == 0 {
             self.new
