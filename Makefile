@@ -82,6 +82,7 @@ SEEDS ?= $(shell now=$$(date +%s); echo $${now}000..$${now}100)
 sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
 	$(CARGO) run --release -p tanda-sim -- --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
+	$(CARGO) run --release -p tanda-sim -- --differential --seeds $(SEEDS)
 
 DURATION ?= 30m
 # Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.

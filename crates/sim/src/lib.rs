@@ -20,6 +20,7 @@ mod canary;
 mod clients;
 mod cluster;
 mod coverage;
+pub mod differential;
 mod disk;
 mod failure;
 mod faults;

@@ -6,19 +6,20 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use tanda_sim::{Canary, Coverage, Options, run};
+use tanda_sim::{Canary, Coverage, Failure, Options, differential, run};
 
 const USAGE: &str = "\
 usage: tanda-sim [OPTIONS]
 
   --cluster      runs clusters instead of single nodes
+  --differential compares a single node with groups, without faults
   --shards N     data groups per node of a cluster (default: 1 or 2, by the seed)
   --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end
   --seed N       runs one seed
   --seconds N    starts no further seed after this time
   --steps N      steps of the phase with faults (default 6000, or 4000 for clusters)
   --plain        leaves out the settings workload, and has each protocol create its own queues
-  --log          prints every event of a seed that fails
+  --log          prints every event of a seed that fails; with --differential, shortens its script
   --canary NAME  builds one of these bugs in, to see it found:";
 
 /// From this many successful seeds on, each check must have been performed often enough.
@@ -28,6 +29,7 @@ struct Arguments {
     from: u64,
     to: u64,
     duration: Duration,
+    is_differential: bool,
     options: Options,
 }
 
@@ -63,17 +65,12 @@ fn main() -> ExitCode {
 
 impl Summary {
     fn run(&mut self, seed: u64, arguments: &Arguments) {
-        match run(seed, &arguments.options) {
-            Ok(report) => {
-                if arguments.to - arguments.from == 1 {
-                    println!("{report:#?}");
-                }
-                self.passed += 1;
-                self.coverage.add(&report.coverage);
-                for (name, count) in report.cluster_totals() {
-                    *self.totals.entry(name).or_insert(0) += count;
-                }
-            }
+        let outcome = match arguments.is_differential {
+            true => self.compare(seed, &arguments.options),
+            false => self.simulate(seed, arguments),
+        };
+        match outcome {
+            Ok(()) => self.passed += 1,
             Err(failure) => {
                 self.failed.push(seed);
                 for line in &failure.log {
@@ -87,16 +84,38 @@ impl Summary {
         }
     }
 
+    fn simulate(&mut self, seed: u64, arguments: &Arguments) -> Result<(), Box<Failure>> {
+        let report = run(seed, &arguments.options)?;
+        if arguments.to - arguments.from == 1 {
+            println!("{report:#?}");
+        }
+        self.coverage.add(&report.coverage);
+        for (name, count) in report.cluster_totals() {
+            *self.totals.entry(name).or_insert(0) += count;
+        }
+        Ok(())
+    }
+
+    fn compare(&mut self, seed: u64, options: &Options) -> Result<(), Box<Failure>> {
+        for (reason, count) in differential::run(seed, options)?.departures() {
+            *self.totals.entry(reason.name()).or_insert(0) += count;
+        }
+        Ok(())
+    }
+
     const fn done(&self) -> u64 {
         self.passed + self.failed.len() as u64
     }
 
     fn print(&self, arguments: &Arguments) -> ExitCode {
         let (from, options) = (arguments.from, arguments.options);
-        if self.passed > 1 {
-            for (name, count) in self.totals.iter().filter(|_| options.is_cluster) {
+        let has_coverage = !arguments.is_differential;
+        if self.passed > 1 && (options.is_cluster || arguments.is_differential) {
+            for (name, count) in &self.totals {
                 println!("{name:<44}{count:>10}");
             }
+        }
+        if self.passed > 1 && has_coverage {
             println!("\n{}", self.coverage);
         }
         // The minimums assume the default workload.
@@ -107,7 +126,7 @@ impl Summary {
         };
         let is_usual =
             options.steps >= usual.steps && options.shards != Some(0) && options.draws_settings;
-        let is_judged = is_usual && self.passed >= COVERAGE_SEEDS_MIN;
+        let is_judged = has_coverage && is_usual && self.passed >= COVERAGE_SEEDS_MIN;
         let shortfalls = if is_judged {
             self.coverage.shortfalls()
         } else {
@@ -130,6 +149,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
         from: 0,
         to: 100,
         duration: Duration::MAX,
+        is_differential: false,
         options: Options::default(),
     };
     let mut steps = None;
@@ -151,6 +171,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             }
             "--steps" => steps = Some(arguments.next()?.parse().ok()?),
             "--cluster" => parsed.options.is_cluster = true,
+            "--differential" => parsed.is_differential = true,
             "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
             "--plain" => parsed.options.draws_settings = false,
             "--log" => parsed.options.keeps_log = true,

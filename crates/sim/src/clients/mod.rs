@@ -11,7 +11,7 @@ mod consumer;
 mod key_admin;
 mod peer;
 mod producer;
-mod settings;
+pub(crate) mod settings;
 mod settle;
 
 use tanda_engine::Millis;

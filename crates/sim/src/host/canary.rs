@@ -194,7 +194,7 @@ pub(super) fn confirm_early(canary: Canary, request: &Request) -> Option<(ConnId
 }
 
 /// Applies the canaries that affect an engine, or the call that it is about to handle.
-pub(super) fn before_request(canary: Canary, node: &mut Node<SimDisk>, request: &mut Request) {
+pub(crate) fn before_request(canary: Canary, node: &mut Node<SimDisk>, request: &mut Request) {
     if canary == Canary::LateSettlements {
         node.set_cluster_version(1);
     }
@@ -255,7 +255,7 @@ pub(super) fn taken_back(canary: Canary, conn: u64, event: &Event) -> Option<Req
 }
 
 /// Applies the canaries that modify requests.
-pub(super) fn strip(canary: Canary, request: &mut Request) {
+pub(crate) fn strip(canary: Canary, request: &mut Request) {
     strip_settings(canary, request);
     strip_job_controls(canary, request);
     if canary == Canary::LostDeadLetters

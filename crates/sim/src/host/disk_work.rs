@@ -46,7 +46,7 @@ const READS_MS_MAX: u64 = 1_000;
 
 /// Jobs in flight.
 #[derive(Default)]
-pub(super) struct DiskWork {
+pub(crate) struct DiskWork {
     flush: Option<FlushJob<SimDisk>>,
     flushed: Option<FlushOutcome<SimDisk>>,
     /// The earliest end of the flush.
@@ -72,7 +72,7 @@ impl DiskWork {
     }
 
     /// Runs one stage. Returns `false` if it had nothing to do.
-    pub(super) fn run(
+    pub(crate) fn run(
         &mut self,
         stage: DiskStage,
         process: &mut Process,

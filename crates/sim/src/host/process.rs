@@ -66,7 +66,7 @@ impl Process {
         either!(self, it => it.quotas())
     }
 
-    pub(super) fn run(&mut self, now: Millis) -> bool {
+    pub(crate) fn run(&mut self, now: Millis) -> bool {
         either!(self, it => it.run(now))
     }
 
@@ -104,7 +104,7 @@ impl Process {
         }
     }
 
-    pub(super) fn assert_invariants(&mut self) {
+    pub(crate) fn assert_invariants(&mut self) {
         match self {
             Self::Single(node) => node.assert_invariants(),
             Self::Member(member) => member.probe().assert_invariants(),

@@ -155,7 +155,7 @@ impl Operation {
 }
 
 /// Whether the policy of [`Operation::Policy`] can give the setting to a queue of this type.
-pub(super) fn is_policy_key(setting: Setting, queue_type: QueueType) -> bool {
+pub(crate) fn is_policy_key(setting: Setting, queue_type: QueueType) -> bool {
     let spec = setting.spec();
     !spec.is_fixed && (queue_type == QueueType::Fila || spec.reach.includes(queue_type))
 }

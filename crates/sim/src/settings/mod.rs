@@ -5,7 +5,7 @@ mod draw;
 mod listing;
 mod provision;
 
-pub(crate) use creator::{Creator, EXCHANGE, Operation};
+pub(crate) use creator::{Creator, EXCHANGE, Operation, is_policy_key};
 pub(crate) use draw::{CONTROLLED, Family, PRIORITY_HEADER, TTL_HEADER};
 pub(crate) use listing::{Ask, Listing};
 pub(crate) use provision::provision;

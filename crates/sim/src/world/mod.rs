@@ -142,14 +142,14 @@ pub fn run(seed: u64, options: &Options) -> Result<Report, Box<Failure>> {
     }))
 }
 
-fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
+pub(crate) fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
     text.unwrap_or("no text").to_owned()
 }
 
 /// Unix milliseconds at which every run begins.
-const EPOCH: Millis = Millis(1_700_000_000_000);
+pub(crate) const EPOCH: Millis = Millis(1_700_000_000_000);
 
 /// A cluster's nodes and sessions check themselves once in this many steps.
 const CHECK_EVERY: u64 = 32;

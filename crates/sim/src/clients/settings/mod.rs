@@ -4,7 +4,7 @@
 
 mod connection;
 mod operator;
-pub(super) mod requests;
+pub(crate) mod requests;
 mod worker;
 
 use std::collections::VecDeque;

@@ -99,12 +99,12 @@ fn delay_ms(random: &mut Random) -> u64 {
     }
 }
 
-fn append(out: &mut Vec<u8>, text: &str) -> Span {
+pub(crate) fn append(out: &mut Vec<u8>, text: &str) -> Span {
     out.extend(text.bytes());
     span(out.len() - text.len()..out.len())
 }
 
-fn encode_fila(out: &mut Vec<u8>, headers: &[(&str, String)], payload: &[u8]) {
+pub(crate) fn encode_fila(out: &mut Vec<u8>, headers: &[(&str, String)], payload: &[u8]) {
     let encoded = encode_content(out, headers.iter().map(|it| (it.0, &it.1)), payload);
     debug_assert!(encoded.is_ok(), "the simulator's messages are small");
 }

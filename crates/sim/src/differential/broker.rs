@@ -1,0 +1,237 @@
+//! A single node or a cluster without faults. Its disks and links take no time, but its members run
+//! in a random order.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tanda_cluster::{Member, MemberConfig, Packet, ReplicaCommand};
+use tanda_engine::{ConnId, Event, GroupId, Millis, NodeId, OwnState, Request, Status};
+use tanda_node::{Node, NodeConfig};
+use tanda_wal::mem_disk::MemDisk;
+
+use crate::Canary;
+use crate::disk::SimDisk;
+use crate::failure::{Check, Violation};
+use crate::host::{DiskStage, DiskWork, Pace, Process, address_of, canary, host_of};
+use crate::invariants::recovers::stuck;
+use crate::random::Random;
+use crate::world::EPOCH;
+
+/// The clock advances in steps of this length.
+pub(super) const TICK_MS: u64 = 10;
+/// Limit on the turns of each member at one time.
+const TURNS_MAX: usize = 100_000;
+/// The clients connect to this member.
+const ENTRY: (usize, GroupId) = (0, GroupId::META);
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Layout {
+    pub(super) nodes: usize,
+    /// Data groups per node.
+    pub(super) shards: u8,
+}
+
+pub(super) struct Broker {
+    pub(super) now: Millis,
+    /// The events that the connections have not read yet.
+    pub(super) events: Vec<(ConnId, Event)>,
+    layout: Layout,
+    /// By node and group.
+    shards: BTreeMap<(usize, GroupId), Shard>,
+    random: Random,
+    canary: Canary,
+}
+
+struct Shard {
+    process: Process,
+    work: DiskWork,
+    wakes_at: Millis,
+}
+
+impl Broker {
+    pub(super) fn start(seed: u64, layout: Layout, canary: Canary) -> Result<Self, Violation> {
+        let mut broker = Self {
+            now: EPOCH,
+            events: Vec::new(),
+            layout,
+            shards: BTreeMap::new(),
+            random: Random::stream(seed, "members"),
+            canary,
+        };
+        for node in 0..layout.nodes {
+            let config = broker.member_config(node);
+            broker.open(node, config)?;
+        }
+        Ok(broker)
+    }
+
+    fn member_config(&mut self, node: usize) -> MemberConfig {
+        let log_id = u128::from(self.random.draw());
+        let mut config = MemberConfig::new(NodeConfig::new(log_id), address_of(node));
+        config.node.log = tanda_wal::Config::small(log_id, 0);
+        config.node.log.segment_bytes = 256 << 10;
+        config.node.engine.seed = core::array::from_fn(|_| self.random.draw());
+        config.seed = self.random.draw();
+        config.info.shards = self.layout.shards;
+        config.init = node == 0;
+        config.join.extend((node > 0).then(|| address_of(0)));
+        config
+    }
+
+    fn open(&mut self, node: usize, config: MemberConfig) -> Check {
+        let disk = Arc::new(SimDisk::new(MemDisk::new(0), Canary::None));
+        let group = config.node.engine.group;
+        let process = if self.layout.shards == 0 {
+            let opened = Node::open(disk, config.node, self.now);
+            Process::Single(Box::new(opened.map_err(|it| stuck(&it.to_string()))?))
+        } else {
+            let opened = Member::open(disk, config, self.now, &mut |_| ());
+            Process::Member(Box::new(opened.map_err(|it| stuck(&it.to_string()))?))
+        };
+        let shard = Shard {
+            process,
+            work: DiskWork::default(),
+            wakes_at: self.now,
+        };
+        self.shards.insert((node, group), shard);
+        Ok(())
+    }
+
+    /// Whether every node leads its share of the data groups.
+    pub(super) fn is_ready(&self) -> bool {
+        let mut members = self.shards.iter().filter(|it| it.0.1.is_meta());
+        members.all(|(_, shard)| {
+            shard.process.member().map(Member::view).is_none_or(|view| {
+                let led = view
+                    .groups
+                    .iter()
+                    .filter(|it| Some(it.planned_leader) == view.own_id);
+                view.own_state == OwnState::Current
+                    && view.groups.iter().all(|it| it.is_settled())
+                    && led.count() == usize::from(self.layout.shards)
+            })
+        })
+    }
+
+    /// `None` on a single node.
+    pub(super) fn node_id(&self, node: usize) -> Option<NodeId> {
+        self.shards
+            .get(&(node, GroupId::META))?
+            .process
+            .member()?
+            .view()
+            .own_id
+    }
+
+    /// The status of each group's leader.
+    pub(super) fn engines(&self) -> impl Iterator<Item = Status<'_>> {
+        self.shards
+            .values()
+            .filter_map(|it| Some(it.process.node()?.engine().status()))
+    }
+
+    pub(super) fn submit(&mut self, mut request: Request) {
+        canary::strip(self.canary, &mut request);
+        let now = self.now;
+        match self.wake(ENTRY) {
+            Some(Process::Single(node)) => node.handle(now, request),
+            Some(Process::Member(member)) => member.on_request(now, request),
+            None => {}
+        }
+    }
+
+    fn wake(&mut self, key: (usize, GroupId)) -> Option<&mut Process> {
+        let shard = self.shards.get_mut(&key)?;
+        shard.wakes_at = self.now;
+        Some(&mut shard.process)
+    }
+
+    /// Runs until nothing is left to do at this time.
+    pub(super) fn run(&mut self) -> Check {
+        for _ in 0..TURNS_MAX {
+            let awake = self.shards.iter().filter(|it| it.1.wakes_at <= self.now);
+            let awake: Vec<_> = awake.map(|it| *it.0).collect();
+            let Some(&key) = self.random.pick(&awake) else {
+                return Ok(());
+            };
+            self.turn(key)?;
+        }
+        Err(stuck("the broker does not become idle"))
+    }
+
+    fn turn(&mut self, key @ (node, _): (usize, GroupId)) -> Check {
+        let (now, Some(shard)) = (self.now, self.shards.get_mut(&key)) else {
+            return Ok(());
+        };
+        let mut is_busy = shard.run(now, self.canary);
+        let (mut packets, mut handoffs, mut commands) = (Vec::new(), Vec::new(), Vec::new());
+        let deadline = match &mut shard.process {
+            Process::Single(node) => {
+                node.drain_released(&mut self.events);
+                node.next_deadline()
+            }
+            Process::Member(member) => {
+                member.drain_released(&mut self.events);
+                member.drain_packets(&mut packets);
+                member.drain_handoffs(&mut handoffs);
+                commands = member.take_replica_commands();
+                is_busy |= member.has_requests();
+                member.next_deadline()
+            }
+        };
+        if !is_busy {
+            shard.wakes_at = deadline.unwrap_or(Millis::NEVER).max(now.after_ms(1));
+        }
+        for command in commands {
+            match command {
+                ReplicaCommand::Start(spec) => {
+                    let config = spec.configure(&self.member_config(node));
+                    self.open(node, config)?;
+                }
+                ReplicaCommand::Discard(group) => drop(self.shards.remove(&(node, group))),
+            }
+        }
+        for handoff in handoffs {
+            if let Some(Process::Member(member)) = self.wake((node, handoff.to)) {
+                member.on_handoff(now, handoff);
+            }
+        }
+        for Packet { to, bytes, .. } in packets {
+            if let Some(to) = host_of(&to)
+                && let Some(Process::Member(member)) = self.wake((to, Packet::group_of(&bytes)))
+            {
+                member.on_packet(now, bytes);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn assert_invariants(&mut self) {
+        let leaders = self
+            .shards
+            .values_mut()
+            .filter(|it| it.process.node().is_some());
+        leaders.for_each(|it| it.process.assert_invariants());
+    }
+}
+
+impl Shard {
+    /// Returns whether there may be more work.
+    fn run(&mut self, now: Millis, canary: Canary) -> bool {
+        while let Some(member) = self.process.member_mut()
+            && let Some(mut request) = member.next_request()
+        {
+            if let Some(node) = member.node_mut() {
+                canary::before_request(canary, node, &mut request);
+            }
+            member.handle(now, request);
+        }
+        let mut is_busy = self.process.run(now);
+        for stage in DiskStage::ALL {
+            is_busy |= self
+                .work
+                .run(stage, &mut self.process, now, Pace::default());
+        }
+        is_busy
+    }
+}
