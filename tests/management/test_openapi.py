@@ -22,14 +22,6 @@ SEGMENT = quote(NAME, safe="")
 OPEN = {"/api/tanda/health", "/api/tanda/session"}
 # It answers 426 to a plain request; the CLI's tests cover it.
 UPGRADE = "/api/tanda/upgrade"
-# A user without tags may call these, but must learn only about itself.
-OWN = {
-    "/api/whoami": lambda body: body == {"name": NAME, "tags": []},
-    "/api/overview": lambda body: not any(body["object_totals"].values()),
-    "/api/tanda/queues": lambda body: body == {"queues": []},
-    "/api/tanda/scripts/check": lambda body: body == {"ok": True, "problem": None},
-    "/api/tanda/vhosts/{vhost}/access/{name}": lambda body: not any(body.values()),
-}
 
 
 def call(method, path, body=None, auth=ADMIN):
@@ -158,19 +150,5 @@ class Operations(unittest.TestCase):
                 response = call(method, self.existing(path), {}, auth=None)
                 self.assertEqual(response.status_code, 401)
                 self.assert_documented(method, path, response)
-
-        self.each(check)
-
-    def test_a_user_without_tags_sees_and_changes_nothing(self):
-        def check(method, path):
-            if path not in OPEN:
-                response = call(method, self.existing(path), {}, auth=(NAME, "pw"))
-                if response.ok:
-                    is_harmless = OWN.get(path, lambda body: method == "get" and body == [])
-                    self.assertTrue(is_harmless(response.json()), response.text)
-                else:
-                    refusals = [403, 404] if method == "get" else [403]
-                    refusals = [426] if path == UPGRADE else refusals
-                    self.assertIn(response.status_code, refusals, response.text)
 
         self.each(check)

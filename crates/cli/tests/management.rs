@@ -49,3 +49,8 @@ fn amqpstorm() {
 fn openapi() {
     check("test_openapi");
 }
+
+#[test]
+fn tags() {
+    check("test_tags");
+}

@@ -532,6 +532,18 @@ pub enum UpdateQueueError {
     Storage,
 }
 
+impl UpdateQueueError {
+    /// The queue is exclusive to another connection. This is no variant of its own, because nodes
+    /// of every release must decode it.
+    #[must_use]
+    pub fn exclusive() -> Self {
+        Self::InvalidSetting {
+            setting: "exclusive".to_owned(),
+            problem: "the queue is exclusive to another connection".to_owned(),
+        }
+    }
+}
+
 /// Why scripts failed validation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CheckScriptsError {

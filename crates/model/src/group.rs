@@ -353,6 +353,7 @@ impl AdminRequest {
                 Browse(browse::Request::RedriveStep(it)) => return Some(QueueKey::Id(it.queue)),
                 Consumers(consumers::Request::ConsumersOfQueue(it)) => (it.vhost, &it.queue),
                 Settings(manage::settings::Request::ShowSettings(it)) => (it.vhost, &it.name),
+                Settings(manage::settings::Request::ShowCreator(it)) => (it.vhost, &it.name),
                 Controls(manage::controls::Request::SetControl(it)) => (it.vhost, &it.name),
                 Controls(manage::controls::Request::ShowControls(it)) => (it.vhost, &it.name),
                 Messages(manage::messages::Request::OnMessage(it)) => (it.vhost, &it.name),

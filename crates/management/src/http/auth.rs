@@ -34,6 +34,14 @@ use super::{
 /// The health endpoint, which process supervisors can call without credentials.
 pub(super) const OPEN_PATH: &str = "/api/tanda/health";
 
+/// All that a user without a management tag may request.
+const UNTAGGED_PATHS: [&str; 4] = [
+    OPEN_PATH,
+    login::PATH,
+    tanda_api::upgrade::PATH,
+    "/api/whoami",
+];
+
 /// The client's address.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer(pub(super) Option<ClientAddr>);
@@ -88,6 +96,9 @@ pub(super) async fn authenticate(
                 login: login.or_else(|| Some(principal.stored_user()?.name.to_string())),
                 principal,
             };
+            if let Err(problem) = auth.require_tag(&request) {
+                return problem.into_response();
+            }
             request.extensions_mut().insert(auth);
             next.run(request).await
         }
@@ -419,6 +430,24 @@ impl AuthContext {
         }
         self.note(action, object, AuditOutcome::Forbidden);
         Err(forbidden(action))
+    }
+
+    fn require_tag(&self, request: &Request) -> Result<(), Problem> {
+        let path = request.uri().path();
+        if self.principal.can_manage() || UNTAGGED_PATHS.contains(&path) {
+            return Ok(());
+        }
+        self.note(
+            &format!("HTTP {}", request.method()),
+            path,
+            AuditOutcome::Forbidden,
+        );
+        Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            "forbidden",
+            "permission denied (the user has no management tag)",
+            "ask an administrator for the tag management, policymaker or monitoring",
+        ))
     }
 
     fn note(&self, action: &str, object: &str, outcome: AuditOutcome) {

@@ -243,6 +243,9 @@ impl<'a> ControlEdit<'a> {
         changes: Vec<ControlChange>,
     ) -> Result<StatusCode, Problem> {
         let (key, name) = (optional(key, "fairness_key", "a string")?, &self.name);
+        self.scope
+            .require_owner(self.state, self.vhost, name)
+            .await?;
         // The key comes last, because the audit log truncates long text.
         let mut details: String = changes.iter().copied().map(audit_value).collect();
         details.extend(key.as_ref().map(|key| format!(", fairness key {key}")));

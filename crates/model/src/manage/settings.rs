@@ -14,7 +14,17 @@ family! { Settings:
         /// The queue's name.
         name: String,
     } -> Result<Box<SettingsReport>, QueueNotFound>;
+    /// Names the user or API key that created a queue, if any. Needs [`CREATOR_VERSION`].
+    ShowCreator {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+    } -> Option<Subject>;
 }
+
+/// The cluster version that adds [`ShowCreator`].
+pub const CREATOR_VERSION: u16 = 3;
 
 /// Creates a queue unless the name is taken.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -105,6 +105,7 @@ pub(super) const fn create_queue(error: &CreateQueueError) -> ErrorCode {
 /// arises only for dead-letter queues.
 pub(super) fn update_queue(error: &UpdateQueueError) -> ErrorCode {
     match error {
+        _ if *error == UpdateQueueError::exclusive() => ErrorCode::Forbidden,
         UpdateQueueError::NotFound => ErrorCode::QueueNotFound,
         UpdateQueueError::ReservedName => ErrorCode::ImmutableSetting,
         UpdateQueueError::InvalidSetting { problem, .. }

@@ -41,7 +41,11 @@ impl Updater<'_> {
         (vhost, name): (VhostId, String),
         changes: &QueueChanges,
     ) {
-        if self.store.find_in(vhost, &name).is_some()
+        let index = self.store.find_in(vhost, &name);
+        if index.is_some_and(|it| self.store.lookup().check_owner(it, to.conn).is_err()) {
+            return cx.answer(to, AdminReply::Updated(Err(UpdateQueueError::exclusive())));
+        }
+        if index.is_some()
             && let Err(error) = check_changes(changes, &self.store.config)
         {
             return cx.answer(to, AdminReply::Updated(Err(error)));

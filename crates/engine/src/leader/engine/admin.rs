@@ -288,6 +288,10 @@ impl Engine {
             Request::Import(it) => self.publisher().importer().on_request(cx, to, it),
             Request::DefineQueue(it) => self.creator().on_define_queue(cx, to, it),
             Request::ChangeSettings(it) => self.updater().on_change_settings(cx, to, it),
+            Request::Settings(settings::Request::ShowCreator(it)) => {
+                let creator = self.store.lookup().creator(it.vhost, &it.name);
+                cx.answer(to, settings::Reply::ShowCreator(creator).into());
+            }
             Request::Settings(settings::Request::ShowSettings(it)) => {
                 let report = self.inspector().show_settings(&it);
                 cx.answer(to, settings::Reply::ShowSettings(report).into());

@@ -61,7 +61,17 @@ impl Settlements<'_> {
             let run = rest.iter().take_while(same).count();
             let (items, others) = rest.split_at(run);
             let index = self.store.lookup().settle_queue(first, batch);
-            after = after.max(self.settle_run(cx, index, items, &batch.data, &mut replies));
+            if index.is_some_and(|it| self.store.lookup().is_locked_for(first, it, reply.conn)) {
+                let refusals = items.iter().map(|item| {
+                    if let Settlement::Refused(error) = item.settlement {
+                        return Err(error);
+                    }
+                    Err(SettleError::MessageNotFound)
+                });
+                replies.results.extend(refusals);
+            } else {
+                after = after.max(self.settle_run(cx, index, items, &batch.data, &mut replies));
+            }
             rest = others;
         }
         self.replies

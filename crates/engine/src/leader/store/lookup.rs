@@ -44,6 +44,11 @@ impl Lookup<'_> {
         Err(self.locked(index))
     }
 
+    pub(crate) fn creator(&self, vhost: VhostId, name: &str) -> Option<crate::Subject> {
+        let queue = self.store.queue(self.store.find_in(vhost, name)?);
+        queue.identity().creator.as_deref().cloned()
+    }
+
     pub(crate) fn locked(&self, index: QueueIndex) -> TopologyError {
         locked_error(&self.text_of(index))
     }
@@ -120,6 +125,14 @@ impl Lookup<'_> {
             | SettleQueue::Held { queue: id, .. }
             | SettleQueue::Delivered { queue: id, .. } => self.store.index_of(id),
         }
+    }
+
+    /// Any connection can settle a lease by its queue's name, except in an exclusive queue.
+    pub(crate) fn is_locked_for(&self, item: &SettleItem, index: QueueIndex, conn: ConnId) -> bool {
+        matches!(
+            item.queue,
+            SettleQueue::Name(_) | SettleQueue::Received { .. }
+        ) && self.check_owner(index, conn).is_err()
     }
 
     pub(crate) fn missing_lease(&self, index: Option<QueueIndex>) -> SettleError {

@@ -142,6 +142,9 @@ impl<'a> Edit<'a> {
     ) -> Result<(QueueDefinition, Option<String>), Problem> {
         let current = self.definition(self.name).await?;
         let current = current.ok_or_else(|| Problem::queue_not_found(self.name))?;
+        self.scope
+            .require_owner(self.state, self.vhost, self.name)
+            .await?;
         complete_route(changes, &current);
         let target = self.name_dead_letter_queue(changes, &current)?;
         self.authorize_changes(changes)?;

@@ -3,7 +3,13 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use tanda_engine::{Caller, Permission as Granted, TopologyError, VhostId};
+use tanda_engine::{
+    Caller, Permission as Granted, TopologyError, VhostId,
+    manage::{
+        monitor::SampleQueue,
+        settings::{CREATOR_VERSION, ShowCreator},
+    },
+};
 use tanda_runtime::users::KeyIdentity;
 use tanda_session::{
     Permits,
@@ -51,6 +57,10 @@ impl Scope {
         }
     }
 
+    pub(in crate::http) fn can_see(&self, name: &str) -> bool {
+        self.auth.principal.has_any_permission(&self.vhost, name)
+    }
+
     /// Runs a permission check and then finds the virtual host. In this order, a caller without
     /// permission cannot learn what exists.
     pub(in crate::http) async fn open(
@@ -60,6 +70,42 @@ impl Scope {
     ) -> Result<VhostId, Problem> {
         check(self.permits()).map_err(|text| self.forbidden(text))?;
         vhosts::id_of(state, &self.vhost).await
+    }
+
+    /// Users share their permissions on server-named queues, so a change of an exclusive queue also
+    /// needs the login that declared it, or an administrator.
+    pub(in crate::http) async fn require_owner(
+        &self,
+        state: &ApiState,
+        vhost: VhostId,
+        queue: &str,
+    ) -> Result<(), Problem> {
+        let (client, principal) = (&state.client, &self.auth.principal);
+        if principal.is_superadmin() {
+            return Ok(());
+        }
+        let name = queue.to_owned();
+        let sample = client.ask(SampleQueue { vhost, name }).await?;
+        if !sample
+            .ok_or_else(|| Problem::queue_not_found(queue))?
+            .exclusive
+        {
+            return Ok(());
+        }
+        let name = queue.to_owned();
+        if client.cluster_version() >= CREATOR_VERSION
+            && let Some(creator) = client.ask(ShowCreator { vhost, name }).await?
+            && principal.subject() == Some(creator)
+        {
+            return Ok(());
+        }
+        drop(self.auth.check(false, self.action, &self.object));
+        Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            "queue_exclusive",
+            format!("the queue {queue:?} is exclusive to another connection"),
+            "use the user or API key that declared it, or ask an administrator",
+        ))
     }
 
     /// Audits a denial and returns its response.
