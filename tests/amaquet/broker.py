@@ -112,18 +112,23 @@ class Broker:
     def set_grants(self, key_id: str, *grants: str) -> None:
         self.api("PUT", f"keys/{key_id}/grants", {"grants": parse_grants(grants)})
 
-    def tanda(self, *arguments: str) -> None:
-        """Runs a command in the broker's directory."""
+    def tanda(self, *arguments: str, status: int = 0, stdin: int = subprocess.DEVNULL) -> str:
+        """Runs a command in the broker's directory, and returns its errors and output."""
         login = {"TANDA_HTTP": f"127.0.0.1:{self.ports['http']}"}
         if AUTHENTICATION in self._command:
             login["TANDA_API_KEY"] = ADMIN_KEY
-        subprocess.run(
+        ran = subprocess.run(
             [BINARY, *arguments],
             cwd=self.directory,
             env=ENVIRONMENT | login,
             timeout=TIMEOUT_S,
-            check=True,
+            stdin=stdin,
+            capture_output=True,
+            text=True,
+            check=False,
         )
+        assert ran.returncode == status, ran
+        return ran.stderr + ran.stdout
 
 
 def unpack(fixture: str, source: str, directory: Path) -> None:

@@ -14,12 +14,24 @@ const QUEUES_MAX: usize = 5;
 pub struct DeadLetterGroups {
     /// At most 100, largest first.
     pub groups: Vec<DeadLetterGroup>,
-    /// The messages of this part that have the requested headers.
+    /// The messages of this part that match the request.
     pub examined: u64,
     /// Messages of further groups, and those that are unreadable or are not dead letters.
     pub ungrouped: u64,
     /// The `cursor` of the next part, whose counts add to these; `null` at the end of the queue.
     pub next_cursor: Option<String>,
+}
+
+/// `GET .../queues/{name}/dead-letter-targets`: where a queue's dead letters go.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DeadLetterTargets {
+    /// The queues that its settings and the bindings can send them to, by name.
+    pub queues: Vec<String>,
+    /// Whether there are further queues, from which the client may not consume.
+    pub has_hidden: bool,
+    /// Whether the queue itself has consumers.
+    pub has_consumers: bool,
 }
 
 /// A filter with this `reason` and `error` selects exactly this group.

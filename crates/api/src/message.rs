@@ -138,6 +138,12 @@ pub struct Filter {
     /// dead letters without an error, and needs a `reason`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Only dead letters. A message that a redrive or a delay queue has returned is not one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dead_letters: bool,
+    /// Only the dead letters that left this queue last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// The broker's ID of one message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,

@@ -103,15 +103,28 @@ pub struct Loss {
     pub key: String,
     /// The most messages that the queue would lose in this way.
     pub messages: u64,
+    /// The most messages that would be discarded as a result, here or in the queues that the dead
+    /// letters reach. Absent before release 0.1.3.
+    pub discarded: Option<u64>,
     /// False if the loss depends on later events, such as messages that stay unconsumed.
     pub immediate: bool,
     /// The exchange that would receive the messages.
     pub dead_letter_exchange: Option<String>,
-    /// The queue that would receive them. If both are `null`, the messages would be discarded.
+    /// The queue that would receive them first. If both are `null`, they would be discarded.
     pub dead_letter_queue: Option<String>,
     /// The queue's policy after the change.
     pub policy: Option<String>,
     pub operator_policy: Option<String>,
     /// The loss in one sentence.
     pub description: String,
+}
+
+impl Loss {
+    /// `discarded`, or for an earlier release what its other fields imply.
+    #[must_use]
+    pub fn discarded_max(&self) -> u64 {
+        let has_target = self.dead_letter_exchange.is_some() || self.dead_letter_queue.is_some();
+        self.discarded
+            .unwrap_or(if has_target { 0 } else { self.messages })
+    }
 }

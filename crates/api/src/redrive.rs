@@ -45,6 +45,9 @@ pub struct Job {
     pub node: String,
     /// The dead-letter queue.
     pub queue: String,
+    /// The `origin` of the job's filter.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     pub state: State,
     pub dry_run: bool,
     /// The messages in the queue when the job started.

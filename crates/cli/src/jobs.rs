@@ -75,11 +75,12 @@ impl Jobs {
         }
     }
 
-    /// Cancels the running job that is no dry run.
-    pub(crate) async fn cancel_running(&self) -> Result<Value, Failure> {
+    /// Cancels the running job that is no dry run. With `origin`, the job must have that filter.
+    pub(crate) async fn cancel_running(&self, origin: Option<&str>) -> Result<Value, Failure> {
         let noun = self.noun;
         let (list, missing) = self.api.read_partial(&self.path).await?;
-        let jobs: Vec<Job> = decode(list.get(format!("{noun}s")).unwrap_or(&Value::Null))?;
+        let mut jobs: Vec<Job> = decode(list.get(format!("{noun}s")).unwrap_or(&Value::Null))?;
+        jobs.retain(|it| origin.is_none() || it.origin.as_deref() == origin);
         let mut running = jobs.iter().filter(|it| it.state == State::Running);
         match (running.find(|it| !it.dry_run), missing) {
             (Some(job), _) => self.api.delete(&self.path_of(job)).await,

@@ -3,6 +3,7 @@
 //!
 //! Programs should depend on `tanda-server`, which re-exports the stable part of this crate.
 
+mod dead_letter_route;
 pub mod definitions;
 mod explain;
 pub mod http;

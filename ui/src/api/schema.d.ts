@@ -5040,7 +5040,9 @@ export interface paths {
             parameters: {
                 query?: {
                     cursor?: string;
+                    dead_letters?: string;
                     header?: string;
+                    origin?: string;
                 };
                 header?: never;
                 path: {
@@ -5137,11 +5139,13 @@ export interface paths {
                 query?: {
                     contains?: string;
                     cursor?: string;
+                    dead_letters?: string;
                     encoding?: string;
                     error?: string;
                     fairness_key?: string;
                     header?: string;
                     limit?: string;
+                    origin?: string;
                     payload_bytes?: string;
                     reason?: string;
                     state?: string;
@@ -5373,10 +5377,12 @@ export interface paths {
                         dry_run?: boolean;
                         filter?: {
                             contains?: string | null;
+                            dead_letters?: boolean;
                             error?: string | null;
                             fairness_key?: string | null;
                             header?: string[];
                             id?: string | null;
+                            origin?: string | null;
                             reason?: string | null;
                             state?: (("ready" | "delayed" | "throttled" | "behind" | "leased" | "parked" | "stopped" | "deciding" | "dead_lettering" | "redriving") | string) | null;
                         };
@@ -5544,10 +5550,12 @@ export interface paths {
                         dry_run?: boolean;
                         filter?: {
                             contains?: string | null;
+                            dead_letters?: boolean;
                             error?: string | null;
                             fairness_key?: string | null;
                             header?: string[];
                             id?: string | null;
+                            origin?: string | null;
                             reason?: string | null;
                             state?: (("ready" | "delayed" | "throttled" | "behind" | "leased" | "parked" | "stopped" | "deciding" | "dead_lettering" | "redriving") | string) | null;
                         };
@@ -6902,6 +6910,7 @@ export interface components {
             matched: number;
             moved: number;
             node: string;
+            origin?: string | null;
             queue: string;
             skipped: number;
             skipped_reasons: components["schemas"]["Skipped"][];
@@ -7012,6 +7021,7 @@ export interface components {
             dead_letter_exchange: string | null;
             dead_letter_queue: string | null;
             description: string;
+            discarded: number | null;
             immediate: boolean;
             key: string;
             messages: number;

@@ -10,7 +10,9 @@ const SHOWN = 20;
 export function Losses({ losses, hidden = 0 }: { losses: Schemas["Loss"][]; hidden?: number }) {
   if (losses.length + hidden === 0)
     return <Notice tone="ok" title="The change removes no stored message." />;
-  const largestFirst = losses.toSorted((a, b) => b.messages - a.messages);
+  const largestFirst = losses.toSorted(
+    (a, b) => (b.discarded ?? 0) - (a.discarded ?? 0) || b.messages - a.messages,
+  );
   const queues = new Set(losses.map((it) => JSON.stringify([it.vhost, it.queue]))).size + hidden;
   const total = losses.reduce((sum, it) => sum + it.messages, 0);
   // Several losses of one queue may overlap, so they have no total.

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tanda_api::policy::{Policy, PolicyStatus};
 
 use crate::{
+    confirm::ConfirmArgs,
     failure::Failure,
     http_client::{HttpClient, decode, segment},
     listing::{Cell, Listing, Selection, cells},
@@ -57,6 +58,8 @@ pub(crate) struct ClearArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
     scope: ScopeArgs,
 }
 
@@ -96,7 +99,7 @@ pub(crate) async fn run(command: PolicyCommand, before: TargetArgs) -> Result<()
                 policy.status().await?;
                 return policy.dry_run("clear", &json!({})).await;
             }
-            policy.clear().await
+            policy.clear(args.confirm).await
         }
     }
 }
@@ -195,10 +198,20 @@ impl Remote {
         self.api.read(&self.status_path()).await
     }
 
+    /// `action` is `set` or `clear`.
+    fn precheck<'a>(&'a self, action: &str, body: &'a Value) -> losses::Precheck<'a> {
+        losses::Precheck {
+            api: &self.api,
+            path: format!("{}/dry-run/{action}", self.status_path()),
+            body,
+            action: format!("{action} policy {:?}", self.name),
+        }
+    }
+
     /// The caller has found the objects in the path, so a 404 means that the route is missing.
     async fn dry_run(mut self, action: &str, body: &Value) -> Result<(), Failure> {
         self.api.timeout = DRY_RUN_TIMEOUT;
-        let path = format!("{}/dry-run/{action}", self.status_path());
+        let path = self.precheck(action, body).path;
         let answer = match self.api.ask(&path, body).await {
             Err(Failure::NotFound(_)) => {
                 let text = "this broker has no dry run for policies, and nothing was changed; \
@@ -207,14 +220,7 @@ impl Remote {
             }
             answer => answer?,
         };
-        let mut out = Output::new();
-        if self.is_json {
-            out.document(&answer)?;
-        } else {
-            out.line("dry run: nothing was changed")?;
-            losses::print(&mut out, &decode(&answer)?)?;
-        }
-        out.flush()
+        losses::report(&answer, &report::displaced(&decode(&answer)?), self.is_json)
     }
 
     fn print(&self, status: &Value) -> Result<(), Failure> {
@@ -230,9 +236,10 @@ impl Remote {
         out.flush()
     }
 
-    async fn clear(&self) -> Result<(), Failure> {
+    async fn clear(&self, confirm: ConfirmArgs) -> Result<(), Failure> {
         // Unlike RabbitMQ's 404, this request's error names what is missing.
         let status: PolicyStatus = decode(&self.status().await?)?;
+        self.precheck("clear", &json!({})).confirm(confirm).await?;
         self.api.delete(&self.path()).await?;
         let queues: Vec<_> = status.queues.iter().map(|it| &it.name).collect();
         let document =

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use tanda_api::policy::{Policy, PolicyStatus, Target};
+use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus, Target};
 
 use crate::table::grouped;
 
@@ -87,6 +87,34 @@ pub(super) fn replaced(status: &PolicyStatus, previous: &Value, field: &str) -> 
         ))
     };
     losers.into_iter().filter_map(warning).collect()
+}
+
+/// The queues that would exchange one policy for another.
+pub(super) fn displaced(found: &PolicyDryRun) -> Vec<String> {
+    let mut changes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for queue in &found.queues {
+        if let (Some(old), Some(new)) = (&queue.policy_before, &queue.policy_after)
+            && old != new
+        {
+            let change = format!("policy {new} would replace policy {old}");
+            changes.entry(change).or_default().push(&queue.name);
+        }
+    }
+    let line = |(change, queues)| {
+        Some(format!(
+            "{change} on {}; only one policy applies to a queue",
+            names(queues)?
+        ))
+    };
+    let mut lines: Vec<_> = changes.into_iter().filter_map(line).collect();
+    if found.queue_count > found.queues.len() {
+        lines.push(format!(
+            "the change affects {} queues; replaced policies are listed for the first {}",
+            grouped(found.queue_count as u64),
+            found.queues.len()
+        ));
+    }
+    lines
 }
 
 /// The objects on which each of the selected keys occurs.

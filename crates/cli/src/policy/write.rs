@@ -4,8 +4,9 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_api::policy::{Policy, PolicyStatus};
 
-use super::{Remote, ScopeArgs, collection, definition::DefinitionArgs, report};
+use super::{Remote, ScopeArgs, collection, definition::DefinitionArgs, losses, report};
 use crate::{
+    confirm::ConfirmArgs,
     failure::Failure,
     http_client::{decode, queue_path, segment},
     note::note,
@@ -59,6 +60,8 @@ struct CommonArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
     scope: ScopeArgs,
 }
 
@@ -93,7 +96,7 @@ pub(super) async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result
         )
         .await?
     {
-        change.apply(&body).await?;
+        change.apply(&body, common.confirm).await?;
     }
     Ok(())
 }
@@ -141,7 +144,7 @@ pub(super) async fn update(args: UpdateArgs, before: TargetArgs) -> Result<(), F
         definition: old.definition,
         ..Policy::default()
     };
-    change.apply(&body).await
+    change.apply(&body, common.confirm).await
 }
 
 /// A policy that is about to be written, with the state before.
@@ -170,8 +173,10 @@ impl Change {
         })
     }
 
-    async fn apply(self, body: &Policy) -> Result<(), Failure> {
+    async fn apply(self, body: &Policy, confirm: ConfirmArgs) -> Result<(), Failure> {
         let policy = self.policy;
+        let fairness_key = |it: &Policy| it.definition.get(Setting::FairnessKey.name()).cloned();
+        let has_new_key = fairness_key(body) != self.stored.as_ref().and_then(fairness_key);
         if let Some(old) = self.stored.filter(|it| it.queue_types != body.queue_types) {
             note(format_args!(
                 "this replaces a policy for {} with one for {}; --apply-to selects a queue type",
@@ -182,7 +187,14 @@ impl Change {
         if self.is_dry_run {
             return policy.dry_run("set", &json!(body)).await;
         }
+        let found = policy
+            .precheck("set", &json!(body))
+            .confirm(confirm)
+            .await?;
         policy.api.put(&policy.path(), body).await?;
+        if has_new_key {
+            losses::note_old_fairness_keys(found.queues.iter().map(|it| it.messages).sum());
+        }
         let status = policy.status().await?;
         policy.print(&status)?;
         let status: PolicyStatus = decode(&status)?;

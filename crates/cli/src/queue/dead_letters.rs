@@ -7,8 +7,12 @@ use tanda_api::dead_letters::DeadLetterGroups;
 
 use crate::{
     failure::Failure,
-    http_client::{decode, queue_path, segment},
+    http_client::{HttpClient, decode, queue_path, segment},
     output::Output,
+    redrive::{
+        DEAD_LETTER_SUFFIX,
+        source::{Part, Source, SourceFinder},
+    },
     table::{Table, counted, grouped},
     target::TargetArgs,
 };
@@ -18,40 +22,79 @@ const GROUPS_MAX: usize = 10_000;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-To act on one group, pass its --reason and --error to `tanda redrive`, `tanda queue remove` or
-`tanda queue peek`.")]
+To act on one group, pass its --reason and --error to `tanda redrive`. `tanda queue remove` and
+`tanda queue peek` take them too, with the name of the queue that holds the dead letters.")]
 pub(crate) struct DeadLettersArgs {
-    /// The queue that holds the dead letters, like orders.dlq
+    /// The queue whose dead letters to count, or the dead-letter queue that holds them
     name: String,
+    /// Examine every message of the named queue itself
+    #[arg(long)]
+    exact: bool,
+    /// Count only the dead letters in the named queue that left this queue last
+    #[arg(long, value_name = "QUEUE")]
+    origin: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
 }
 
 pub(super) async fn run(args: DeadLettersArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
-    let queue = queue_path(target.take_vhost().as_deref(), &args.name);
-    let api = target.http()?;
+    let (vhost, api) = (target.take_vhost(), target.http()?);
+    let finder = SourceFinder {
+        api: &api,
+        vhost: vhost.as_deref(),
+        name: &args.name,
+    };
+    let source = match args.origin {
+        Some(origin) => finder.itself(Part::Origin(origin)),
+        None if args.exact || args.name.ends_with(DEAD_LETTER_SUFFIX) => finder.itself(Part::All),
+        None => finder
+            .find()
+            .await?
+            .unwrap_or_else(|| finder.itself(Part::All)),
+    };
+    let all = count(&api, vhost.as_deref(), &source).await?;
+    print(all, &args.name, &source.queue, target.json)
+}
+
+async fn count(
+    api: &HttpClient,
+    vhost: Option<&str>,
+    source: &Source,
+) -> Result<DeadLetterGroups, Failure> {
+    let (queue, filter) = (queue_path(vhost, &source.queue), source.query());
     let (mut all, mut next) = (DeadLetterGroups::default(), Some(String::new()));
     while let Some(query) = next {
-        let path = format!("{queue}/dead-letters{query}");
+        let path = format!("{queue}/dead-letters?{filter}{query}");
         let part: DeadLetterGroups = decode(&api.call_recent(Method::GET, &path, None).await?)?;
         all.examined += part.examined;
         part.groups.into_iter().for_each(|it| all.add(it));
         next = part
             .next_cursor
-            .map(|it| format!("?cursor={}", segment(&it)));
+            .map(|it| format!("&cursor={}", segment(&it)));
         if next.is_none() || all.groups.len() > GROUPS_MAX {
             all.keep_largest();
         }
     }
+    Ok(all)
+}
+
+fn print(all: DeadLetterGroups, name: &str, holder: &str, is_json: bool) -> Result<(), Failure> {
     let mut out = Output::new();
-    if target.json {
-        out.document(&json!(all))?;
+    if is_json {
+        let mut document = json!(all);
+        if let Some(fields) = document.as_object_mut() {
+            fields.insert("dead_letter_queue".to_owned(), holder.into());
+        }
+        out.document(&document)?;
+    } else if all.groups.is_empty() && holder != name {
+        out.line(format_args!(
+            "Queue {holder:?} holds no dead letters of {name:?}."
+        ))?;
     } else if all.groups.is_empty() {
         out.line(format_args!(
-            "Queue {:?} itself holds no dead letters; `tanda queue show` names a queue's \
-             dead-letter target.",
-            args.name
+            "Queue {name:?} itself holds no dead letters; `tanda queue show` names a queue's \
+             dead-letter target."
         ))?;
     } else {
         let mut table = Table::new(&["COUNT", "FROM", "REASON", "ERROR"], &[]);
@@ -59,6 +102,11 @@ pub(super) async fn run(args: DeadLettersArgs, before: TargetArgs) -> Result<(),
             table.row([grouped(it.count), it.queues.join(", "), it.reason, it.error]);
         }
         out.table(&table)?;
+        if holder != name {
+            out.line(format_args!(
+                "These dead letters are in the queue {holder:?}."
+            ))?;
+        }
         if all.ungrouped > 0 {
             out.line(format_args!(
                 "The queue has {}.",

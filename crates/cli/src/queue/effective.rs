@@ -1,28 +1,18 @@
-//! The effective settings of a queue, and the messages that they discard.
+//! The effective settings of a queue.
 
 use serde_json::{Value, json};
 use tanda_api::{
-    queue::{Config, Counts, KeyKind, KeyPart},
+    queue::{Config, KeyKind, KeyPart},
     settings::{EffectiveSetting, SettingSource, Settings},
 };
 
 use crate::{
-    durations,
     failure::Failure,
     http_client::{HttpClient, decode},
     note::note,
     settings::{Given, Setting, shown},
     table::{Table, counted},
 };
-
-/// The settings whose change can remove stored messages.
-pub(super) const LIMITS: [Setting; 5] = [
-    Setting::MessageTtl,
-    Setting::MaxLength,
-    Setting::MaxLengthBytes,
-    Setting::Overflow,
-    Setting::OverflowCheck,
-];
 
 pub(crate) struct Effective(pub(super) Settings);
 
@@ -104,7 +94,7 @@ impl Effective {
     pub(crate) fn warn(&self, given: &Given) {
         let queue = &self.0.name;
         if let Some(attempts) = self.value(Setting::MaxAttempts).as_u64()
-            && !self.has_target(&Given::new())
+            && !self.has_target()
         {
             note(format_args!(
                 "warning: queue {queue:?} has no dead-letter target, so it discards a message \
@@ -137,58 +127,14 @@ impl Effective {
         }
     }
 
-    /// The stored messages that `changes` would discard, as the object of a sentence.
-    pub(super) fn losses(&self, changes: &Given, counts: &Counts) -> Vec<String> {
-        // With a TTL or a limit, the default of `dead-letter-on` is `all`.
-        let on = self.0.settings.get(Setting::DeadLetterOn.name());
-        let on = on
-            .filter(|it| it.source != SettingSource::Default)
-            .map(|it| &it.value);
-        let only_failures = changes
-            .get(&Setting::DeadLetterOn)
-            .or(on)
-            .is_some_and(|it| it == "failure");
-        if counts.depth == 0 || self.has_target(changes) && !only_failures {
-            return Vec::new();
-        }
-        let lowered = |setting| {
-            let new = changes.get(&setting)?.as_u64()?;
-            self.value(setting)
-                .as_u64()
-                .is_none_or(|old| new < old)
-                .then_some(new)
-        };
-        let overflow = self.after(changes, Setting::Overflow);
-        let drops = overflow.is_null() || overflow == "drop-head";
-        let limit = |setting| self.after(changes, setting).as_u64().filter(|_| drops);
-        let (all, mut losses) = (counted(counts.depth, "message"), Vec::new());
-        if let Some(ms) = lowered(Setting::MessageTtl) {
-            losses.push(format!("up to {all} older than {}", durations::exact(ms)));
-        }
-        if let Some(max) = limit(Setting::MaxLength).filter(|it| *it < counts.depth) {
-            losses.push(format!(
-                "{} over max-length",
-                counted(counts.depth - max, "message")
-            ));
-        }
-        if limit(Setting::MaxLengthBytes).is_some_and(|it| it < counts.bytes) {
-            losses.push(format!("up to {all} over max-length-bytes"));
-        }
-        losses
-    }
-
-    fn has_target(&self, changes: &Given) -> bool {
-        let queue = self.after(changes, Setting::DeadLetterQueue);
+    fn has_target(&self) -> bool {
+        let queue = self.value(Setting::DeadLetterQueue);
         let has_queue = if queue.is_null() {
             self.0.dead_letter_queue.is_some()
         } else {
             queue != &Value::Bool(false)
         };
-        has_queue || !self.after(changes, Setting::DeadLetterExchange).is_null()
-    }
-
-    fn after<'a>(&'a self, changes: &'a Given, setting: Setting) -> &'a Value {
-        changes.get(&setting).unwrap_or_else(|| self.value(setting))
+        has_queue || !self.value(Setting::DeadLetterExchange).is_null()
     }
 
     fn value(&self, setting: Setting) -> &Value {
@@ -211,67 +157,6 @@ fn key(parts: &[KeyPart]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Parses `NAME=VALUE` words.
-    fn given(text: &str) -> Given {
-        let pairs = text
-            .split_whitespace()
-            .map(|it| it.split_once('=').unwrap());
-        let value = |it: &str| it.parse().unwrap_or_else(|_| Value::from(it));
-        pairs
-            .map(|it| (Setting::from_name(it.0).unwrap(), value(it.1)))
-            .collect()
-    }
-
-    #[test]
-    fn only_changes_that_discard_stored_messages_are_losses() {
-        let counts = Counts {
-            depth: 3,
-            bytes: 30,
-            ..Counts::default()
-        };
-        let (old, over) = (
-            "up to 3 messages older than 1s",
-            "2 messages over max-length",
-        );
-        for (current, changes, expected) in [
-            ("", "message-ttl=1000", old),
-            ("message-ttl=2000", "message-ttl=1000", old),
-            ("message-ttl=1000", "message-ttl=2000", ""),
-            ("", "max-length=1", over),
-            ("", "max-length=3 max-length-bytes=30", ""),
-            (
-                "",
-                "max-length-bytes=29",
-                "up to 3 messages over max-length-bytes",
-            ),
-            ("", "max-length=1 overflow=reject-publish", ""),
-            (
-                "max-length=1 overflow=reject-publish",
-                "overflow=null",
-                over,
-            ),
-            ("", "max-length=1 dead-letter-exchange=x", ""),
-            ("dead-letter-queue=true", "max-length=1", ""),
-            (
-                "dead-letter-queue=d",
-                "max-length=1 dead-letter-queue=null",
-                over,
-            ),
-            (
-                "dead-letter-queue=d dead-letter-on=failure",
-                "max-length=1",
-                over,
-            ),
-        ] {
-            let mut queue = Settings::default();
-            for (setting, value) in given(current) {
-                queue.settings.entry(setting.into()).or_default().value = value;
-            }
-            let losses = Effective(queue).losses(&given(changes), &counts);
-            assert_eq!(losses.concat(), expected, "{current}: {changes}");
-        }
-    }
 
     #[test]
     fn the_settings_of_an_older_broker_are_shown_as_they_are_typed() {

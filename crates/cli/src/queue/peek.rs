@@ -75,6 +75,9 @@ pub(crate) struct FilterArgs {
     /// Only dead letters with this error, apart from its IDs and numbers
     #[arg(long, value_name = "TEXT")]
     error: Option<String>,
+    /// Only the dead letters that left this queue last
+    #[arg(long, value_name = "QUEUE")]
+    pub(crate) origin: Option<String>,
 }
 
 /// The API's name of a state. The broker checks it.
@@ -99,6 +102,8 @@ impl FilterArgs {
             contains: self.contains,
             reason: self.reason,
             error: self.error,
+            dead_letters: false,
+            origin: self.origin,
             id: None,
         }
     }
@@ -110,6 +115,7 @@ impl FilterArgs {
             ("contains", &self.contains),
             ("reason", &self.reason),
             ("error", &self.error),
+            ("origin", &self.origin),
         ];
         let single = single.into_iter();
         let single = single.filter_map(|(name, value)| Some((name, value.as_ref()?)));

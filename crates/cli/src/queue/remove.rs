@@ -57,7 +57,7 @@ pub(super) async fn run(args: RemoveArgs, before: TargetArgs) -> Result<(), Fail
     let path = queue_path(target.take_vhost().as_deref(), &name);
     let removals = Jobs::new(target.http()?, &path, "removal");
     if args.cancel {
-        return report(&removals.cancel_running().await?, target.json);
+        return report(&removals.cancel_running(None).await?, target.json);
     }
     let mut start = StartRemoval {
         filter: args.filter.into_api(),

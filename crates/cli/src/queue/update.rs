@@ -1,26 +1,22 @@
 //! `tanda queue update`.
 
-use std::io::{self, IsTerminal};
-
 use clap::Args;
 use hyper::Method;
 use serde_json::{Value, json};
 use tanda_api::queue::Details;
 
 use super::{
-    Effective,
-    effective::LIMITS,
-    fila_settings,
-    route::{Route, Sent},
+    Effective, fila_settings,
+    route::{HttpRoute, Route, Sent},
 };
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_client::{HttpClient, decode},
-    note::note,
+    http_client::{decode, queue_path},
     output::done,
+    policy::losses::{self, Precheck},
     settings::{Given, QueueChange, Setting, SettingFlags, parse_name},
-    target::TargetArgs,
+    target::{Target, TargetArgs},
     verb::Object,
 };
 
@@ -37,6 +33,9 @@ pub(crate) struct UpdateArgs {
     /// The same as --unset on-failure
     #[arg(long, conflicts_with = "on-failure", hide_short_help = true)]
     remove_on_failure: bool,
+    /// Report the messages that the queue would lose, and change nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -66,11 +65,12 @@ pub(super) async fn run(args: UpdateArgs, before: TargetArgs) -> Result<(), Fail
         return Err(Failure::Usage(text.to_owned()));
     }
     let mut target = args.target.or(before);
+    if args.dry_run {
+        return dry_run(target, name, &given).await;
+    }
     let route = Route::choose(&mut target, name, fila_settings::changes(&given)).await?;
-    if let Route::Http(it) = &route
-        && LIMITS.iter().any(|it| given.contains_key(it))
-    {
-        confirm_losses(&it.api, &it.queue_path, &given, args.confirm).await?;
+    if let Route::Http(route) = &route {
+        confirm_effects(route, name, &given, args.confirm).await?;
     }
     match route.send(Method::PATCH, &given).await? {
         Sent::Applied(settings) => Effective(decode(&settings)?).warn(&given),
@@ -101,27 +101,35 @@ pub(super) async fn run(args: UpdateArgs, before: TargetArgs) -> Result<(), Fail
     )
 }
 
-/// Without a terminal this only warns, so that a script's success does not depend on the backlog.
-async fn confirm_losses(
-    api: &HttpClient,
-    path: &str,
-    changes: &Given,
+async fn dry_run(mut target: Target, name: &str, given: &Given) -> Result<(), Failure> {
+    let path = dry_run_path(&queue_path(target.take_vhost().as_deref(), name));
+    let api = target.http()?;
+    let answer = api
+        .call_recent(Method::POST, &path, Some(&json!(given)))
+        .await?;
+    losses::report(&answer, &[], target.json)
+}
+
+fn dry_run_path(queue_path: &str) -> String {
+    format!("{queue_path}/settings/dry-run")
+}
+
+async fn confirm_effects<T>(
+    route: &HttpRoute<T>,
+    name: &str,
+    given: &Given,
     confirm: ConfirmArgs,
 ) -> Result<(), Failure> {
-    let Some(current) = Effective::read(api, path).await? else {
-        return Ok(());
+    if given.contains_key(&Setting::FairnessKey)
+        && let Ok(details) = route.api.read(&route.queue_path).await
+    {
+        losses::note_old_fairness_keys(decode::<Details>(&details)?.counts.depth);
+    }
+    let precheck = Precheck {
+        api: &route.api,
+        path: dry_run_path(&route.queue_path),
+        body: &json!(given),
+        action: format!("update queue {name:?}"),
     };
-    let Details { name, counts, .. } = decode(&api.read(path).await?)?;
-    let losses = current.losses(changes, &counts).join(", and ");
-    if losses.is_empty() {
-        return Ok(());
-    }
-    note(format_args!(
-        "warning: with this update, queue {name:?} discards {losses}; no dead-letter target \
-         receives them"
-    ));
-    if io::stdin().is_terminal() {
-        confirm.ask(&format!("update queue {name:?}"), "Update the queue?")?;
-    }
-    Ok(())
+    precheck.confirm(confirm).await.map(drop)
 }

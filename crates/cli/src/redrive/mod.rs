@@ -2,6 +2,7 @@
 
 mod fila;
 mod list;
+pub(crate) mod source;
 
 use clap::{Args, ValueEnum};
 use hyper::StatusCode;
@@ -9,18 +10,20 @@ use serde_json::{Value, json};
 use tanda_api::redrive::{self, Job, Start, State};
 use tanda_client::admin::Reclassify;
 
+use self::source::{Part, Source, SourceFinder};
 use crate::{
     failure::Failure,
-    http_client::{HttpClient, decode, queue_path},
+    http_client::{decode, queue_path},
     jobs::Jobs,
     listing::Selection,
+    note::note,
     output::Output,
     queue::peek::FilterArgs,
     table::counted,
     target::TargetArgs,
 };
 
-const DEAD_LETTER_SUFFIX: &str = ".dlq";
+pub(crate) const DEAD_LETTER_SUFFIX: &str = ".dlq";
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -33,7 +36,7 @@ missing, or if you may not write to it. Ctrl-C cancels the redrive.
   parked  only messages that were parked; the others keep their classification
   none    no message; those that were parked stay in the dead-letter queue")]
 pub(crate) struct RedriveArgs {
-    /// The queue that holds the dead letters; NAME stands for NAME.dlq if that exists
+    /// The queue whose dead letters move, or the dead-letter queue that holds them
     #[arg(value_name = "QUEUE_OR_DLQ")]
     queue: String,
     /// Move at most this many messages [default: all that are in the dead-letter queue now]
@@ -63,19 +66,19 @@ struct JobArgs {
     /// Count what would move, and move nothing
     #[arg(long)]
     dry_run: bool,
-    /// Take messages from the named queue, even if NAME.dlq exists
+    /// Take every message of the named queue itself, including live ones
     #[arg(long)]
     exact: bool,
     /// Cancel the queue's running redrive
     #[arg(long, conflicts_with_all = [
         "count", "reclassify", "rate", "to", "dry_run",
-        "state", "fairness_key", "header", "contains", "reason",
+        "state", "fairness_key", "header", "contains", "reason", "origin",
     ])]
     cancel: bool,
     /// List the queue's running and recently ended redrives, and start none
     #[arg(long, conflicts_with_all = [
         "cancel", "count", "reclassify", "rate", "to", "dry_run",
-        "state", "fairness_key", "header", "contains", "reason",
+        "state", "fairness_key", "header", "contains", "reason", "origin",
     ])]
     list: bool,
     #[command(flatten)]
@@ -116,7 +119,7 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
     }
     let mut target = args.target.or(before);
     let (flags, name) = (args.job, args.queue);
-    let dlq = match flags.exact || name.ends_with(DEAD_LETTER_SUFFIX) {
+    let dlq = match flags.names_source(&name) {
         true => name.clone(),
         false => format!("{name}{DEAD_LETTER_SUFFIX}"),
     };
@@ -138,58 +141,98 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
     };
     // Fila's redrive needs a key's admin grant instead of the grants to consume and produce.
     let may_use_fila = !needs_http && (vhost.is_none() || target.has_url()) && !target.is_user();
-    let redrives = match redrives_of(api, vhost.as_deref(), &dlq, &name).await? {
-        Some(redrives) => redrives,
-        None if may_use_fila => return over_fila().await,
-        None => {
-            return Err(Failure::Refused(format!(
-                "you may not consume from {dlq:?}; ask for the permission, or pass --exact if \
-                 {name:?} itself holds the dead letters"
-            )));
-        }
+    let finder = SourceFinder {
+        api: &api,
+        vhost: vhost.as_deref(),
+        name: &name,
     };
+    let source = match flags.source(&finder).await? {
+        Some(source) => source,
+        None if may_use_fila => return over_fila().await,
+        None => return Err(forbidden(&name)),
+    };
+    let redrives = Jobs::new(api, &queue_path(vhost.as_deref(), &source.queue), "redrive");
     if flags.list {
         return list::print(redrives.list().await?, &args.selection, target.json);
     }
     if flags.cancel {
-        return report(
-            &decode(&redrives.cancel_running().await?)?,
-            None,
-            target.json,
-        );
+        let job = redrives.cancel_running(source.origin()).await?;
+        return report(&decode(&job)?, None, target.json);
     }
-    let start = Start {
-        filter: flags.filter.into_api(),
-        count: args.count,
-        rate: flags.rate,
-        dry_run: flags.dry_run,
-        to: flags.to,
-        reclassify: Some(args.reclassify.to_api()),
-    };
+    let to = flags.to.clone();
+    let start = flags.into_start(&source, args.count, args.reclassify)?;
     let job: Job = decode(&redrives.run(&start).await?)?;
     let is_forbidden = skipped(&job, "destination_forbidden") > 0 && job.state == State::Done;
-    if is_forbidden && job.moved == 0 && may_use_fila && over_fila().await.is_ok() {
+    if is_forbidden
+        && job.moved == 0
+        && source.queue == dlq
+        && may_use_fila
+        && over_fila().await.is_ok()
+    {
         return Ok(());
     }
-    report(&job, start.to.as_deref(), target.json)?;
+    report(&job, to.as_deref(), target.json)?;
+    if source.part == Part::DeadLetters && job.matched == 0 && job.total > 0 {
+        note(format_args!(
+            "{name:?} has no matching dead letter; --exact also selects its live messages"
+        ));
+    }
     redrives.check(job)
 }
 
-/// Uses the queue `preferred` if that exists. `None` if the caller may not consume from it.
-async fn redrives_of(
-    api: HttpClient,
-    vhost: Option<&str>,
-    preferred: &str,
-    otherwise: &str,
-) -> Result<Option<Jobs>, Failure> {
-    let path_of = |name: &str| queue_path(vhost, name);
-    let probe = format!("{}/messages?limit=1&payload_bytes=0", path_of(preferred));
-    let name = match api.status(&probe).await? {
-        StatusCode::FORBIDDEN => return Ok(None),
-        StatusCode::NOT_FOUND => otherwise,
-        _ => preferred,
-    };
-    Ok(Some(Jobs::new(api, &path_of(name), "redrive")))
+impl JobArgs {
+    /// Whether the messages are in the named queue itself.
+    fn names_source(&self, name: &str) -> bool {
+        self.exact
+            || name.ends_with(DEAD_LETTER_SUFFIX)
+            || self.filter.origin.as_ref().is_some_and(|it| it != name)
+    }
+
+    /// `None` if the user may not consume from the source.
+    async fn source(&self, finder: &SourceFinder<'_>) -> Result<Option<Source>, Failure> {
+        if self.names_source(finder.name) {
+            let may_consume = finder.probe(finder.name).await? != StatusCode::FORBIDDEN;
+            Ok(may_consume.then(|| finder.itself(Part::All)))
+        } else if self.list || self.cancel {
+            finder.find_redriven().await.map(Some)
+        } else {
+            finder.find().await
+        }
+    }
+
+    fn into_start(self, source: &Source, count: Option<u64>, mode: Mode) -> Result<Start, Failure> {
+        if source.part == Part::Unchecked && self.to.is_some() {
+            return Err(Failure::Refused(format!(
+                "this broker cannot tell the dead letters in {:?} from live messages; complete \
+                 its upgrade to 0.1.3, or name the dead-letter queue and pass --exact",
+                source.queue
+            )));
+        }
+        let mut filter = self.filter.into_api();
+        filter.dead_letters = source.part == Part::DeadLetters;
+        filter.origin = filter.origin.or_else(|| source.origin().map(str::to_owned));
+        // The automatic dead-letter queue of another queue would return them to that one.
+        let parent = source.queue.strip_suffix(DEAD_LETTER_SUFFIX);
+        let origin = filter
+            .origin
+            .clone()
+            .filter(|it| parent.is_some_and(|parent| parent != it));
+        Ok(Start {
+            to: self.to.or(origin),
+            filter,
+            count,
+            rate: self.rate,
+            dry_run: self.dry_run,
+            reclassify: Some(mode.to_api()),
+        })
+    }
+}
+
+fn forbidden(name: &str) -> Failure {
+    Failure::Refused(format!(
+        "you may not consume the dead letters of {name:?}; ask for the permission, or pass --exact \
+         if that queue itself holds them"
+    ))
 }
 
 fn skipped(job: &Job, reason: &str) -> u64 {
@@ -238,7 +281,9 @@ fn sentences(job: &Job, to: Option<&str>) -> Vec<String> {
         .collect();
     let named: u64 = job.destinations.iter().map(|it| it.count).sum();
     if sentences.is_empty() {
-        let queue = to.or_else(|| dlq.strip_suffix(DEAD_LETTER_SUFFIX));
+        let queue = to
+            .or(job.origin.as_deref())
+            .or_else(|| dlq.strip_suffix(DEAD_LETTER_SUFFIX));
         sentences.push(sentence(0, queue));
     } else if job.moved > named {
         sentences.push(sentence(job.moved - named, Some("other queues")));

@@ -69,13 +69,15 @@ fn a_command_warns_if_the_queue_will_discard_messages() {
         ("queue update q --max-attempts unlimited", ""),
         (
             "queue update q --message-ttl 1h",
-            "up to 3 messages older than 1h",
+            "older than 1h; they are discarded",
         ),
         (
             "queue update q --max-length 1",
-            "2 messages over max-length",
+            "up to 2 messages at once: max-length",
         ),
         ("policy set p ^q$ --max-attempts 2", discards),
+        ("queue update q --fairness-key a", "only to new messages"),
+        ("policy set p ^q$ --fairness-key a", "only to new messages"),
     ] {
         let ran = broker.run(line);
         assert_eq!(

@@ -1,5 +1,7 @@
 //! Converts policies and operator policies from and to JSON.
 
+mod chain;
+mod forecast;
 pub(super) mod import;
 mod loss;
 pub(crate) mod preview;

@@ -130,7 +130,7 @@ fn redrive(facts: &Facts<'_>) -> Option<Finding> {
     Some(finding)
 }
 
-/// Without `--exact`, the command would prefer a queue called `NAME.dlq`.
+/// Without `--exact`, the command would prefer the queue's own dead letters.
 fn redrive_command(facts: &Facts<'_>, queue: &str, flag: &str) -> String {
     let exact = if queue.ends_with(".dlq") {
         ""

@@ -143,7 +143,9 @@ async fn dry_run(
             .remove(&vhost.name)
             .filter(|it| !it.is_empty())
         {
-            let found = Proposal::Set(changed).effects(&client, &vhost).await?;
+            let found = Proposal::Set(changed)
+                .effects(&client, &vhost, &|_| true)
+                .await?;
             losses.extend(found.map_err(|error| bad(error.text))?.losses);
         }
     }

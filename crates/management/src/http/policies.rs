@@ -259,12 +259,14 @@ impl Policies {
         proposal: Proposal,
     ) -> Result<PolicyDryRun, Problem> {
         const QUEUES_MAX: usize = 100;
-        let effects = proposal.effects(&self.state.client, vhost).await?;
-        let mut effects = effects.map_err(|error| bad(error.text))?;
         let principal = &self.auth.principal;
         let is_visible = |queue: &str| {
             scan::sees_all_queues(principal) || principal.has_any_permission(&vhost.name, queue)
         };
+        let effects = proposal
+            .effects(&self.state.client, vhost, &is_visible)
+            .await?;
+        let mut effects = effects.map_err(|error| bad(error.text))?;
         effects.affected.retain(|it| is_visible(&it.name));
         let (losses, mut hidden): (Vec<_>, _) = effects
             .losses

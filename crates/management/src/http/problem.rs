@@ -81,10 +81,14 @@ impl Problem {
 
     /// `feature` is the subject of the message.
     pub(super) fn needs_finalize(feature: &str) -> Self {
+        Self::needs_version(feature, tanda_engine::settings::SETTINGS_VERSION)
+    }
+
+    pub(super) fn needs_version(feature: &str, version: u16) -> Self {
         Self::new(
             StatusCode::CONFLICT,
             "needs_finalize",
-            format!("{feature} needs cluster version 2"),
+            format!("{feature} needs cluster version {version}"),
             "upgrade every node and run `tanda cluster finalize`",
         )
     }

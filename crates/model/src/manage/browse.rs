@@ -75,6 +75,13 @@ impl Filter {
     /// The error shares a field with the reason, so that cluster version 1 can decode every filter.
     pub const ERROR_SEPARATOR: char = '\0';
 
+    /// A pseudo-header that selects dead letters, but not those that have returned to a queue as
+    /// live messages. Its value is the queue that they left, or empty for any. It keeps the
+    /// encoding of a filter unchanged, and needs [`Self::ORIGIN_VERSION`].
+    pub const ORIGIN: &str = ":origin";
+    /// The cluster version that adds [`Self::ORIGIN`].
+    pub const ORIGIN_VERSION: u16 = 3;
+
     /// Also requires the [`error_pattern`] of `error`. Needs [`crate::settings::SETTINGS_VERSION`].
     #[must_use]
     pub fn with_error(self, error: &str) -> Self {

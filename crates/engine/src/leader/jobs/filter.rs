@@ -1,13 +1,14 @@
 //! Compares messages with a filter.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::x_death::History;
 
 use crate::leader::queue::Queue;
 use crate::leader::x_death::origin::Origins;
 use crate::manage::browse::{DeadLetter, Filter, MessageState};
 use crate::state::queue::entries::Location;
 use crate::state::queues::Queues;
-use crate::{Content, DeadLetterCause};
+use crate::{Content, DeadLetterCause, DeadLetterReason};
 
 /// Applies a filter.
 pub(super) struct Matcher<'a>(pub(super) &'a Filter);
@@ -38,6 +39,10 @@ impl Matcher<'_> {
         content: Content<'_>,
     ) -> bool {
         let has_header = |(name, value): &(String, String)| {
+            if name == Filter::ORIGIN {
+                let origin = origin_of(queues, index, content);
+                return origin.is_some_and(|it| value.is_empty() || it == *value);
+            }
             content.header(name.as_bytes()).as_deref() == Some(value.as_bytes())
         };
         let has_text = |text: &str| {
@@ -50,6 +55,17 @@ impl Matcher<'_> {
             && self.0.contains.as_deref().is_none_or(has_text)
             && (self.0.reason.is_none() || has_cause())
     }
+}
+
+/// The queue that a dead letter left. A message that a redrive or a delay queue has returned is
+/// live, despite its history.
+fn origin_of(queues: &Queues<Queue>, index: QueueIndex, content: Content<'_>) -> Option<String> {
+    let own = &*queues.at(index).identity().name;
+    let cause = dead_letter_of(queues, index, content)?;
+    let is_retry = cause.reason == DeadLetterReason::Expired.name()
+        && queues.source_of(index).is_none()
+        && History::of(content).deaths.iter().any(|it| it.queue == own);
+    (cause.queue != own && !is_retry).then_some(cause.queue)
 }
 
 /// The state of a message in `lane`.

@@ -1,34 +1,45 @@
 //! The messages that one queue would lose under other settings.
 
+use std::sync::Arc;
+
 use tanda_api::policy::Loss;
 use tanda_engine::{
-    AmqpOverflow, AppliedPolicy, QueueInfo,
+    AmqpOverflow, AppliedPolicy,
     settings::{DeadLetterTarget, QueueSettings},
 };
+use tanda_runtime::client::ClientError;
 use tanda_text::{counted, durations, grouped};
 
+use super::{
+    chain::{Chain, Exit, Fate},
+    forecast::{Forecast, PlannedQueue},
+};
 use crate::definitions::report::quote;
 
 /// A queue as it is, and the settings that it would get.
 pub(super) struct QueueChange<'a> {
     pub(super) vhost: &'a str,
-    pub(super) queue: &'a QueueInfo,
+    pub(super) queue: &'a Arc<PlannedQueue>,
     /// The age of the oldest ready message.
     pub(super) age_ms: Option<u64>,
-    pub(super) old: QueueSettings,
-    pub(super) new: QueueSettings,
+    pub(super) old: &'a QueueSettings,
+    pub(super) new: &'a QueueSettings,
     pub(super) policies: AppliedPolicy,
 }
 
 struct Cause {
     key: &'static str,
+    exit: Exit,
     messages: u64,
     is_immediate: bool,
     text: String,
 }
 
 impl QueueChange<'_> {
-    pub(super) fn losses(&self) -> Vec<Loss> {
+    pub(super) async fn losses(
+        &self,
+        forecast: &mut Forecast<'_>,
+    ) -> Result<Vec<Loss>, ClientError> {
         let causes = [
             self.ttl(),
             self.length(),
@@ -41,15 +52,36 @@ impl QueueChange<'_> {
             self.dead_letters(),
             self.only_failures(),
         ];
-        let causes = causes.into_iter().flatten().filter(|it| it.messages > 0);
-        causes.map(|it| self.describe(&it)).collect()
+        let mut losses = Vec::new();
+        for cause in causes {
+            losses.extend(self.follow(forecast, cause).await?);
+        }
+        // Another target is a loss only if it does not keep the dead letters.
+        if losses.is_empty() {
+            let loss = self.follow(forecast, self.other_target()).await?;
+            losses.extend(loss.filter(|it| it.discarded_max() > 0));
+        }
+        Ok(losses)
+    }
+
+    async fn follow(
+        &self,
+        forecast: &mut Forecast<'_>,
+        cause: Option<Cause>,
+    ) -> Result<Option<Loss>, ClientError> {
+        let Some(cause) = cause.filter(|it| it.messages > 0) else {
+            return Ok(None);
+        };
+        let fate = Chain::follow(forecast, self.queue, cause.exit, cause.messages).await?;
+        Ok(Some(self.describe(&cause, &fate)))
     }
 
     fn ttl(&self) -> Option<Cause> {
         let ms = self.lowered(|it| it.message_ttl_ms)?;
         Some(Cause {
             key: "message-ttl",
-            messages: self.held(),
+            exit: Exit::Limit,
+            messages: self.queue.held(),
             is_immediate: self.age_ms.is_some_and(|age| age >= ms),
             text: format!("removes those older than {}", durations::exact(ms)),
         })
@@ -59,8 +91,8 @@ impl QueueChange<'_> {
         let max = self.enforced(length_limit)?;
         Some(Cause {
             key: "max-length",
-            // Unacknowledged messages count once they are requeued.
-            messages: self.held().saturating_sub(max),
+            exit: Exit::Limit,
+            messages: self.queue.held().saturating_sub(max),
             is_immediate: self.queue.counts.depth > max,
             text: format!("keeps the newest {}", grouped(max)),
         })
@@ -71,7 +103,8 @@ impl QueueChange<'_> {
         let (max, counts) = (self.enforced(byte_limit)?, &self.queue.counts);
         (counts.bytes > max).then(|| Cause {
             key: "max-length-bytes",
-            messages: self.held(),
+            exit: Exit::Limit,
+            messages: self.queue.held(),
             is_immediate: counts.depth > 0,
             text: format!(
                 "keeps {} of bodies, and the queue holds {} with properties",
@@ -85,7 +118,8 @@ impl QueueChange<'_> {
         let ms = self.lowered(|it| it.expires_ms)?;
         Some(Cause {
             key: "expires",
-            messages: self.held(),
+            exit: Exit::Dropped,
+            messages: self.queue.held(),
             is_immediate: false,
             text: format!(
                 "deletes the queue once it is unused for {}",
@@ -107,7 +141,8 @@ impl QueueChange<'_> {
             })?;
         Some(Cause {
             key: "delivery-limit",
-            messages: self.held(),
+            exit: Exit::DeadLettered,
+            messages: self.queue.held(),
             is_immediate: false,
             text: format!("removes those with more than {}", counted(max, "requeue")),
         })
@@ -117,7 +152,8 @@ impl QueueChange<'_> {
         let max = self.lowered(attempt_limit)?;
         Some(Cause {
             key: "max-attempts",
-            messages: self.held(),
+            exit: Exit::Rejected,
+            messages: self.queue.held(),
             is_immediate: false,
             text: format!("removes those that have failed {}", counted(max, "time")),
         })
@@ -127,7 +163,8 @@ impl QueueChange<'_> {
         (self.new.on_failure.is_some() && self.new.on_failure != self.old.on_failure).then(|| {
             Cause {
                 key: "on-failure",
-                messages: self.held(),
+                exit: Exit::Rejected,
+                messages: self.queue.held(),
                 is_immediate: false,
                 text: "decides which failed messages are removed".to_owned(),
             }
@@ -138,6 +175,7 @@ impl QueueChange<'_> {
         let max = self.lowered(parking_limit)?;
         Some(Cause {
             key: "park-dead-letter-after",
+            exit: Exit::DeadLettered,
             messages: self.queue.counts.unclassified,
             is_immediate: false,
             text: format!("removes parked ones after {}", counted(max, "failure")),
@@ -145,19 +183,11 @@ impl QueueChange<'_> {
     }
 
     fn dead_letters(&self) -> Option<Cause> {
-        let (old, new) = (&self.old, &self.new);
-        let target = match self.target(old) {
-            (None, None) => return None,
-            (_, Some(_)) => "dead-letter-queue",
-            (Some(_), None) => "dead-letter-exchange",
-        };
+        let (old, new) = (self.old, self.new);
+        let target = self.target_key(old)?;
         let waiting = self.queue.counts.dead_letters_waiting;
         let (key, messages, text) = if !new.has_dead_letter_target() {
-            let has_limit = expires_or_overflows(new)
-                || new.delivery_limit.is_some()
-                || attempt_limit(new).is_some()
-                || new.on_failure.is_some();
-            let messages = waiting + if has_limit { self.held() } else { 0 };
+            let messages = self.expected_dead_letters();
             (target, messages, "no longer receives the dead letters")
         } else if old.dead_letters_at_least_once && !new.dead_letters_at_least_once {
             (
@@ -170,33 +200,60 @@ impl QueueChange<'_> {
         };
         Some(Cause {
             key,
+            exit: Exit::Dropped,
             messages,
             is_immediate: waiting > 0,
             text: text.to_owned(),
         })
     }
 
+    fn other_target(&self) -> Option<Cause> {
+        let (old, new) = (self.old, self.new);
+        let key = self.target_key(old).and_then(|_| self.target_key(new))?;
+        (old.dead_letter_target != new.dead_letter_target).then(|| Cause {
+            key,
+            exit: match new.dead_letters_all && expires_or_overflows(new) {
+                true => Exit::DeadLettered,
+                false => Exit::Rejected,
+            },
+            messages: self.expected_dead_letters(),
+            is_immediate: self.queue.counts.dead_letters_waiting > 0,
+            text: "gives the dead letters another route".to_owned(),
+        })
+    }
+
+    /// The dead letters that wait, and the messages that a limit can remove.
+    fn expected_dead_letters(&self) -> u64 {
+        let new = self.new;
+        let has_limit = expires_or_overflows(new)
+            || new.delivery_limit.is_some()
+            || attempt_limit(new).is_some()
+            || new.on_failure.is_some();
+        self.queue.counts.dead_letters_waiting + if has_limit { self.queue.held() } else { 0 }
+    }
+
     fn only_failures(&self) -> Option<Cause> {
-        let (old, new) = (&self.old, &self.new);
+        let (old, new) = (self.old, self.new);
         let has_target = old.has_dead_letter_target() && new.has_dead_letter_target();
         (has_target && old.dead_letters_all && !new.dead_letters_all && expires_or_overflows(new))
             .then(|| Cause {
                 key: "dead-letter-on",
-                messages: self.held(),
+                exit: Exit::Dropped,
+                messages: self.queue.held(),
                 is_immediate: false,
-                text: "discards those that expire or overflow".to_owned(),
+                text: "excludes those that expire or overflow".to_owned(),
             })
     }
 
     /// The new value of a limit, if it is stricter than the present one.
     fn lowered(&self, limit: fn(&QueueSettings) -> Option<u64>) -> Option<u64> {
-        limit(&self.new).filter(|new| limit(&self.old).is_none_or(|old| *new < old))
+        limit(self.new).filter(|new| limit(self.old).is_none_or(|old| *new < old))
     }
 
     /// The new value of a length limit, if it is stricter or is checked more often.
     fn enforced(&self, limit: fn(&QueueSettings) -> Option<u64>) -> Option<u64> {
         if self.new.always_checks_overflow && !self.old.always_checks_overflow {
-            return limit(&self.new);
+            return limit(self.new);
         }
         self.lowered(limit)
     }
@@ -213,28 +270,19 @@ impl QueueChange<'_> {
         }
     }
 
-    const fn held(&self) -> u64 {
-        self.queue.counts.depth + self.queue.counts.in_flight
+    fn target_key(&self, settings: &QueueSettings) -> Option<&'static str> {
+        match self.target(settings) {
+            (None, None) => None,
+            (_, Some(_)) => Some("dead-letter-queue"),
+            (Some(_), None) => Some("dead-letter-exchange"),
+        }
     }
 
-    fn describe(&self, cause: &Cause) -> Loss {
-        let is_dead_lettered = match cause.key {
-            "expires" | "dead-letter-strategy" | "dead-letter-on" => false,
-            "message-ttl" | "max-length" | "max-length-bytes" => self.new.dead_letters_all,
-            _ => true,
-        };
-        let (exchange, queue) = if is_dead_lettered {
-            self.target(&self.new)
+    fn describe(&self, cause: &Cause, fate: &Fate) -> Loss {
+        let (exchange, queue) = if cause.exit.reaches_target(self.queue) {
+            self.target(self.new)
         } else {
             (None, None)
-        };
-        let outcome = match (&exchange, &queue) {
-            (_, Some(name)) => format!("; they go to the queue {}", quote(name)),
-            (Some(name), None) => format!(
-                "; they go to the exchange {}, which needs a route for them",
-                quote(name)
-            ),
-            (None, None) => String::new(),
         };
         let (verb, time) = if cause.is_immediate {
             ("would", "at once")
@@ -243,17 +291,19 @@ impl QueueChange<'_> {
         };
         Loss {
             description: format!(
-                "queue {} in virtual host {} {verb} lose up to {} {time}: {} {}{outcome}",
+                "queue {} in virtual host {} {verb} lose up to {} {time}: {} {}; {}",
                 quote(&self.queue.name),
                 quote(self.vhost),
                 counted(cause.messages, "message"),
                 cause.key,
                 cause.text,
+                fate.description,
             ),
             vhost: self.vhost.to_owned(),
             queue: self.queue.name.clone(),
             key: cause.key.to_owned(),
             messages: cause.messages,
+            discarded: Some(fate.discarded),
             immediate: cause.is_immediate,
             dead_letter_exchange: exchange,
             dead_letter_queue: queue,

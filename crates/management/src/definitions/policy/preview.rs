@@ -2,9 +2,10 @@
 
 use tanda_api::policy::{AffectedQueue, Loss};
 use tanda_engine::{
-    PolicyKind, PolicyPreview, QueueInfo, QueueOrigin, TopologyError, VhostId, VhostInfo,
+    PolicyKind, PolicyPreview, QueueCounts, QueueInfo, QueueOrigin, TopologyError, VhostId,
+    VhostInfo,
     manage::{monitor::SampleQueue, policy::PolicyEntry},
-    settings::QueueDefinition,
+    settings::{QueueDefinition, QueueSettings, QueueType},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::{
@@ -12,7 +13,11 @@ use tokio::{
     task::spawn_blocking,
 };
 
-use super::{loss::QueueChange, store};
+use super::{
+    forecast::{Forecast, Visibility},
+    loss::QueueChange,
+    store,
+};
 use crate::{listing, settings};
 
 /// A change to the policies of one virtual host.
@@ -36,6 +41,7 @@ impl Proposal {
         self,
         client: &LocalClient,
         vhost: &VhostInfo,
+        is_visible: Visibility<'_>,
     ) -> Result<Result<Effects, TopologyError>, ClientError> {
         let running = wait_for_turn(vhost.id).await;
         let stored = store::list(&mut client.clone(), vhost.id).await?;
@@ -44,28 +50,22 @@ impl Proposal {
         let (compared, _running) = compared.await.map_err(|_cancelled| ClientError::Stopped)?;
         let Comparison {
             mut before,
-            mut after,
+            after,
             queues,
             affected,
         } = match compared {
             Ok(it) => it,
             Err(error) => return Ok(Err(error)),
         };
+        let mut forecast = Forecast::new(client, vhost, is_visible, after);
         let mut losses = Vec::new();
-        for queue in &queues {
+        for queue in queues {
             let name = &queue.name;
             let Some(own) = settings::definition(&mut client.clone(), vhost.id, name).await? else {
                 continue;
             };
-            let change = QueueChange {
-                vhost: &vhost.name,
-                queue,
-                age_ms: oldest_age_ms(client, vhost.id, name).await?,
-                old: before.settings(name, &own),
-                new: after.settings(name, &own),
-                policies: after.applied(name, own.queue_type, own.is_dead_letter_queue),
-            };
-            losses.extend(change.losses());
+            let old = before.settings(name, &own);
+            losses.extend(losses_of(&mut forecast, name, queue.counts, &old, &own).await?);
         }
         Ok(Ok(Effects { losses, affected }))
     }
@@ -135,33 +135,73 @@ struct Comparison {
     affected: Vec<AffectedQueue>,
 }
 
-/// What a queue would lose if its own settings changed from `old` to `new`.
-pub(crate) async fn losses_of_settings(
-    client: &LocalClient,
-    vhost: &VhostInfo,
-    name: &str,
-    [old, new]: [&QueueDefinition; 2],
-) -> Result<Result<Vec<Loss>, TopologyError>, ClientError> {
-    let running = wait_for_turn(vhost.id).await;
-    let stored = store::list(&mut client.clone(), vhost.id).await?;
-    let queues = listing::queues(client, vhost.id).await?;
-    let Some(queue) = queues.iter().find(|it| it.name == name) else {
-        return Ok(Ok(Vec::new()));
-    };
-    let age_ms = oldest_age_ms(client, vhost.id, name).await?;
-    let compiled = spawn_blocking(move || (PolicyPreview::new(&stored), running));
-    let (policies, _running) = compiled.await.map_err(|_cancelled| ClientError::Stopped)?;
-    Ok(policies.map(|mut policies| {
-        let change = QueueChange {
-            vhost: &vhost.name,
-            queue,
-            age_ms,
-            old: policies.settings(name, old),
-            new: policies.settings(name, new),
-            policies: policies.applied(name, new.queue_type, new.is_dead_letter_queue),
+/// A change to the own settings of one queue.
+pub(crate) struct SettingsChange<'a> {
+    pub(crate) queue: &'a str,
+    pub(crate) changed: QueueDefinition,
+    /// The dead-letter queue that the change creates unless it exists.
+    pub(crate) created_target: Option<String>,
+}
+
+impl SettingsChange<'_> {
+    pub(crate) async fn losses(
+        self,
+        client: &LocalClient,
+        vhost: &VhostInfo,
+        is_visible: Visibility<'_>,
+    ) -> Result<Result<Vec<Loss>, TopologyError>, ClientError> {
+        let running = wait_for_turn(vhost.id).await;
+        let stored = store::list(&mut client.clone(), vhost.id).await?;
+        let compiled = spawn_blocking(move || (PolicyPreview::new(&stored), running));
+        let (policies, _running) = compiled.await.map_err(|_cancelled| ClientError::Stopped)?;
+        let mut forecast = match policies {
+            Ok(policies) => Forecast::new(client, vhost, is_visible, policies),
+            Err(error) => return Ok(Err(error)),
         };
-        change.losses()
-    }))
+        let Some(old) = forecast.queue(self.queue).await? else {
+            return Ok(Ok(Vec::new()));
+        };
+        if let Some(name) = &self.created_target
+            && forecast.queue(name).await?.is_none()
+        {
+            let classic = QueueDefinition {
+                queue_type: QueueType::Classic,
+                durable: true,
+                ..QueueDefinition::default()
+            };
+            forecast.plan(name, &classic, QueueCounts::default());
+        }
+        let losses = losses_of(
+            &mut forecast,
+            self.queue,
+            old.counts,
+            &old.settings,
+            &self.changed,
+        );
+        losses.await.map(Ok)
+    }
+}
+
+/// `own` has the queue's own settings after the change.
+async fn losses_of(
+    forecast: &mut Forecast<'_>,
+    name: &str,
+    counts: QueueCounts,
+    old: &QueueSettings,
+    own: &QueueDefinition,
+) -> Result<Vec<Loss>, ClientError> {
+    let (queue, vhost) = (forecast.plan(name, own, counts), forecast.vhost);
+    let change = QueueChange {
+        vhost: &vhost.name,
+        queue: &queue,
+        age_ms: oldest_age_ms(forecast.client, vhost.id, name).await?,
+        old,
+        new: &queue.settings,
+        policies: forecast
+            .policies
+            .applied(name, own.queue_type, own.is_dead_letter_queue),
+    };
+    change.losses(forecast).await
 }
 
 async fn oldest_age_ms(

@@ -127,7 +127,13 @@ impl Sentences<'_> {
         let count = counted(self.held(), "dead letter");
         let source = self.subject.source_queue.as_deref();
         let source = source.map(|it| format!(", most recently from {}", quoted(it)));
-        let groups = self.command("queue dead-letters", None, "");
+        // Without the flag, the command would prefer the queue's own dead letters.
+        let exact = if self.entry.queue.1.ends_with(".dlq") {
+            ""
+        } else {
+            " --exact"
+        };
+        let groups = self.command("queue dead-letters", None, exact);
         (
             format!("The queue holds {count}{}.", source.unwrap_or_default()),
             format!("{groups} groups them by error. Redrive them once the cause is fixed."),

@@ -25,6 +25,8 @@ use crate::http::{
 pub(super) const PARAMETERS: &[Parameter] = &[
     ("cursor", "The `next_cursor` of the last response"),
     peek::HEADER,
+    peek::DEAD_LETTERS,
+    peek::ORIGIN,
 ];
 
 const PAGE_MESSAGES: usize = 2000;
@@ -44,6 +46,8 @@ pub(super) async fn groups(
     for (name, value) in query.map_err(|error| bad(error.body_text()))?.0 {
         match name.as_str() {
             "cursor" => next = Some(peek::cursor(&value)?),
+            "dead_letters" => filter.dead_letters = filter::dead_letters(&value)?,
+            "origin" => filter.origin = Some(value),
             "header" => filter.header.push(value),
             _ => return Err(peek::unknown_parameter(&name, PARAMETERS)),
         }

@@ -39,6 +39,7 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
         &filter.contains,
         &filter.reason,
         &filter.error,
+        &filter.origin,
     ];
     let lengths = (texts.into_iter().flatten().chain(&filter.header)).map(String::len);
     if let Some(len) = lengths.max().filter(|len| *len > TEXT_BYTES_MAX) {
@@ -56,6 +57,7 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
         let pair = pair.ok_or_else(|| bad(format!("header is {header:?}; use NAME:VALUE")));
         pair.map(|(name, value)| (name.to_owned(), value.to_owned()))
     });
+    let headers = headers.chain(origin(state, &filter)?.map(Ok));
     let read = browse::Filter {
         state: filter.state.map(|it| engine_state(&it)).transpose()?,
         fairness_key: filter.fairness_key,
@@ -67,6 +69,35 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
         Some(error) => read.with_error(&error),
         None => read,
     })
+}
+
+/// The pseudo-header for `origin` and `dead_letters`.
+fn origin(state: &ApiState, filter: &Filter) -> Result<Option<(String, String)>, Problem> {
+    let queue = match filter.origin.as_deref() {
+        Some("") => return Err(bad("origin is empty; name a queue, or omit it")),
+        Some(queue) => queue,
+        None if filter.dead_letters => "",
+        None => return Ok(None),
+    };
+    require_origins(state)?;
+    Ok(Some((browse::Filter::ORIGIN.to_owned(), queue.to_owned())))
+}
+
+pub(super) fn require_origins(state: &ApiState) -> Result<(), Problem> {
+    let version = browse::Filter::ORIGIN_VERSION;
+    if state.client.cluster_version() < version {
+        return Err(Problem::needs_version(
+            "selecting dead letters by origin",
+            version,
+        ));
+    }
+    Ok(())
+}
+
+/// Parses the query parameter `dead_letters`.
+pub(super) fn dead_letters(value: &str) -> Result<bool, Problem> {
+    let invalid = |_| bad(format!("dead_letters is {value:?}; use true or false"));
+    value.parse().map_err(invalid)
 }
 
 pub(super) fn id(filter: &Filter) -> Result<Option<MessageId>, Problem> {

@@ -9,6 +9,7 @@ mod peek;
 mod redrive;
 mod removal;
 mod single;
+mod targets;
 mod view;
 
 use std::sync::Arc;
@@ -51,6 +52,11 @@ pub(super) fn routes(routes: &mut Routes) {
                 dead_letters::groups,
             )
             .query(dead_letters::PARAMETERS);
+        routes.get(
+            &format!("{queue}/dead-letter-targets"),
+            "List the queues that receive a queue's dead letters",
+            targets::list,
+        );
         import::routes(routes, queue);
         redrive::routes(routes, queue);
         removal::routes(routes, queue);

@@ -37,6 +37,8 @@ pub(super) const PARAMETERS: &[Parameter] = &[
         "error",
         "Only dead letters with this error, apart from its IDs and numbers",
     ),
+    DEAD_LETTERS,
+    ORIGIN,
     PAYLOAD_BYTES,
     ENCODING,
 ];
@@ -44,6 +46,11 @@ pub(super) const HEADER: Parameter = (
     "header",
     "Only messages with this header, as NAME:VALUE; may be repeated",
 );
+pub(super) const DEAD_LETTERS: Parameter = (
+    "dead_letters",
+    "`true` omits live messages, including those that were dead letters before",
+);
+pub(super) const ORIGIN: Parameter = ("origin", "Only the dead letters that left this queue last");
 pub(super) const PAYLOAD_BYTES: Parameter = (
     "payload_bytes",
     "The most bytes to return of each payload, by default 4096",
@@ -105,6 +112,8 @@ impl Options {
                 "header" => it.filter.header.push(value),
                 "contains" => it.filter.contains = Some(value),
                 "reason" => it.filter.reason = Some(value),
+                "dead_letters" => it.filter.dead_letters = filter::dead_letters(&value)?,
+                "origin" => it.filter.origin = Some(value),
                 "error" => it.filter.error = Some(value),
                 _ => return Err(unknown_parameter(&name, PARAMETERS)),
             }

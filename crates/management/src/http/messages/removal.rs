@@ -85,7 +85,8 @@ fn check_selective(body: &Bytes, filter: &Filter) -> Result<(), Problem> {
     }
     if *filter == Filter::default() && !fields.is_some_and(|it| it.contains_key("id")) {
         return Err(bad(
-            "the filter is empty; set state, fairness_key, header, contains, reason, error or id",
+            "the filter is empty; set state, fairness_key, header, contains, reason, error, \
+             origin, dead_letters or id",
         ));
     }
     if filter.contains.as_deref() == Some("") {

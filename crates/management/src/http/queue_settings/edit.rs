@@ -121,8 +121,12 @@ impl<'a> Edit<'a> {
         vhost: String,
         mut changes: Changes,
     ) -> Result<Vec<Loss>, Problem> {
-        let (current, _) = self.prepare(&mut changes).await?;
-        let changed = self.check(&current, &changes).await?;
+        let (current, created_target) = self.prepare(&mut changes).await?;
+        let change = preview::SettingsChange {
+            queue: self.name,
+            changed: self.check(&current, &changes).await?,
+            created_target,
+        };
         let (client, vhost) = (
             &self.state.client,
             VhostInfo {
@@ -130,7 +134,8 @@ impl<'a> Edit<'a> {
                 name: vhost,
             },
         );
-        let losses = preview::losses_of_settings(client, &vhost, self.name, [&current, &changed]);
+        let is_visible = |queue: &str| self.scope.can_see(queue);
+        let losses = change.losses(client, &vhost, &is_visible);
         losses.await?.map_err(|error| bad(error.text))
     }
 

@@ -56,6 +56,7 @@ async fn start(
         only: filter::id(&start.filter)?,
         steps: RedriveSteps {
             vhost: queue.vhost_name.clone(),
+            origin: start.filter.origin.clone(),
             filter: filter::read(&state, start.filter)?,
             to: start.to,
             reclassify: reclassify(start.reclassify)?,
@@ -97,6 +98,7 @@ async fn list(
 
 struct RedriveSteps {
     vhost: String,
+    origin: Option<String>,
     filter: Filter,
     to: Option<String>,
     reclassify: Reclassify,
@@ -140,6 +142,7 @@ impl Steps for RedriveSteps {
         let may_write = |it: &str| principal.has_permission(Permission::Produce, &self.vhost, it);
         self.tally.add(&step, may_write);
         self.tally.write(job);
+        job.origin.clone_from(&self.origin);
         if let Some(planned) = &mut self.dry_run {
             for (queue, load) in step.moved {
                 planned.entry(queue).or_default().add(load);

@@ -1,0 +1,269 @@
+//! Finds the queue that holds the dead letters which a name stands for.
+
+use std::collections::BTreeSet;
+
+use hyper::{Method, StatusCode};
+use tanda_api::{
+    dead_letters::{DeadLetterGroups, DeadLetterTargets},
+    message::Page,
+    redrive::{List, State},
+};
+
+use super::DEAD_LETTER_SUFFIX;
+use crate::{
+    failure::Failure,
+    http_client::{HttpClient, decode, queue_path, refusal, segment},
+    note::note,
+};
+
+/// Some messages of one queue.
+pub(crate) struct Source {
+    pub(crate) queue: String,
+    pub(crate) part: Part,
+}
+
+#[derive(PartialEq, Eq)]
+pub(crate) enum Part {
+    /// The user has asked for every message.
+    All,
+    /// The dead letters of any queue.
+    DeadLetters,
+    /// The dead letters of this queue.
+    Origin(String),
+    /// Every message, because the broker cannot exclude the live ones.
+    Unchecked,
+}
+
+/// Searches from the queue that the user has named.
+pub(crate) struct SourceFinder<'a> {
+    pub(crate) api: &'a HttpClient,
+    pub(crate) vhost: Option<&'a str>,
+    pub(crate) name: &'a str,
+}
+
+/// The queues that may hold the dead letters of the named one.
+struct Candidates {
+    /// They exist, and the user may consume from them. `NAME.dlq` comes first.
+    queues: Vec<String>,
+    /// The user may not consume from a further one.
+    has_hidden: bool,
+    /// `None` if the broker does not report them.
+    targets: Option<DeadLetterTargets>,
+}
+
+impl Source {
+    pub(super) fn origin(&self) -> Option<&str> {
+        match &self.part {
+            Part::Origin(queue) => Some(queue),
+            Part::All | Part::DeadLetters | Part::Unchecked => None,
+        }
+    }
+
+    /// The parameters that select the messages.
+    pub(crate) fn query(&self) -> String {
+        match &self.part {
+            Part::All | Part::Unchecked => String::new(),
+            Part::DeadLetters => "dead_letters=true".to_owned(),
+            Part::Origin(queue) => format!("origin={}", segment(queue)),
+        }
+    }
+}
+
+impl SourceFinder<'_> {
+    pub(crate) fn itself(&self, part: Part) -> Source {
+        Source {
+            queue: self.name.to_owned(),
+            part,
+        }
+    }
+
+    /// The named queue's own dead letters, or else those that it holds for other queues. `None` if
+    /// the user may not consume from its target.
+    pub(crate) async fn find(&self) -> Result<Option<Source>, Failure> {
+        let Candidates {
+            queues,
+            has_hidden,
+            targets,
+        } = self.candidates().await?;
+        let Some(first) = queues.first().cloned() else {
+            if has_hidden {
+                return Ok(None);
+            }
+            // This reports a missing queue.
+            self.api.read(&self.first_message(self.name)).await?;
+            let part = if targets.is_some() {
+                Part::DeadLetters
+            } else {
+                Part::Unchecked
+            };
+            return Ok(Some(self.itself(part)));
+        };
+        let Some(targets) = targets else {
+            return Ok(Some(Source {
+                queue: first,
+                part: Part::All,
+            }));
+        };
+        let queue = match self.holder(queues).await? {
+            Some(queue) => queue,
+            None if self.is_dead_letter_queue(&targets).await? => {
+                return Ok(Some(self.itself(Part::DeadLetters)));
+            }
+            None => first,
+        };
+        Ok(Some(self.letters_in(queue)))
+    }
+
+    /// The source of the named queue's running redrive, or else of its latest one.
+    pub(super) async fn find_redriven(&self) -> Result<Source, Failure> {
+        let queues = self.candidates().await?.queues;
+        let mut sources: Vec<_> = queues.into_iter().map(|it| self.letters_in(it)).collect();
+        if self.probe(self.name).await?.is_success() {
+            sources.push(self.itself(Part::All));
+        }
+        let mut ranked = Vec::new();
+        for mut source in sources {
+            if source.queue == self.paired() {
+                source.part = Part::All;
+            }
+            let path = format!("{}/redrives", self.path(&source.queue));
+            let mut jobs = decode::<List>(&self.api.read(&path).await?)?.redrives;
+            jobs.retain(|it| source.part == Part::All || it.origin.as_deref() == Some(self.name));
+            let ranks = jobs
+                .iter()
+                .map(|it| (it.state == State::Running && !it.dry_run, it.started_at_ms));
+            ranked.push((ranks.max(), source));
+        }
+        let best = ranked.into_iter().max_by_key(|it| it.0);
+        Ok(best.map_or_else(|| self.itself(Part::All), |it| it.1))
+    }
+
+    pub(super) async fn probe(&self, queue: &str) -> Result<StatusCode, Failure> {
+        self.api.status(&self.first_message(queue)).await
+    }
+
+    /// `NAME.dlq` counts even if it is no longer the target, because it keeps its dead letters.
+    async fn candidates(&self) -> Result<Candidates, Failure> {
+        let (targets, paired) = (self.targets(self.name).await?, self.paired());
+        let mut has_hidden = targets.as_ref().is_some_and(|it| it.has_hidden);
+        let mut names = targets
+            .as_ref()
+            .map(|it| it.queues.clone())
+            .unwrap_or_default();
+        names.retain(|it| *it != paired && it != self.name);
+        names.insert(0, paired);
+        let mut queues = Vec::new();
+        for name in names {
+            match self.probe(&name).await? {
+                StatusCode::FORBIDDEN => has_hidden |= targets.is_none(),
+                // An exclusive queue answers 400.
+                StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => {}
+                _ => queues.push(name),
+            }
+        }
+        Ok(Candidates {
+            queues,
+            has_hidden,
+            targets,
+        })
+    }
+
+    /// `None` if the queue is missing or hidden, or the broker cannot filter by origin.
+    async fn targets(&self, queue: &str) -> Result<Option<DeadLetterTargets>, Failure> {
+        let path = format!("{}/dead-letter-targets", self.path(queue));
+        let (status, body) = self.api.fetch(Method::GET, &path, None).await?;
+        let body = serde_json::from_slice(&body).unwrap_or_default();
+        match status {
+            StatusCode::OK => decode(&body).map(Some),
+            StatusCode::FORBIDDEN | StatusCode::NOT_FOUND | StatusCode::CONFLICT => Ok(None),
+            _ => Err(refusal(status, &body)),
+        }
+    }
+
+    /// The queue that has dead letters of the named one. Several may have copies of one message.
+    async fn holder(&self, queues: Vec<String>) -> Result<Option<String>, Failure> {
+        let (name, mut holders) = (self.name, Vec::new());
+        for queue in queues {
+            let source = self.letters_in(queue);
+            if self.has_messages(&source).await? {
+                holders.push(source.queue);
+            }
+        }
+        if let [first, _, ..] = holders.as_slice() {
+            let text = format!(
+                "the queues {holders:?} hold dead letters of {name:?}, which may be copies; to \
+                 choose, name one of them and add --origin {name:?}"
+            );
+            if *first != self.paired() {
+                return Err(Failure::Refused(text));
+            }
+            note(text);
+        }
+        Ok(holders.into_iter().next())
+    }
+
+    async fn has_messages(&self, source: &Source) -> Result<bool, Failure> {
+        let path = format!("{}&{}", self.first_message(&source.queue), source.query());
+        let mut next = Some(path.clone());
+        while let Some(page) = next {
+            let page: Page = decode(&self.api.read(&page).await?)?;
+            if !page.messages.is_empty() {
+                return Ok(true);
+            }
+            next = page
+                .next_cursor
+                .map(|it| format!("{path}&cursor={}", segment(&it)));
+        }
+        Ok(false)
+    }
+
+    /// Whether the named queue keeps the failed messages of others. Messages that a consumer waits
+    /// for, that a delay queue let expire or that a redrive moved here may be live jobs.
+    async fn is_dead_letter_queue(&self, own: &DeadLetterTargets) -> Result<bool, Failure> {
+        let name = self.name;
+        if !self.probe(name).await?.is_success() {
+            return Ok(false);
+        }
+        let path = format!(
+            "{}/dead-letters?{}",
+            self.path(name),
+            self.itself(Part::DeadLetters).query()
+        );
+        let groups = decode::<DeadLetterGroups>(&self.api.read(&path).await?)?.groups;
+        let failures = groups
+            .iter()
+            .filter(|it| it.reason != "expired" && !own.has_consumers);
+        for origin in failures.flat_map(|it| &it.queues).collect::<BTreeSet<_>>() {
+            let targets = self.targets(origin).await?.unwrap_or_default();
+            if targets.queues.iter().any(|it| it == name) {
+                return Ok(true);
+            }
+        }
+        if let Some(origin) = groups.iter().flat_map(|it| &it.queues).next() {
+            note(format_args!(
+                "{name:?} itself holds messages that {origin:?} dead-lettered, which may be live \
+                 jobs; --origin {origin:?} selects them"
+            ));
+        }
+        Ok(false)
+    }
+
+    fn letters_in(&self, queue: String) -> Source {
+        Source {
+            queue,
+            part: Part::Origin(self.name.to_owned()),
+        }
+    }
+
+    fn paired(&self) -> String {
+        format!("{}{DEAD_LETTER_SUFFIX}", self.name)
+    }
+
+    fn first_message(&self, queue: &str) -> String {
+        format!("{}/messages?limit=1&payload_bytes=0", self.path(queue))
+    }
+
+    fn path(&self, queue: &str) -> String {
+        queue_path(self.vhost, queue)
+    }
+}
