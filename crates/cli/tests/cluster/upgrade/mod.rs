@@ -3,7 +3,7 @@
 #![expect(clippy::print_stdout, reason = "a long test reports its progress")]
 
 mod recording;
-mod settings;
+mod requests;
 mod tap;
 #[path = "../../../../runtime/src/cluster/link/tls.rs"]
 mod tls;
@@ -62,7 +62,6 @@ fn a_cluster_upgrades_returns_and_finalizes_under_load() {
         });
     }
     upgrade.is_finalized = true;
-    settings::set_new_ones(upgrade.cluster.node(0));
     upgrade.check_work();
     for index in 0..3 {
         upgrade.stop(index);
@@ -94,7 +93,7 @@ impl Upgrade {
         cluster.options = vec!["--snapshot-bytes=1MiB".to_owned()];
         cluster.start_all();
         cluster.retry(0, "queue declare kept");
-        settings::create_queue(&cluster);
+        requests::create_queue(&cluster);
         Self {
             // The previous release is built without optimization.
             load: Load::start(&cluster, Duration::from_millis(250)),
@@ -168,11 +167,11 @@ impl Upgrade {
             );
             self.cluster.retry(index, &format!("send kept {name}"));
             self.kept.insert(name);
-            settings::assert_old_ones_work(&self.cluster, index);
+            requests::assert_old_ones_work(&self.cluster, index);
             if self.is_finalized {
-                settings::assert_new_ones_apply(self.cluster.node(index));
+                requests::assert_new_ones_work(self.cluster.node(index));
             } else if self.releases[index] == Release::Current {
-                settings::assert_new_ones_are_refused(self.cluster.node(index));
+                requests::assert_new_ones_are_refused(self.cluster.node(index));
             }
             for path in [
                 "/api/overview",

@@ -13,6 +13,8 @@ use crate::cluster::{
 
 /// Larger packets are not worth a place in the repository.
 const PACKET_BYTES_MAX: usize = 16 << 10;
+/// The first bytes of relayed packets and of calls, which are no envelopes.
+const OMITTED_TAGS: [u8; 2] = [253, 254];
 
 struct Recording {
     cluster: Cluster,
@@ -31,7 +33,9 @@ fn record_packets() {
     let taps: Vec<_> = cluster.indexes().map(start_tap).collect();
     let writer = thread::spawn(move || {
         for packet in packets.iter().filter(|it| it.len() <= PACKET_BYTES_MAX) {
-            writeln!(file, "{}", BASE64.encode(&packet)).unwrap();
+            if !OMITTED_TAGS.contains(&packet[0]) {
+                writeln!(file, "{}", BASE64.encode(&packet)).unwrap();
+            }
         }
     });
     cluster.program = Release::Previous.program();

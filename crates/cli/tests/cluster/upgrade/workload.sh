@@ -61,6 +61,26 @@ for queue in jobs keyed parked missing; do
     for node in 1 2 9; do tanda cluster move "$queue" "$node"; done
 done
 post api/tanda/vhosts/%2F/exchanges/amq.topic/route '{"routing_key":"a.b"}'
+for queue in renders missing; do
+    tanda queue create renders --fairness time --max-in-flight-per-key 2 --history all
+    tanda queue update "$queue" --message-ttl 1h --dead-letter-queue moved
+    tanda send "$queue" a b c --fairness-key a
+    tanda send "$queue" d --delay 1h --idempotency-key d
+    tanda queue limit "$queue" --fairness-key a --weight 2
+    tanda queue pause "$queue" --fairness-key a
+    for command in show explain dead-letters; do tanda queue "$command" "$queue"; done
+    tanda queue resume "$queue" --fairness-key a
+    message="api/tanda/queues/$queue/messages/d"
+    post "$message/release?by=idempotency_key" '{}'
+    get "$message?by=idempotency_key"
+    curl -sS -o /dev/null -X DELETE "$TANDA_HTTP/$message?by=idempotency_key"
+    tanda queue remove "$queue" --contains b --yes
+done
+tanda policy set renders '^renders' --apply-to fila_queues --max-length 1
+tanda key create bound --vhost shop --grant 'produce:*'
+tanda config set limit 1 --vhost shop
+tanda config delete limit --vhost shop
+get 'api/tanda/connection-losses?user=guest'
 tanda config set limit 1
 tanda config get limit
 tanda vhost update shop --description other

@@ -1,11 +1,11 @@
-//! Queue settings that the previous release cannot store wait for `cluster finalize`.
+//! Requests that the previous release cannot serve wait for `cluster finalize`.
 
 use tanda_test_support::{http, wait_for};
 
 use crate::{cli::broker::Broker, cluster::harness::Cluster};
 
-/// Requests that every release accepts at every cluster version.
-const OLD: [(&str, &str); 2] = [
+/// Requests that both releases accept.
+const OLD: [(&str, &str); 9] = [
     (
         "PUT /api/queues/%2F/old-declared",
         r#"{"durable":true,"arguments":{"x-message-ttl":60000}}"#,
@@ -14,18 +14,11 @@ const OLD: [(&str, &str); 2] = [
         "PUT /api/policies/%2F/old",
         r#"{"pattern":"^old-","definition":{"max-length":100}}"#,
     ),
-];
-
-const NEW: [(&str, &str); 8] = [
     (
-        "POST /api/tanda/queues/old-created/removals",
-        r#"{"filter":{"contains":"x"}}"#,
+        "POST /api/tanda/queues/old-created/settings/dry-run",
+        r#"{"max-length":0}"#,
     ),
     ("PUT /api/queues/%2F/old-created/pause", "{}"),
-    (
-        "POST /api/tanda/queues/new/settings",
-        r#"{"message-ttl":60000}"#,
-    ),
     (
         "PATCH /api/tanda/queues/old-created/settings",
         r#"{"max-priority":5}"#,
@@ -39,12 +32,20 @@ const NEW: [(&str, &str); 8] = [
         r#"{"routing_key":"dead"}"#,
     ),
     (
-        "PUT /api/policies/%2F/new-key",
+        "PUT /api/policies/%2F/attempts",
         r#"{"pattern":"^old-declared$","priority":1,"definition":{"max-attempts":5}}"#,
     ),
     (
-        "PUT /api/policies/%2F/new-target",
-        r#"{"pattern":"^new$","apply-to":"fila_queues","definition":{"max-length":5}}"#,
+        "PUT /api/policies/%2F/length",
+        r#"{"pattern":"^old-created$","apply-to":"fila_queues","definition":{"max-length":5}}"#,
+    ),
+];
+
+const NEW: [(&str, &str); 2] = [
+    ("GET /api/tanda/queues/old-created/dead-letter-targets", ""),
+    (
+        "GET /api/tanda/queues/old-created.dlq/messages?origin=old-created",
+        "",
     ),
 ];
 
@@ -61,14 +62,22 @@ pub(super) fn assert_old_ones_work(cluster: &Cluster, index: usize) {
     );
     let queue = send(cluster.node(index), "GET /api/tanda/queues/old-created", "").json();
     assert_eq!(queue["config"]["retry"]["max_attempts"], attempts);
+    assert_settings_apply(cluster.node(index));
+    for command in ["redrive", "queue dead-letters", "queue show"] {
+        cluster.retry(index, &format!("{command} old-created"));
+    }
 }
 
-/// `node` runs this build. A leader of the previous release refuses the binding in its own words.
+/// `node` runs this build.
 pub(super) fn assert_new_ones_are_refused(node: &Broker) {
-    let cancel = "DELETE /api/tanda/queues/old-created/messages/k?by=idempotency_key";
-    for (request, body) in NEW.into_iter().chain([(cancel, "")]) {
+    let session = send(node, "GET /api/tanda/session", "").json();
+    assert_eq!(
+        session["account"]["needs_finalize"], false,
+        "the web UI needs none of them"
+    );
+    for (request, body) in NEW {
         let response = send(node, request, body);
-        let has_advice = response.text.contains("cluster finalize") || request.contains("bindings");
+        let has_advice = response.text.contains("cluster finalize");
         assert!(
             response.status >= 400 && has_advice,
             "{request}: {response:?}"
@@ -76,13 +85,13 @@ pub(super) fn assert_new_ones_are_refused(node: &Broker) {
     }
 }
 
-pub(super) fn set_new_ones(node: &Broker) {
+pub(super) fn assert_new_ones_work(node: &Broker) {
     assert_accepted(node, &NEW);
 }
 
-pub(super) fn assert_new_ones_apply(node: &Broker) {
+fn assert_settings_apply(node: &Broker) {
     for (queue, setting) in [
-        ("new", "max-length"),
+        ("old-created", "max-length"),
         ("old-created", "max-priority"),
         ("old-created.dlq", "max-length"),
         ("old-declared", "max-attempts"),
