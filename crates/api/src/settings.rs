@@ -71,6 +71,9 @@ pub struct Settings {
 pub struct EffectiveSetting {
     /// `null` if the feature is off.
     pub value: Value,
+    /// What the keys in `value` mean, in words, if one could be either a header's name or parts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub meaning: Option<String>,
     pub source: SettingSource,
     /// The value is not in effect yet.
     pub pending: bool,

@@ -18,11 +18,14 @@ const PARTS: &str = "header:NAME, attribute:NAME and fairness-key";
 const DEDUP_PARTS: &str = "header:NAME, attribute:NAME, fairness-key, idempotency-key, payload and \
                            headers (all of them)";
 
-/// Parses comma-separated key parts.
+/// Parses comma-separated key parts, or the name of a header.
 ///
 /// # Errors
 /// Names the invalid part and lists the valid ones.
 pub(crate) fn parse(text: &str, purpose: Purpose) -> Result<PropertyKey, String> {
+    if is_header_name(text) {
+        return Ok(PropertyKey::of(vec![KeyPart::Header(text.to_owned())]));
+    }
     let parts: Result<Vec<KeyPart>, String> = text
         .split(',')
         .map(|part| parse_part(part.trim_start(), purpose))
@@ -97,24 +100,31 @@ fn kind_and_name(part: &KeyPart) -> (&'static str, &str) {
     }
 }
 
+/// A word that resembles a part is more likely a typing error than a header.
+fn is_header_name(text: &str) -> bool {
+    let word = text.trim().to_ascii_lowercase();
+    let parts = [
+        "attribute",
+        "fairness-key",
+        "idempotency-key",
+        "payload",
+        "headers",
+    ];
+    let resembles = |part| strsim::damerau_levenshtein(part, &word) <= 1;
+    !word.is_empty() && !word.contains([',', ':']) && !parts.into_iter().any(resembles)
+}
+
 fn parse_part(text: &str, purpose: Purpose) -> Result<KeyPart, String> {
-    let (kind, name) = match text.split_once(':') {
-        Some((kind, name)) => (kind, Some(name)),
-        None => (text, None),
-    };
-    let kind = kind.trim().to_ascii_lowercase();
-    let part = match (kind.as_str(), name.filter(|name| !name.is_empty())) {
-        ("header", Some(name)) => Some(KeyPart::Header(name.to_owned())),
-        ("attribute", Some(name)) => Some(KeyPart::Attribute(name.to_owned())),
-        _ if name.is_some() => None,
-        ("fairness-key", _) => Some(KeyPart::FairnessKey),
-        ("idempotency-key", _) if purpose == Purpose::Deduplication => {
-            Some(KeyPart::IdempotencyKey)
-        }
-        ("payload", _) if purpose == Purpose::Deduplication => Some(KeyPart::PayloadHash),
-        ("headers", _) if purpose == Purpose::Deduplication => Some(KeyPart::HeadersHash),
-        _ => None,
-    };
+    use tanda_model::KeyKind as Kind;
+    let is_dedup = purpose == Purpose::Deduplication;
+    let part = tanda_model::KeyPart::parse(text).and_then(|it| match it.kind {
+        Kind::Header => Some(KeyPart::Header(it.name)),
+        Kind::Attribute => Some(KeyPart::Attribute(it.name)),
+        Kind::FairnessKey => Some(KeyPart::FairnessKey),
+        Kind::IdempotencyKey => is_dedup.then_some(KeyPart::IdempotencyKey),
+        Kind::Payload => is_dedup.then_some(KeyPart::PayloadHash),
+        Kind::AllHeaders => is_dedup.then_some(KeyPart::HeadersHash),
+    });
     part.ok_or_else(|| {
         let allowed = match purpose {
             Purpose::Ordering | Purpose::Throttle => PARTS,
@@ -163,6 +173,7 @@ mod tests {
         for (text, part) in [
             ("", ""),
             ("header", "header"),
+            ("fairnes-key", "fairnes-key"),
             ("header:", "header:"),
             ("fairness-key:x", "fairness-key:x"),
             ("fairness-key,payload", "payload"),

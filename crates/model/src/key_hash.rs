@@ -28,10 +28,15 @@ pub fn key_hash(parts: &[KeyPart], properties: Properties<'_>) -> Option<u128> {
     let mut hasher = Sha256::new();
     let content = Content::new(properties.form, properties.content);
     for part in parts {
+        if let Some(value) = part
+            .header_name()
+            .and_then(|it| content.header(it.as_bytes()))
+        {
+            add(&mut hasher, 0, &value);
+            continue;
+        }
         match part.kind {
-            KeyKind::Header => {
-                add(&mut hasher, 0, &content.header(part.name.as_bytes())?);
-            }
+            KeyKind::Header => return None,
             KeyKind::FairnessKey => add(&mut hasher, 1, present(properties.fairness_key)?),
             KeyKind::Attribute => {
                 let attributes = Pairs::new(properties.attributes);

@@ -167,7 +167,7 @@ pub struct DeliveryBatch {
     pub wall_offset: crate::WallOffset,
     /// The messages, in delivery order.
     pub items: Vec<DeliveryItem>,
-    /// The items' fairness keys, concatenated.
+    /// The items' fairness keys, concatenated, after [`Self::NEEDS_MARKER`] if that applies.
     #[serde(with = "tanda_base::as_bytes")]
     pub keys: Vec<u8>,
     /// The batch is charged to throttles: call `Engine::released` when it is sent.
@@ -191,6 +191,17 @@ pub enum DeliveryCount {
 }
 
 impl DeliveryBatch {
+    /// The first byte of [`Self::keys`] if deliveries get a [`crate::delivery_marker`]. No UTF-8
+    /// text has this byte, and nodes of every release pass it on.
+    pub const NEEDS_MARKER: u8 = 0xff;
+
+    /// Whether the deliveries get a [`crate::delivery_marker`].
+    #[must_use]
+    #[inline]
+    pub fn needs_marker(&self) -> bool {
+        self.keys.first() == Some(&Self::NEEDS_MARKER)
+    }
+
     /// When a message was enqueued, in wall time.
     #[must_use]
     #[inline]

@@ -66,7 +66,10 @@ impl QueueSpec {
                 },
                 backoff: self.backoff.unwrap_or(defaults.retry.backoff),
                 initial_ms: non_zero(self.backoff_initial_ms, defaults.retry.initial_ms),
-                max_ms: non_zero(self.backoff_max_ms, defaults.retry.max_ms),
+                max_ms: non_zero(
+                    self.backoff_max_ms,
+                    defaults.retry.max_ms.max(self.backoff_initial_ms),
+                ),
             },
             durability: self.durability,
             reclaim_grace_ms: non_zero(self.reclaim_grace_ms, defaults.reclaim_grace_ms),
@@ -233,7 +236,8 @@ pub enum MissingOrderingKey {
 pub struct KeyPart {
     /// The message property.
     pub kind: KeyKind,
-    /// The header's or attribute's name; empty for the other kinds.
+    /// The header's or attribute's name. For another kind it is empty, or names a header that
+    /// takes precedence.
     pub name: String,
 }
 

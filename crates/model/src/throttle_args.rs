@@ -3,7 +3,7 @@
 //! The value is an array of tables, one per throttle:
 //!
 //! ```text
-//! { "name": text, "key": [header name, ...], "max_deliveries": n, "window_ms": n,
+//! { "name": text, "key": [part, ...], "max_deliveries": n, "window_ms": n,
 //!   "when_key_missing": "shared" | "unthrottled" }
 //! ```
 //!
@@ -15,7 +15,9 @@ use tanda_wire::amqp::{Table, Value};
 use tanda_wire::cursor::DecodeError;
 
 use self::ThrottleArgumentError::Invalid;
-use crate::{KeyKind, KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
+use crate::key_syntax::KeySyntax;
+use crate::settings::key_text::KeyText;
+use crate::{KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
 
 /// Bounds parsing; validation rejects more anyway.
 const THROTTLES_MAX: usize = 64;
@@ -53,7 +55,8 @@ impl fmt::Display for ThrottleArgumentError {
     }
 }
 
-/// Parses throttles without checking that their values are consistent.
+/// Parses throttles without checking that their values are consistent. A string in a key becomes
+/// the name of a header.
 ///
 /// # Errors
 /// The value does not have the documented form.
@@ -113,10 +116,10 @@ fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
         Some(Value::Array(names)) => {
             for item in names {
                 let item = item?;
-                key.push(part(Some(item.value))?);
+                key.extend(parts(item.value)?);
             }
         }
-        Some(value) => key.push(part(Some(value))?),
+        Some(value) => key.extend(parts(value)?),
     }
     Ok(ThrottleSpec {
         name,
@@ -126,12 +129,12 @@ fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
     })
 }
 
-fn part(value: Option<Value<'_>>) -> Result<KeyPart, ThrottleArgumentError> {
-    let name = text(value).ok_or(Invalid("key must be an array of header names"))?;
-    Ok(KeyPart {
-        kind: KeyKind::Header,
-        name,
-    })
+fn parts(value: Value<'_>) -> Result<Vec<KeyPart>, ThrottleArgumentError> {
+    let parts = KeyText::of_item(value).and_then(|it| it.parts(KeySyntax::Grouping));
+    let parts = parts.ok_or(Invalid(
+        "key must be an array of header names, header:NAME, attribute:NAME or fairness-key",
+    ))?;
+    Ok(parts.iter().map(KeyPart::exact).collect())
 }
 
 fn tables(value: Value<'_>) -> Result<Vec<Table<'_>>, ThrottleArgumentError> {

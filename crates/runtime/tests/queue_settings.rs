@@ -51,6 +51,7 @@ fn values(it: &Spec) -> String {
         ValueType::Bytes => "bytes".to_owned(),
         ValueType::Duration { min, .. } => format!("from {min} ms"),
         ValueType::Text { .. } => "name".to_owned(),
+        ValueType::Header => "[header](#keys)".to_owned(),
         ValueType::Choice(words) => format!("`{}`", words.join("`, `")),
         ValueType::Queue => "boolean or name".to_owned(),
         ValueType::Key { .. } => "[key](#keys)".to_owned(),

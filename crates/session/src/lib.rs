@@ -53,7 +53,7 @@ mod test_replies;
 mod unacked;
 
 pub use actor::Actor;
-pub use convert::DeadLetterHeaders;
+pub use convert::AddedHeaders;
 pub use lease_guard::LeaseGuard;
 pub use lifecycle::Lifecycle;
 pub use permits::Permits;

@@ -6745,6 +6745,7 @@ export interface components {
             vhost: string;
         };
         EffectiveSetting: {
+            meaning?: string | null;
             pending: boolean;
             queue_value?: unknown;
             source: components["schemas"]["SettingSource"];

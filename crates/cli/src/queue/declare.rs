@@ -83,9 +83,15 @@ fn parse_argument(text: &str) -> Result<(String, Value), String> {
         (Some(ValueType::Queue), Ok(it @ Value::Bool(_)))
         | (Some(ValueType::Key { .. }), Ok(it @ Value::Array(_))) => it,
         // A name may look like a number.
-        (Some(ValueType::Text { .. } | ValueType::Key { .. } | ValueType::Queue), _) => {
-            value.into()
-        }
+        (
+            Some(
+                ValueType::Text { .. }
+                | ValueType::Header
+                | ValueType::Key { .. }
+                | ValueType::Queue,
+            ),
+            _,
+        ) => value.into(),
         (_, Ok(parsed)) => parsed,
         (Some(ValueType::Duration { .. }), _) => parse_ms(value)?.into(),
         (Some(ValueType::Bytes), _) => tanda_text::parse_size(value)

@@ -7,6 +7,7 @@ use tanda_api::{
 };
 
 use crate::{
+    durations,
     failure::Failure,
     http_client::{HttpClient, decode},
     note::note,
@@ -85,7 +86,9 @@ impl Effective {
                     .map(|it| format!("(queue: {})", shown(setting, it))),
             );
             source.extend(it.pending.then(|| "(pending)".to_owned()));
-            table.row([name.clone(), shown(setting, &it.value), source.join(" ")]);
+            let meaning = it.meaning.clone().map(Value::from);
+            let value = shown(setting, meaning.as_ref().unwrap_or(&it.value));
+            table.row([name.clone(), value, source.join(" ")]);
         }
         table
     }
@@ -102,6 +105,7 @@ impl Effective {
                 counted(attempts, "failed attempt")
             ));
         }
+        self.note_retry_max(given);
         for &setting in given.keys() {
             let name = setting.name();
             match self.0.settings.get(name) {
@@ -127,6 +131,25 @@ impl Effective {
         }
     }
 
+    fn note_retry_max(&self, given: &Given) {
+        let delays = [Setting::RetryInitial, Setting::RetryMax];
+        let [Some(initial), Some(max)] = delays.map(|it| self.value(it).as_u64()) else {
+            return;
+        };
+        let [has_initial, has_max] = delays.map(|it| given.contains_key(&it));
+        if self.value(Setting::RetryBackoff) != "exponential" {
+            return;
+        }
+        if initial > max && (has_max || given.contains_key(&Setting::RetryBackoff)) {
+            warn_of_cap(max);
+        } else if initial == max && has_initial && !has_max {
+            note(format_args!(
+                "the longest retry delay is {} too; set --retry-max to let the delay grow",
+                durations::exact(max)
+            ));
+        }
+    }
+
     fn has_target(&self) -> bool {
         let queue = self.value(Setting::DeadLetterQueue);
         let has_queue = if queue.is_null() {
@@ -143,6 +166,13 @@ impl Effective {
             .get(setting.name())
             .map_or(&Value::Null, |it| &it.value)
     }
+}
+
+pub(super) fn warn_of_cap(max_ms: u64) {
+    note(format_args!(
+        "warning: --retry-max is below --retry-initial, and limits an exponential backoff to {}",
+        durations::exact(max_ms)
+    ));
 }
 
 fn key(parts: &[KeyPart]) -> Vec<String> {

@@ -70,9 +70,11 @@ impl<T> Route<T> {
         // Only Fila accepts a first delay above the maximum, and scripts may rely on that.
         let ms = |setting| given.get(&setting)?.as_u64();
         if route.is_optional
-            && ms(Setting::RetryMax).is_some_and(|max| ms(Setting::RetryInitial) > Some(max))
+            && let Some(max) = ms(Setting::RetryMax)
+            && ms(Setting::RetryInitial) > Some(max)
             && let Ok(request) = route.fallback
         {
+            super::effective::warn_of_cap(max);
             return Ok(Sent::UseFila(request));
         }
         let path = format!("{}/settings", route.queue_path);

@@ -64,12 +64,7 @@ impl<S: Scope> SettingFlags<S> {
             );
         }
         if !self.throttles.is_empty() {
-            let header = given.get(&Setting::FairnessKey).and_then(Value::as_str);
-            let all = self
-                .throttles
-                .iter()
-                .map(|it| value::of_throttle(it, header));
-            let all = all.collect::<Result<_, _>>().map_err(Failure::Usage)?;
+            let all = self.throttles.iter().map(value::of_throttle).collect();
             given.insert(Setting::Throttles, all);
         }
         Ok(given)
@@ -106,7 +101,7 @@ impl<S: Scope> SettingFlags<S> {
             ValueType::Limit { .. } => arg.value_name("N|unlimited").allow_negative_numbers(true),
             ValueType::Bytes => arg.value_name("SIZE"),
             ValueType::Duration { .. } => arg.value_name("DURATION"),
-            ValueType::Text { .. } => arg.value_name("NAME"),
+            ValueType::Text { .. } | ValueType::Header => arg.value_name("NAME"),
             ValueType::Choice(words) => {
                 let parser =
                     PossibleValuesParser::new(words).map(|it| Value::from(it.to_lowercase()));
@@ -128,10 +123,10 @@ impl<S: Scope> SettingFlags<S> {
         if let ValueType::Key { is_dedup } = spec.value_type {
             help += ". Comma-separated parts: header:NAME, attribute:NAME, fairness-key";
             help.extend(is_dedup.then_some(", idempotency-key, payload, headers"));
-            help.extend((S::IS_POLICY && !is_dedup).then_some("; a single word names a header"));
+            help += "; any other single word names a header";
         } else if spec.value_type == ValueType::Throttles {
-            help += ", like api=100/1s, or 'api=10/1s;key=header:tenant' for each value of a \
-                     header; may be repeated";
+            help += ", like api=100/1s, or 'api=10/1s;key=fairness-key' for each value of a \
+                     key; may be repeated";
         }
         let default = match setting.default_in(QueueType::Fila) {
             _ if !S::IS_NEW_QUEUE => return help,

@@ -1,18 +1,13 @@
 //! Converts the values of settings between the command line and JSON. The broker checks the ranges.
 
 use serde_json::{Value, json};
-use tanda_client::{KeyPart, Throttle, WhenThrottleKeyMissing};
+use tanda_client::{Throttle, WhenThrottleKeyMissing};
+use tanda_model::key_syntax::KeySyntax;
 use tanda_model::settings::{DefaultValue, QueueType};
 use tanda_text::{counted, durations, grouped, parse_bool, parse_size};
 
 use super::{Setting, ValueType};
 use crate::{key_parts, queue::peek::plain};
-
-const HEADERS: [Setting; 3] = [
-    Setting::FairnessKey,
-    Setting::TtlHeader,
-    Setting::PriorityHeader,
-];
 
 /// As in Fila's requests, zero selects a default from the broker's configuration.
 pub(super) fn of_queue(setting: Setting, text: &str) -> Result<Value, String> {
@@ -27,9 +22,10 @@ pub(super) fn of_queue(setting: Setting, text: &str) -> Result<Value, String> {
 
 /// An ordering key of one header stays a string, the only form that release 0.1.1 reads.
 pub(super) fn of_policy(setting: Setting, text: &str) -> Result<Value, String> {
-    let has_parts = text.contains(',') || text.starts_with("attribute:");
-    if setting == Setting::OrderingKey && !has_parts {
-        return Ok(header(text));
+    let name = text.strip_prefix("header:").unwrap_or(text);
+    let is_word = !text.contains([',', ':']);
+    if setting == Setting::OrderingKey && (is_word || KeySyntax::Grouping.is_plain_name(name)) {
+        return Ok(name.into());
     }
     parse(setting, text)
 }
@@ -52,7 +48,7 @@ fn parse(setting: Setting, text: &str) -> Result<Value, String> {
             key_parts::texts(&key_parts::parse_dedup(text)?).into()
         }
         ValueType::Key { .. } => key_parts::texts(&key_parts::parse_ordering(text)?).into(),
-        ValueType::Text { .. } if HEADERS.contains(&setting) => header(text),
+        ValueType::Header => header(text)?,
         ValueType::Text { .. }
         | ValueType::Choice(_)
         | ValueType::Throttles
@@ -60,35 +56,40 @@ fn parse(setting: Setting, text: &str) -> Result<Value, String> {
     })
 }
 
-/// Keys have parts like `header:NAME`, so people write a header's name that way too.
-fn header(text: &str) -> Value {
-    text.strip_prefix("header:").unwrap_or(text).into()
+/// Every release reads a plain name.
+fn header(text: &str) -> Result<Value, String> {
+    let syntax = KeySyntax::Header;
+    if syntax.is_plain_name(text) {
+        return Ok(text.into());
+    }
+    let part = syntax.parse(text).and_then(|mut it| it.pop());
+    let name = part
+        .ok_or("expected one header, as NAME or header:NAME")?
+        .name;
+    Ok(match syntax.is_plain_name(&name) {
+        true => name.into(),
+        false => json!([{"header": name}]),
+    })
 }
 
-/// `fairness_header` is the header for which the key part `fairness-key` stands.
-pub(super) fn of_throttle(
-    throttle: &Throttle,
-    fairness_header: Option<&str>,
-) -> Result<Value, String> {
-    let header = |part: &KeyPart| match (part, fairness_header) {
-        (KeyPart::Header(name), _) => Ok(name.clone()),
-        (KeyPart::FairnessKey, Some(name)) => Ok(name.to_owned()),
-        _ => Err(format!(
-            "the key of throttle {:?} must be headers in a queue or policy: use key=header:NAME",
-            throttle.name()
-        )),
-    };
-    let key = throttle.key().parts.iter().map(header);
+/// A broker that would take a part for the name of a header refuses its explicit form.
+pub(super) fn of_throttle(throttle: &Throttle) -> Value {
+    let key = key_parts::texts(throttle.key()).into_iter();
+    let key = key.map(|text| match text.strip_prefix("header:") {
+        Some(name) if KeySyntax::Grouping.is_plain_name(name) => json!(name),
+        Some(name) => json!({"header": name}),
+        None => json!({"parts": text}),
+    });
     let limits = throttle.limits().iter();
     let limits =
         limits.map(|it| json!({"max_deliveries": it.max_deliveries, "window_ms": it.window_ms}));
     let is_unthrottled = throttle.when_key_missing() == WhenThrottleKeyMissing::Unthrottled;
-    Ok(json!({
+    json!({
         "name": throttle.name(),
         "limits": limits.collect::<Value>(),
-        "key": key.collect::<Result<Vec<_>, _>>()?,
+        "key": key.collect::<Value>(),
         "when_key_missing": if is_unthrottled { "unthrottled" } else { "shared" },
-    }))
+    })
 }
 
 /// Parses a duration into milliseconds.

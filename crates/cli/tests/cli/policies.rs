@@ -117,7 +117,7 @@ fn a_wrong_policy_is_not_stored() {
         ("", 2, "sets nothing"),
         ("{max-length:1}", 2, "expected a JSON object"),
         (r#"{"max-length":1} --max-length 2"#, 2, "both as a flag"),
-        ("--throttle a=1/s;key=attribute:x", 2, "must be headers"),
+        ("--throttle a=1/s;key=payload", 2, "not a valid key part"),
         (r#"{"x-max-length":1}"#, 1, "use 'max-length'"),
         ("--fairness-key a --operator", 1, "needs a policy"),
         ("--max-length 1 --vhost none", 3, "\"none\""),

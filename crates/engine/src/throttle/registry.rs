@@ -454,7 +454,7 @@ impl Throttles {
 
 impl Scope {
     fn of(key: &[KeyPart]) -> Self {
-        let by_lane = |part: &KeyPart| part.kind == KeyKind::FairnessKey;
+        let by_lane = |part: &KeyPart| part.kind == KeyKind::FairnessKey && part.name.is_empty();
         if key.is_empty() {
             Self::Queue
         } else if key.iter().all(by_lane) {

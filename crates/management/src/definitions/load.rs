@@ -307,7 +307,7 @@ impl<T: Target> Import<'_, T> {
     ) -> Result<(), ClientError> {
         let mut by_vhost = BTreeMap::<_, Vec<_>>::new();
         for Item { label, value } in items {
-            let (vhost, value) = value;
+            let (vhost, mut value) = value;
             let Some(&id) = self.vhosts.get(&vhost) else {
                 self.record(
                     "policies",
@@ -316,7 +316,8 @@ impl<T: Target> Import<'_, T> {
                 );
                 continue;
             };
-            if let Err(problem) = store::check(self.target, id, &value).await? {
+            let converted = store::convert_keys(self.target, id, &mut value).await?;
+            if let Err(problem) = converted.and(store::check(self.target, id, &value).await?) {
                 self.report.refused.add(&label, problem);
                 let value = (Some(vhost), Scope::of(&value));
                 self.failed.policies.push(Item { label, value });

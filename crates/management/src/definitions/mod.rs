@@ -14,6 +14,7 @@ mod export;
 mod fila;
 mod file;
 pub(crate) mod global;
+mod keys;
 pub(crate) mod limits;
 mod load;
 pub(crate) mod metadata;

@@ -11,7 +11,7 @@ pub(crate) mod store;
 
 use serde_json::{Value, json};
 use tanda_api::policy::{self, Parameter};
-use tanda_engine::{ApplyTo, Policy, PolicyKind, manage::policy::PolicyEntry};
+use tanda_engine::{ApplyTo, Policy, PolicyKind, manage::policy::PolicyEntry, settings::KeyTable};
 
 use super::{
     arguments,
@@ -83,7 +83,7 @@ fn priority(entry: &mut Entry) -> Result<i64, String> {
 
 pub(crate) fn to_json(vhost: Option<&str>, entry: &PolicyEntry) -> policy::Policy {
     let it = &entry.policy;
-    let definition = arguments::decode(&it.definition);
+    let definition = arguments::decode(&KeyTable::Policy(&it.definition).written());
     policy::Policy {
         vhost: vhost.map(str::to_owned),
         name: it.name.clone(),
@@ -92,6 +92,17 @@ pub(crate) fn to_json(vhost: Option<&str>, entry: &PolicyEntry) -> policy::Polic
         priority: it.priority,
         definition: definition.as_object().cloned().unwrap_or_default(),
         queue_types: entry.queue_types.map(reach::names),
+    }
+}
+
+/// [`to_json`] with keys that keep their meaning in an import.
+pub(super) fn to_export(vhost: Option<&str>, entry: &PolicyEntry) -> policy::Policy {
+    let stored = arguments::decode(&entry.policy.definition);
+    let mut definition = stored.as_object().cloned().unwrap_or_default();
+    super::keys::export(&mut definition, "", |_, _| true);
+    policy::Policy {
+        definition,
+        ..to_json(vhost, entry)
     }
 }
 

@@ -51,6 +51,7 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
         failed: FailedEntries::default(),
         report: Report::default(),
     };
+    super::keys::upgrade(&mut reader.document);
     let mut definitions = Definitions {
         vhosts: reader.list("vhosts", objects::vhost),
         users: reader.list("users", objects::user),

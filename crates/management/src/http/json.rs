@@ -272,7 +272,7 @@ fn key(parts: &[KeyPart]) -> Vec<queue::KeyPart> {
         };
         queue::KeyPart {
             kind,
-            name: part.name.clone(),
+            name: part.public_name().to_owned(),
         }
     };
     parts.iter().map(part).collect()

@@ -243,6 +243,9 @@ impl Policies {
         body: Map<String, Value>,
     ) -> Result<PolicyEntry, Problem> {
         let mut entry = policy::from_body(name, self.kind, body).map_err(bad)?;
+        store::convert_keys(&mut self.state.client.clone(), vhost, &mut entry)
+            .await?
+            .map_err(bad)?;
         if self.state.behaviour.matches_policies_by_keys
             && !store::list(&mut self.state.client.clone(), vhost)
                 .await?

@@ -6,7 +6,7 @@ use tanda_wire::amqp::{Table, Value};
 
 use crate::PolicyKind;
 use crate::args::{self, quoted};
-use crate::settings::{Reach, Setting, SettingValue, ValueType, Values};
+use crate::settings::{KeyTable, Reach, Setting, SettingValue, ValueType, Values};
 
 const DEFINITION_BYTES_MAX: usize = 16 << 10;
 
@@ -94,7 +94,7 @@ impl Definition {
         self.values.check_as_policy().map_err(|it| it.problem)
     }
 
-    /// The table and the keys of this policy under an operator policy.
+    /// The table, as it was written, and the keys of this policy under an operator policy.
     pub fn capped_by(&self, operator: &Self) -> (Bytes, Vec<&'static str>) {
         let caps: Vec<_> = operator.keys.iter().zip(operator.entries()).collect();
         let winners = self.keys.iter().zip(self.entries()).filter(|(key, it)| {
@@ -108,7 +108,7 @@ impl Definition {
                 table.extend_from_slice(entry.raw);
             }
         }
-        (table.into(), keys)
+        (KeyTable::Policy(&table).written(), keys)
     }
 
     pub(crate) fn unused_keys(&self) -> Vec<&'static str> {

@@ -9,7 +9,7 @@ use tanda_wire::amqp::{Table, Value};
 
 use crate::args::{display_value, quoted};
 use crate::settings::{
-    QueueDefinition, QueueType, Reach, Setting, SettingValue, ValueType, Values,
+    KeyTable, QueueDefinition, QueueType, Reach, Setting, SettingValue, ValueType, Values,
 };
 use crate::{DeclareQueue, Defaults, TopologyCode, TopologyError};
 
@@ -55,6 +55,28 @@ impl fmt::Display for QueueText<'_> {
 }
 
 impl DeclareQueue {
+    /// The declaration of a new queue, with its keys as [`KeyTable::stored`].
+    ///
+    /// # Errors
+    /// A key is invalid, or some nodes cannot read it.
+    pub fn with_stored_keys(
+        &self,
+        text: &QueueText<'_>,
+        cluster_version: u16,
+    ) -> Result<Self, TopologyError> {
+        let args = KeyTable::Arguments(&self.args).stored(&Values::default(), cluster_version);
+        let args = args.map_err(|it| {
+            refused(format!(
+                "invalid args for {text}: {}",
+                it.with_argument_names()
+            ))
+        })?;
+        Ok(Self {
+            args,
+            ..self.clone()
+        })
+    }
+
     /// The definition of the new queue that `text` names.
     ///
     /// # Errors
@@ -86,7 +108,7 @@ impl DeclareQueue {
             auto_delete: self.auto_delete,
             is_legacy: queue_type != QueueType::Fila && values.iter().all(is_legacy),
             // A copy, so that the queue does not retain the connection's read buffer.
-            args: bytes::Bytes::copy_from_slice(&self.args),
+            args: KeyTable::Arguments(&self.args).written(),
             ..QueueDefinition::default()
         };
         queue.with_first_values(&values, defaults).map_err(|it| {

@@ -6,7 +6,7 @@ use core::fmt;
 use tanda_wire::amqp::{Table, Value};
 
 use super::arguments::{Args, QueueText, refused};
-use crate::settings::{QueueDefinition, QueueType, Resolver, Setting, SettingValue};
+use crate::settings::{KeyTable, QueueDefinition, QueueType, Resolver, Setting, SettingValue};
 use crate::{DeclareQueue, Defaults, TopologyError};
 
 /// The arguments that a redeclaration must repeat, in comparison order.
@@ -43,10 +43,8 @@ pub fn check_same(
     let durable = spec.durable && !spec.exclusive;
     check_property("durable", durable, current.durable, text)?;
     check_property("auto_delete", spec.auto_delete, current.auto_delete, text)?;
-    let (new, old) = (
-        Args::read(&spec.args, text)?,
-        Args::read(&current.args, text)?,
-    );
+    let args = KeyTable::Arguments(&spec.args).written();
+    let (new, old) = (Args::read(&args, text)?, Args::read(&current.args, text)?);
     let (received, is) = (new.queue_type()?, current.queue_type);
     // RabbitMQ's clients see the type `fila` as classic.
     if received != is && (received, is) != (QueueType::Classic, QueueType::Fila) {

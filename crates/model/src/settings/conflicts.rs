@@ -79,7 +79,7 @@ pub(super) fn check_lifetime(queue: &QueueDefinition) -> Result<(), SettingError
     Err(SettingError::new(setting, rest))
 }
 
-/// Checks retry delays that are given together. Otherwise the maximum caps the first delay.
+/// Checks retry delays that are given together.
 pub(super) fn check_delays(values: &Values) -> Result<(), SettingError> {
     check_order(values, Setting::RetryInitial, Setting::RetryMax)
 }

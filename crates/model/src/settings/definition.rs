@@ -5,10 +5,11 @@ use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::Table;
 
 use super::{
-    Changes, DefaultValue, QueueSettings, Resolver, Setting, SettingError, SettingValue, ValueType,
-    Values, conflicts,
+    Changes, DefaultValue, KeyTable, KeyValue, QueueSettings, Resolver, Setting, SettingError,
+    SettingValue, Values, conflicts,
 };
-use crate::{Defaults, MissingOrderingKey, Ordering, QueueKind};
+use crate::key_syntax::KEY_SYNTAX_VERSION;
+use crate::{Defaults, KeyPart, MissingOrderingKey, Ordering, QueueKind};
 
 /// Replaced values that a queue remembers: the first half of them, and the latest.
 const REPLACED_MAX: usize = 64;
@@ -110,7 +111,7 @@ impl QueueDefinition {
         };
         if queue.queue_type != QueueType::Fila {
             let args = values.filtered(|it| !it.spec().is_property && !it.is_script());
-            queue.args = args.to_table("x-").into();
+            queue.args = KeyTable::Arguments(&args.to_table("x-")).written();
         }
         queue.with_first_values(values, defaults)
     }
@@ -130,6 +131,7 @@ impl QueueDefinition {
         conflicts::check_delays(values)?;
         self.check(|_| true)?;
         self.keep_defaults(defaults);
+        self.raise_retry_max(&values.clone().into());
         self.ordering = Resolver::new(&self, None, defaults).ordering();
         Ok(self)
     }
@@ -161,6 +163,7 @@ impl QueueDefinition {
         next.reads_fila_config &= !changes.0.iter().any(|it| it.0.is_script());
         next.check(|it| changes.has(it))?;
         next.keep_defaults(defaults);
+        next.raise_retry_max(changes);
         Ok(next)
     }
 
@@ -180,6 +183,9 @@ impl QueueDefinition {
         };
         for (setting, value) in changes.0.iter().filter(|it| !it.0.spec().is_fixed) {
             next.dead_letter_values.set(*setting, value.clone());
+        }
+        if let Some(max) = next.of_dead_letter_queue().raised_retry_max(changes) {
+            next.dead_letter_values.set(Setting::RetryMax, Some(max));
         }
         Ok(next)
     }
@@ -230,10 +236,17 @@ impl QueueDefinition {
 
     /// Whether a setting has this value of the queue's own, or had it before an update.
     pub fn has_had(&self, setting: Setting, value: &SettingValue) -> bool {
-        let is_key = matches!(setting.spec().value_type, ValueType::Key { .. });
-        let mut all = self.values.iter().chain(self.replaced.iter());
-        all.any(|it| {
-            it.0 == setting && (it.1 == value || is_key && it.1.to_key() == value.to_key())
+        let exact = |it: &SettingValue| -> Option<Vec<_>> {
+            setting.spec().value_type.key_syntax()?;
+            Some(it.to_key()?.iter().map(KeyPart::exact).collect())
+        };
+        let as_new = KeyValue(setting, value).stored(&Values::default(), KEY_SYNTAX_VERSION);
+        let keys = [exact(value), as_new.ok().as_ref().and_then(exact)];
+        let all = self.values.iter().chain(self.replaced.iter());
+        all.filter(|it| it.0 == setting).any(|(_, own)| {
+            own == value
+                || KeyValue(setting, own).written() == *value
+                || exact(own).is_some_and(|it| keys.contains(&Some(it)))
         })
     }
 
@@ -261,6 +274,23 @@ impl QueueDefinition {
             }
             self.replaced.0.push((setting, old));
         }
+    }
+
+    fn raise_retry_max(&mut self, changes: &Changes) {
+        if let Some(max) = self.raised_retry_max(changes)
+            && let Some(old) = self.values.set(Setting::RetryMax, Some(max))
+        {
+            self.remember(Setting::RetryMax, old);
+        }
+    }
+
+    /// The new maximum, if the first delay would otherwise be capped by one that was not given.
+    fn raised_retry_max(&self, changes: &Changes) -> Option<SettingValue> {
+        use Setting::{RetryInitial, RetryMax};
+        let (initial, max) = (self.values.get(RetryInitial)?, self.values.get(RetryMax)?);
+        let is_changed = changes.has(RetryInitial) || changes.has(RetryMax);
+        let is_capped = initial.as_integer() > max.as_integer();
+        (is_changed && is_capped && !changes.values().has(RetryMax)).then(|| initial.clone())
     }
 
     /// A later change of the broker's configuration does not change existing queues.

@@ -105,7 +105,7 @@ impl QueueSettings {
         Self {
             expires_ms: number(S::Expires),
             message_ttl_ms: number(S::MessageTtl),
-            ttl_header: text(S::TtlHeader),
+            ttl_header: header(from, S::TtlHeader),
             max_messages: number(S::MaxLength),
             max_bytes: number(S::MaxLengthBytes),
             max_key_messages: number(S::MaxLengthPerKey),
@@ -117,7 +117,7 @@ impl QueueSettings {
             always_checks_overflow: from.is(S::OverflowCheck, "always"),
             max_priority: priority(S::MaxPriority),
             default_priority: priority(S::DefaultPriority).unwrap_or(0),
-            priority_header: text(S::PriorityHeader),
+            priority_header: header(from, S::PriorityHeader),
             single_active_consumer: flag(S::SingleActiveConsumer),
             lease_ms: number(S::VisibilityTimeout).unwrap_or(0),
             consumer_timeout_ms: number(S::ConsumerTimeout),
@@ -150,7 +150,7 @@ impl QueueSettings {
             dead_letter_target: dead_letter_target(from),
             dead_letters_at_least_once: from.is(S::DeadLetterStrategy, "at-least-once"),
             dead_letters_all: from.is(S::DeadLetterOn, "all"),
-            fairness_key: text(S::FairnessKey),
+            fairness_key: header(from, S::FairnessKey),
             ordering: from.queue.ordering.clone(),
             dedup_key: from.get(S::DedupKey).and_then(|it| it.to_key()),
             dedup_window_ms: number(S::DedupWindow).unwrap_or(0),
@@ -199,6 +199,10 @@ fn text(from: &Resolver<'_>, setting: Setting) -> Option<Arc<str>> {
     } else {
         None
     }
+}
+
+fn header(from: &Resolver<'_>, setting: Setting) -> Option<Arc<str>> {
+    Some(from.get(setting)?.to_key()?.pop()?.name.into())
 }
 
 fn dead_letter_target(from: &Resolver<'_>) -> DeadLetterTarget {

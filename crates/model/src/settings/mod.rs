@@ -6,6 +6,8 @@
 mod conflicts;
 mod definition;
 mod effective;
+pub(crate) mod key_text;
+mod key_value;
 mod legacy;
 mod presets;
 mod resolver;
@@ -15,6 +17,7 @@ mod values;
 
 pub use definition::{QueueDefinition, QueueType};
 pub use effective::{DeadLetterTarget, HistoryMode, QueueSettings};
+pub use key_value::{KeyTable, KeyValue};
 pub use presets::Presets;
 pub use resolver::{PolicyValues, Resolver, Source};
 pub use table::{DefaultValue, Precedence, Reach, Setting, Spec};

@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::SettingValue::{Flag, Integer};
-use super::{DefaultValue, Precedence, QueueDefinition, QueueType, Setting, SettingValue, Values};
+use super::{
+    DefaultValue, KeyValue, Precedence, QueueDefinition, QueueType, Setting, SettingValue, Values,
+};
 use crate::parameter::definition::lower_limit;
 use crate::{Backoff, Defaults, MissingOrderingKey, Ordering, RetryPolicy, ThrottleSpec};
 
@@ -245,6 +247,16 @@ impl<'a> Resolver<'a> {
             (Setting::Durable, _) => Some(Flag(self.queue.durable)),
             (Setting::AutoDelete, _) => Some(Flag(self.queue.auto_delete)),
             (Setting::Durability, _) if !self.queue.durable => Some("fast".into()),
+            // The word may mean a header. A throttle that read it itself would need wait lists.
+            (Setting::FairnessKey, _) => {
+                let throttles = self.get(Setting::Throttles)?;
+                Some(
+                    KeyValue(Setting::Throttles, &throttles)
+                        .fairness_word()?
+                        .as_str()
+                        .into(),
+                )
+            }
             (_, DefaultValue::Unset) => None,
             (_, DefaultValue::Integer(number)) => Some(Integer(number)),
             (_, DefaultValue::Flag(flag)) => Some(Flag(flag)),

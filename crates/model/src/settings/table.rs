@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use self::DefaultValue::{Broker, Derived, Flag as Is, Integer as Number, Text as Word, Unset};
 use super::QueueType;
-use super::ValueType::{self, Choice, Flag, Script, Text, Throttles};
+use super::ValueType::{self, Choice, Flag, Header, Script, Text, Throttles};
 
 /// All that is known about a setting.
 #[derive(Clone, Copy, Debug)]
@@ -211,7 +211,7 @@ settings! {
         /// A message expires after this time.
         MessageTtl = "message-ttl", duration(0), LIMIT;
         /// The header with a message's own TTL, in milliseconds.
-        TtlHeader = "ttl-header", Text { bytes_min: 1 }, PLAIN;
+        TtlHeader = "ttl-header", Header, PLAIN;
         /// The most messages that may wait.
         MaxLength = "max-length", integer(0, i64::MAX), LIMIT, reach: Reach::All;
         /// The most bytes that the bodies of waiting messages may have.
@@ -238,7 +238,7 @@ settings! {
         DefaultPriority = "default-priority", integer(0, 255), PLAIN,
             defaults: [Number(0); 3], precedence: Precedence::Argument;
         /// The header with a message's priority, from 0 to 255.
-        PriorityHeader = "priority-header", Text { bytes_min: 1 }, PLAIN;
+        PriorityHeader = "priority-header", Header, PLAIN;
         /// Only one consumer at a time receives messages.
         SingleActiveConsumer = "single-active-consumer", Flag, SOURCE_ONLY,
             defaults: [Is(false); 3], is_legacy_argument: true;
@@ -291,7 +291,7 @@ settings! {
         /// The delay before the first retry.
         RetryInitial = "retry-initial-ms", duration(1), INHERITED,
             defaults: [Unset, Unset, Broker("queue.backoff_initial")];
-        /// The longest delay before a retry.
+        /// The longest delay before a retry. Setting only a longer first delay raises it.
         RetryMax = "retry-max-ms", duration(1), INHERITED,
             defaults: [Unset, Unset, Broker("queue.backoff_max")];
         /// The retry backoff also delays what AMQP and FireMQ consumers requeue.
@@ -329,7 +329,7 @@ settings! {
         Fairness = "fairness", Choice(&["deliveries", "time"]), PLAIN,
             defaults: [Word("deliveries"); 3];
         /// The header with the fairness key of a message that has none.
-        FairnessKey = "fairness-key", Text { bytes_min: 1 }, PLAIN, is_legacy_argument: true;
+        FairnessKey = "fairness-key", Header, PLAIN, is_legacy_argument: true;
         /// One message at a time is in flight for the whole `queue`, or for each `key`.
         Ordering = "ordering", Choice(&["none", "queue", "key"]), SOURCE_ONLY,
             defaults: [Derived("key with an ordering key, otherwise none"); 3];
@@ -341,7 +341,8 @@ settings! {
             defaults: [Word("unordered"), Word("unordered"), Word("reject")];
         /// This key identifies duplicates, instead of the publisher's idempotency key.
         DedupKey = "dedup-key", ValueType::Key { is_dedup: true }, SOURCE_ONLY;
-        /// How long a deduplication key is remembered after its message has left.
+        /// How long a deduplication key is remembered after its message has left the queue and its
+        /// automatic dead-letter queue.
         DedupWindow = "dedup-window", duration(1), INHERITED, is_source_only: true,
             defaults: [Broker("queue.dedup_window"); 3], is_legacy_argument: true;
     }

@@ -5,21 +5,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::{Array, Value};
 
+use super::key_text::KeyText;
+use crate::key_syntax::KeySyntax;
 use crate::throttle::check_declarations;
 use crate::throttle_args::{check_throttle_fields, parse_throttles};
-use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleSpec};
+use crate::{KeyPart, Limits, SubscribeError, ThrottleSpec};
 
 /// The longest name that fits AMQP's fields.
 const NAME_BYTES_MAX: usize = 255;
-
-const KEY_KINDS: [(&str, KeyKind); 6] = [
-    ("header:", KeyKind::Header),
-    ("attribute:", KeyKind::Attribute),
-    ("fairness-key", KeyKind::FairnessKey),
-    ("idempotency-key", KeyKind::IdempotencyKey),
-    ("payload", KeyKind::Payload),
-    ("headers", KeyKind::AllHeaders),
-];
 
 /// The valid values of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +34,7 @@ pub enum ValueType {
     Choice(&'static [&'static str]),
     /// True, false, or the name of a queue.
     Queue,
-    /// The name of a header, or an array of parts such as `header:NAME` and `fairness-key`.
+    /// The name of a header, or parts such as `header:NAME` and `fairness-key`.
     Key {
         /// The parts `idempotency-key`, `payload` and `headers` are valid too.
         is_dedup: bool,
@@ -50,6 +43,8 @@ pub enum ValueType {
     Throttles,
     /// Lua source.
     Script,
+    /// A key that is one header.
+    Header,
 }
 
 impl ValueType {
@@ -80,19 +75,28 @@ impl ValueType {
             }
             Self::Choice(words) => format!("one of {}", words.join(", ")),
             Self::Queue => "true, false or the name of a queue".to_owned(),
-            Self::Key { is_dedup } => format!(
-                "a string of 1 to {NAME_BYTES_MAX} bytes that names a header, or an array of 1 \
-                 to {} of header:NAME, attribute:NAME, fairness-key{}",
-                Limits::default().key_parts_max,
-                if is_dedup {
-                    ", idempotency-key, payload, headers"
-                } else {
-                    ""
-                },
+            Self::Header => format!("a string of 1 to {NAME_BYTES_MAX} bytes: NAME or header:NAME"),
+            Self::Key { .. } => format!(
+                "a string of 1 to {NAME_BYTES_MAX} bytes that names a header, or an array or a \
+                 comma-separated list of {}",
+                self.key_syntax()
+                    .map(KeySyntax::describe)
+                    .unwrap_or_default(),
             ),
             Self::Throttles => "an array of throttles".to_owned(),
             Self::Script => "the text of a Lua script".to_owned(),
         }
+    }
+
+    pub(super) fn key_syntax(self) -> Option<KeySyntax> {
+        if let Self::Key { is_dedup } = self {
+            return Some(if is_dedup {
+                KeySyntax::Dedup
+            } else {
+                KeySyntax::Grouping
+            });
+        }
+        (self == Self::Header).then_some(KeySyntax::Header)
     }
 
     fn accepts(self, value: &SettingValue) -> bool {
@@ -109,8 +113,11 @@ impl ValueType {
             Self::Text { bytes_min } => is_name(bytes_min),
             Self::Choice(words) => text.is_some_and(|it| words.contains(&it)),
             Self::Queue => is_flag || is_name(1),
-            Self::Key { .. } if text.is_some() => is_name(1),
-            Self::Key { is_dedup } => value.to_key().is_some_and(|it| is_key(&it, is_dedup)),
+            Self::Key { .. } | Self::Header => match KeyText::of_setting(value.to_amqp()) {
+                Some(it) if !(1..=NAME_BYTES_MAX).contains(&it.text.len()) => false,
+                Some(_) | None => (self.key_syntax().zip(value.to_key()))
+                    .is_some_and(|(syntax, parts)| syntax.accepts(&parts)),
+            },
             Self::Throttles => true,
             Self::Script => text.is_some(),
         }
@@ -177,24 +184,23 @@ impl SettingValue {
     pub fn of_key(parts: &[KeyPart]) -> Self {
         let mut items = Vec::new();
         for part in parts {
-            let kind = KEY_KINDS.iter().find(|it| it.1 == part.kind);
-            Value::text(&[kind.map_or("", |it| it.0), &part.name].concat()).write(&mut items);
+            Value::text(&part.to_string()).write(&mut items);
         }
         Self::List(items.into())
     }
 
-    /// The parts of a key.
+    /// The parts of a stored key.
     pub fn to_key(&self) -> Option<Vec<KeyPart>> {
+        if let Some(text) = KeyText::of_setting(self.to_amqp()) {
+            return text.parts(KeySyntax::Dedup);
+        }
         let Value::Array(items) = self.to_amqp() else {
-            let (kind, name) = (KeyKind::Header, self.as_text()?.to_owned());
-            return Some(vec![KeyPart { kind, name }]);
+            return None;
         };
         let parts = items.iter().map(|item| {
             let text = core::str::from_utf8(item.ok()?.value.as_long_string()?).ok()?;
-            KEY_KINDS.into_iter().find_map(|(prefix, kind)| {
-                let name = text.strip_prefix(prefix)?.to_owned();
-                (name.is_empty() != prefix.ends_with(':')).then_some(KeyPart { kind, name })
-            })
+            // Release 0.1.2 reads only this spelling.
+            KeyPart::parse(text).filter(|it| it.to_string() == text)
         });
         parts.collect()
     }
@@ -223,15 +229,6 @@ impl From<u64> for SettingValue {
     fn from(number: u64) -> Self {
         Self::Integer(i64::try_from(number).unwrap_or(i64::MAX))
     }
-}
-
-fn is_key(parts: &[KeyPart], is_dedup: bool) -> bool {
-    use KeyKind::{Attribute, FairnessKey, Header};
-    (1..=Limits::default().key_parts_max).contains(&parts.len())
-        && parts.iter().all(|it| {
-            it.name.len() <= Limits::PART_NAME_BYTES_MAX
-                && (is_dedup || matches!(it.kind, Header | Attribute | FairnessKey))
-        })
 }
 
 fn check_throttles(value: &Value<'_>) -> Result<(), String> {

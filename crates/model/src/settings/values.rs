@@ -5,7 +5,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
-use super::{Setting, SettingValue};
+use super::{KeyValue, Setting, SettingValue};
 use crate::args::quoted;
 
 /// Settings with their values.
@@ -100,6 +100,18 @@ impl Changes {
         }
         super::conflicts::check_delays(&changes.values()).map_err(|it| it.problem)?;
         Ok(changes)
+    }
+
+    /// The changes with their keys as [`KeyValue::stored`], which is how requests hold them.
+    ///
+    /// # Errors
+    /// As for that function.
+    pub fn stored(&self, current: &Values, cluster_version: u16) -> Result<Self, SettingError> {
+        let all = self.0.iter().map(|(setting, value)| {
+            let stored = |it| KeyValue(*setting, it).stored(current, cluster_version);
+            Ok((*setting, value.as_ref().map(stored).transpose()?))
+        });
+        all.collect::<Result<_, _>>().map(Self)
     }
 
     /// Whether the setting is set or reset.

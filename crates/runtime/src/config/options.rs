@@ -289,7 +289,8 @@ options! {
 
     /// Default lease duration.
     queue_visibility_timeout: Duration = "queue.visibility_timeout", "30s", "1ms" ..= "365d";
-    /// Default time that a deduplication key is remembered after its message leaves the queue.
+    /// Default time that a deduplication key is remembered after its message has left the queue and
+    /// its automatic dead-letter queue.
     queue_dedup_window: Duration = "queue.dedup_window", "10m", "1ms" ..= "365d";
     /// Default number of delivery attempts before a message is dead-lettered.
     queue_max_attempts: u32 = "queue.max_attempts", "3", "1" ..= "1000000";

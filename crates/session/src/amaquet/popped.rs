@@ -17,7 +17,7 @@ use super::payloads::{write_frame, write_payload};
 use super::queue_replies::no_queue;
 use super::undelivered::{Undelivered, is_peek};
 use crate::convert::to_amaquet::{headers, payload};
-use crate::convert::{DeadLetterHeaders, Oversized};
+use crate::convert::{AddedHeaders, Oversized};
 use crate::outflow::Bodies;
 use crate::own_settlements::OwnSettlements;
 
@@ -190,8 +190,8 @@ fn write_message(
     let content = batch.content(item);
     let payload = payload(item.form, content);
     let mut headers = headers(item.form, content, &payload);
-    if let Some(cause) = DeadLetterHeaders::of(batch, item) {
-        cause.add_to_texts(&mut headers);
+    if let Some(added) = AddedHeaders::of(batch, item) {
+        added.add_to_texts(&mut headers);
     }
     out.object(|out| {
         out.key("id").str(&item.id.to_string());

@@ -79,28 +79,8 @@ fn key(field: &str, parts: &[Cow<'_, str>], for_dedup: bool) -> Result<Vec<KeyPa
 }
 
 fn key_part(part: &str, for_dedup: bool) -> Option<KeyPart> {
-    let (kind, name) = match part.split_once(':') {
-        Some(("header", name)) => (KeyKind::Header, name),
-        Some(("attribute", name)) => (KeyKind::Attribute, name),
-        Some(_) => return None,
-        None => {
-            let kind = match part {
-                "fairness_key" => KeyKind::FairnessKey,
-                "idempotency_key" if for_dedup => KeyKind::IdempotencyKey,
-                "payload" if for_dedup => KeyKind::Payload,
-                "headers" if for_dedup => KeyKind::AllHeaders,
-                _ => return None,
-            };
-            return Some(KeyPart {
-                kind,
-                name: String::new(),
-            });
-        }
-    };
-    (!name.is_empty()).then(|| KeyPart {
-        kind,
-        name: name.to_owned(),
-    })
+    let is_for_ordering = |it: KeyKind| it.is_named() || it == KeyKind::FairnessKey;
+    KeyPart::parse(part).filter(|it| for_dedup || is_for_ordering(it.kind))
 }
 
 impl Link {

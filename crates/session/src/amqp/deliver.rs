@@ -8,7 +8,7 @@ use tanda_model::{DeliveryBatch, DeliveryItem, Form};
 use tanda_wire::amqp::basic;
 use tanda_wire::amqp::frame::FRAME_END;
 
-use crate::convert::{self, DeadLetterHeaders, Message, Oversized};
+use crate::convert::{self, AddedHeaders, Message, Oversized};
 use crate::envelope::Envelope;
 use crate::outflow::{Bodies, Body, Encoding};
 
@@ -153,7 +153,7 @@ pub(super) fn return_start() -> Vec<u8> {
 #[derive(Debug, Default)]
 pub(super) struct Scratch {
     converted: convert::Scratch,
-    dead_letter: Vec<u8>,
+    with_added: Vec<u8>,
 }
 
 /// A batch item as an AMQP message, borrowing from `scratch` if it was converted.
@@ -174,15 +174,15 @@ pub(super) fn message<'a>(
         true => usize::MAX,
         false => room,
     };
-    if let Some(cause) = DeadLetterHeaders::of(batch, item) {
+    if let Some(headers) = AddedHeaders::of(batch, item) {
         let mut message = convert::to_amqp(batch, item, properties_max, &mut scratch.converted)?;
-        // A message that fits only without its cause is still delivered.
-        if let Some(added) = cause
+        // A message that fits only without them is still delivered.
+        if let Some(added) = headers
             .add_to_amqp(message.properties)
             .filter(|it| it.len() <= room)
         {
-            scratch.dead_letter = added;
-            message.properties = &scratch.dead_letter;
+            scratch.with_added = added;
+            message.properties = &scratch.with_added;
         }
         return Ok(message);
     }

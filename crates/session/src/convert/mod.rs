@@ -2,7 +2,7 @@
 //!
 //! Conversion happens on delivery and never changes the body.
 
-mod dead_letter;
+mod added_headers;
 pub(crate) mod to_amaquet;
 mod to_amqp;
 mod to_fila;
@@ -15,7 +15,7 @@ mod republish_tests;
 #[cfg(test)]
 mod tests;
 
-pub use dead_letter::DeadLetterHeaders;
+pub use added_headers::AddedHeaders;
 pub(crate) use to_amqp::{Message, Scratch, keeps_properties, to_amqp};
 pub(crate) use to_fila::{fila_parts, keeps_content, to_fila};
 pub(crate) use to_fire::{FireForm, FireScratch, fire_form, to_fire};

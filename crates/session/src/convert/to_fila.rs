@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form};
 
-use super::DeadLetterHeaders;
+use super::AddedHeaders;
 
 /// Whether a Fila consumer receives the item's content as it is.
 #[inline]
 pub(crate) fn keeps_content(batch: &DeliveryBatch, item: &DeliveryItem) -> bool {
-    item.form == Form::Fila && DeadLetterHeaders::of(batch, item).is_none()
+    item.form == Form::Fila && AddedHeaders::of(batch, item).is_none()
 }
 
 /// An item's content in Fila's layout.
@@ -26,7 +26,7 @@ pub(crate) fn to_fila<'a>(batch: &'a DeliveryBatch, item: &DeliveryItem) -> Cow<
 /// [`to_fila`] as the bytes that conversion produces, followed by those that it leaves unchanged.
 #[inline]
 pub(crate) fn fila_parts<'a>(batch: &'a DeliveryBatch, item: &DeliveryItem) -> (Vec<u8>, &'a [u8]) {
-    DeadLetterHeaders::of(batch, item)
+    AddedHeaders::of(batch, item)
         .and_then(|it| it.fila_parts())
         .unwrap_or_else(|| Content::new(item.form, batch.content(item)).fila_parts())
 }

@@ -175,7 +175,7 @@ fn key_part(part: &KeyPart) -> property_key::KeyPart<'_> {
     };
     property_key::KeyPart {
         kind: kind.to_wire(),
-        name: &part.name,
+        name: part.public_name(),
     }
 }
 

@@ -14,7 +14,7 @@ use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::outbound::clip;
-use crate::convert::{DeadLetterHeaders, FireForm, FireScratch, Oversized, to_fire};
+use crate::convert::{AddedHeaders, FireForm, FireScratch, Oversized, to_fire};
 use crate::outflow::{Bodies, Body, Encoding};
 use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
@@ -49,11 +49,11 @@ impl Open {
                     };
                     let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
                     let written = message.and_then(|it| {
-                        let cause = DeadLetterHeaders::of(batch, item);
+                        let added = AddedHeaders::of(batch, item);
                         let write = |it: &FireForm<'_>| {
                             write_deliver(out, DeliveryFraming { frame_max, ..to }, item, it)
                         };
-                        if !cause.is_some_and(|cause| write_with_cause(&cause, &it, write)) {
+                        if !added.is_some_and(|added| write_with_added(&added, &it, write)) {
                             write_deliver(out, to, item, &it)?;
                         }
                         write_body(out, bodies, it.body, batch.shared(item, it.body));
@@ -131,7 +131,7 @@ impl Open {
         let mut written = Err(Oversized);
         link.outbound.got(batch.budget_bytes(), |out, bodies| {
             written = message.and_then(|it| {
-                let cause = DeadLetterHeaders::of(batch, item);
+                let added = AddedHeaders::of(batch, item);
                 let write = |it: &FireForm<'_>| {
                     write_got(
                         out,
@@ -141,7 +141,7 @@ impl Open {
                         it,
                     )
                 };
-                if !cause.is_some_and(|cause| write_with_cause(&cause, &it, write)) {
+                if !added.is_some_and(|added| write_with_added(&added, &it, write)) {
                     write_got(out, to, item, remaining, &it)?;
                 }
                 write_body(out, bodies, it.body, batch.shared(item, it.body));
@@ -175,14 +175,14 @@ fn frame_max_of(item: &DeliveryItem, frame_max: u32, no_ack: bool) -> u32 {
     }
 }
 
-/// Returns whether the frame has room for the cause. If not, the message is sent without it.
+/// Returns whether the frame has room for the headers. If not, the message is sent without them.
 #[cold]
-fn write_with_cause(
-    cause: &DeadLetterHeaders<'_>,
+fn write_with_added(
+    added: &AddedHeaders<'_>,
     message: &FireForm<'_>,
     write: impl FnOnce(&FireForm<'_>) -> Result<(), Oversized>,
 ) -> bool {
-    let headers = cause.add_to_fire(message.headers);
+    let headers = added.add_to_fire(message.headers);
     let headers = RawMap::from_checked(&headers);
     write(&FireForm {
         headers,

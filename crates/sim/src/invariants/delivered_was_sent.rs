@@ -21,7 +21,7 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
     })?;
     let sent = history.sent(tag)?;
     ensure(
-        message.content == sent.content || adds_only_a_cause(message, sent),
+        message.content == sent.content || adds_only_known_headers(message, sent),
         NAME,
         || {
             format!(
@@ -63,14 +63,20 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
     Ok(tag)
 }
 
-/// Whether a dead letter is the sent message with its reason, its source and perhaps an error.
-fn adds_only_a_cause(message: &DeliveryMessage<'_>, sent: &Sent) -> bool {
-    let mut headers = message.headers.iter();
+/// Whether a delivery is the sent message with a delivery marker. A dead letter may also have its
+/// reason, its source and an error.
+fn adds_only_known_headers(message: &DeliveryMessage<'_>, sent: &Sent) -> bool {
+    let headers = message.headers.iter();
+    let mut headers = headers
+        .filter(|it| it.0 != tanda_engine::delivery_marker::HEADER)
+        .peekable();
     let own = sent.headers.iter().map(|(name, value)| (&**name, &**value));
-    message.queue != sent.queue
-        && Content::new(Form::Fila, &sent.content).payload() == Ok(message.payload)
-        && headers.by_ref().take(own.len()).eq(own)
-        && is_cause(&headers.collect::<Vec<_>>(), sent)
+    let is_sent = Content::new(Form::Fila, &sent.content).payload() == Ok(message.payload)
+        && headers.by_ref().take(own.len()).eq(own);
+    if !is_sent || headers.peek().is_none() {
+        return is_sent;
+    }
+    message.queue != sent.queue && is_cause(&headers.collect::<Vec<_>>(), sent)
 }
 
 /// The simulated consumers and scripts fail with one text, and each reason has its own errors.

@@ -5,7 +5,7 @@ const EXAMPLES: Record<string, string> = {
   duration: "500ms, 30s or 2h",
   bytes: "64MiB",
   limit: "5, or -1 for no limit",
-  key: 'a header\'s name, or ["header:account", "fairness-key"]',
+  key: "header:account,fairness-key",
   throttles: '[{"name": "api", "max_deliveries": 10, "window_ms": 1000}]',
 };
 

@@ -267,7 +267,8 @@ impl Declarer<'_> {
         let vhost = self.store.lookup().vhost_text(declare.vhost);
         let text = queue_text(&name, &vhost);
         let config = &self.store.config;
-        let definition = declare.definition(&text, &config.defaults)?;
+        let stored = declare.with_stored_keys(&text, config.cluster_version)?;
+        let definition = stored.definition(&text, &config.defaults)?;
         let given = Setting::ALL
             .iter()
             .copied()

@@ -140,8 +140,9 @@ impl Connections<'_> {
                 .start_subscription(cx.now, index, consumer, &it.spec);
             // Such a consumer may be sent to another node next, and needs time to subscribe there.
             if !it.spec.needs_leader {
+                let declared = self.subscriptions().throttles_of(index, &it.spec);
                 KeptThrottles::new(self.store, self.throttles, index)
-                    .on_attached(cx.now, &it.spec.throttles);
+                    .on_attached(cx.now, &declared);
             }
         } else {
             self.store.queue_mut(index).cancelled.push(consumer);

@@ -10,7 +10,7 @@ use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::kept::KeptThrottles;
-use crate::leader::throttle::namespace;
+use crate::leader::throttle::{consumer_keys, namespace};
 use crate::throttle::registry::Throttles;
 use crate::{
     ConnId, ConsumerState, Event, GetError, Millis, Outcome, QueueEvent, SubId, SubscribeError,
@@ -66,11 +66,20 @@ impl Subscriptions<'_> {
             }),
             default_ack_timeout_ms: (spec.own_ack_timeout_ms.is_none())
                 .then_some(spec.ack_timeout_ms),
-            throttles: spec.throttles.as_slice().into(),
+            throttles: self.throttles_of(index, spec).into(),
             tag: (!spec.tag.is_empty()).then(|| spec.tag.as_str().into()),
             channel: spec.channel,
             prefetch: spec.credit.filter(|_| !spec.has_default_credit),
         }
+    }
+
+    /// The throttles of a checked subscription.
+    pub(crate) fn throttles_of(
+        &self,
+        index: QueueIndex,
+        spec: &SubscribeSpec,
+    ) -> Vec<crate::ThrottleSpec> {
+        consumer_keys::resolve(self.store, self.throttles, index, spec).unwrap_or_default()
     }
 
     /// Adds a new consumer to its queue.
@@ -81,7 +90,8 @@ impl Subscriptions<'_> {
         consumer: u32,
         spec: &SubscribeSpec,
     ) {
-        self.gate().declare(now, index, &spec.throttles);
+        let throttles = self.throttles_of(index, spec);
+        self.gate().declare(now, index, &throttles);
         let queue = self.store.queue_mut(index);
         // An attached consumer is older than those that have subscribed since.
         let number_of = |it: u32| self.consumers.at(it).map(|it| it.number);
@@ -117,7 +127,8 @@ impl Subscriptions<'_> {
             .map_err(|TopologyError { text, .. }| SubscribeError::ResourceLocked(text))?;
         self.check_exclusive(index, sub.conn, spec)?;
         check_declarations(&spec.throttles, &self.store.config.limits)?;
-        namespace::check(self.store, self.throttles, index, &spec.throttles)?;
+        let throttles = consumer_keys::resolve(self.store, self.throttles, index, spec)?;
+        namespace::check(self.store, self.throttles, index, &throttles)?;
         if self.consumers.find(sub).is_some() {
             return Err(SubscribeError::TokenInUse);
         }

@@ -23,6 +23,10 @@ pub(crate) fn new_batch(
             it if it.counts_only_failures => DeliveryCount::Failures,
             _ => DeliveryCount::Requeues,
         },
+        keys: match queue.settings().dedup_key {
+            Some(_) => vec![DeliveryBatch::NEEDS_MARKER],
+            None => Vec::new(),
+        },
         ..DeliveryBatch::default()
     }
 }

@@ -114,15 +114,20 @@ impl Inspector<'_> {
             Ordering::Key { key, .. } => key.as_slice(),
             Ordering::None | Ordering::Queue => &[],
         };
-        let needs_content = parts.iter().any(|it| it.kind != KeyKind::FairnessKey);
+        let needs_content = parts.iter().any(|it| !it.name.is_empty());
         let bytes = needs_content.then(|| read(cx, queue, head)).flatten();
         let content = bytes
             .as_ref()
             .map(|it| Content::new(entry.flags.form(), it));
         let value = |part: &KeyPart| {
+            let header = part
+                .header_name()
+                .and_then(|it| content?.header(it.as_bytes()));
             let value = match part.kind {
-                KeyKind::FairnessKey => Cow::from(queue.keys.at(entry.lane).name.as_bytes()),
-                KeyKind::Header => content?.header(part.name.as_bytes())?,
+                KeyKind::FairnessKey if header.is_none() => {
+                    Cow::from(queue.keys.at(entry.lane).name.as_bytes())
+                }
+                KeyKind::Header | KeyKind::FairnessKey => header?,
                 KeyKind::Attribute => content?.attribute(part.name.as_bytes())?.into(),
                 KeyKind::IdempotencyKey | KeyKind::Payload | KeyKind::AllHeaders => return None,
             };
@@ -130,7 +135,7 @@ impl Inspector<'_> {
             Some(String::from_utf8_lossy(value).into_owned())
         };
         Some(HeldGroup {
-            key: parts.iter().map(|it| (it.clone(), value(it))).collect(),
+            key: parts.iter().map(|it| (it.exact(), value(it))).collect(),
             waiting: queue.groups.behind(group),
             head: entry.id,
             head_status: self.status_of(cx, index, head),

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use tanda_model::delivery_marker::is_republished;
 use tanda_model::key_hash::{Properties, WHOLE_QUEUE, key_hash};
 use tanda_wire::amqp;
 
@@ -92,12 +93,12 @@ impl<'a> Incoming<'a> {
             && amqp::Properties::decode(properties).is_ok_and(|it| it.priority().is_some())
     }
 
-    fn properties(&self) -> Properties<'a> {
+    fn properties(&self, fairness_key: &'a str) -> Properties<'a> {
         Properties {
             form: self.form,
             content: self.content,
             attributes: self.attributes,
-            fairness_key: self.key.as_bytes(),
+            fairness_key: fairness_key.as_bytes(),
             idempotency_key: self.idempotency_key,
         }
     }
@@ -153,7 +154,7 @@ impl Intake<'_> {
         let group = match &queue.settings().ordering {
             Ordering::None => None,
             Ordering::Queue => Some(WHOLE_QUEUE),
-            Ordering::Key { key, missing } => match (key_hash(key, new.properties()), missing) {
+            Ordering::Key { key, missing } => match (self.group_of(key, new), missing) {
                 (None, MissingOrderingKey::Reject) => return Err(PublishError::OrderingKeyMissing),
                 (hash, _) => hash,
             },
@@ -165,9 +166,30 @@ impl Intake<'_> {
     /// The hash of a message's deduplication key.
     pub(crate) fn dedup_of(&self, new: &Incoming<'_>) -> Option<u128> {
         match &self.queue.settings().dedup_key {
-            Some(parts) => key_hash(parts, new.properties()),
+            Some(parts) => self.dedup_by_key(parts, new),
             None if new.idempotency_key.is_empty() => None,
             None => Some(idempotency_hash(new.idempotency_key)),
+        }
+    }
+
+    /// A consumer's republished delivery has no key, so it is no duplicate.
+    #[inline(never)]
+    fn dedup_by_key(&self, parts: &[KeyPart], new: &Incoming<'_>) -> Option<u128> {
+        let fairness_key = self.fairness_key_for(parts, new);
+        let (queue, message) = (&self.queue.identity().name, new.properties(&fairness_key));
+        key_hash(parts, message).filter(|_| !is_republished(queue, parts, message))
+    }
+
+    #[inline(never)]
+    fn group_of(&self, parts: &[KeyPart], new: &Incoming<'_>) -> Option<u128> {
+        key_hash(parts, new.properties(&self.fairness_key_for(parts, new)))
+    }
+
+    /// Reads no header unless `parts` have the fairness key.
+    fn fairness_key_for<'a>(&self, parts: &[KeyPart], new: &Incoming<'a>) -> Cow<'a, str> {
+        match parts.iter().any(|it| it.kind == KeyKind::FairnessKey) {
+            true => self.queue.fairness_key(new),
+            false => Cow::Borrowed(""),
         }
     }
 

@@ -127,15 +127,16 @@ impl BucketFinder<'_> {
         let queue = self.queue;
         let entry = queue.entries.at(slot);
         let form = entry.flags.form();
-        let asks = |kind: KeyKind| {
+        let asks = |needs: fn(&crate::KeyPart) -> bool| {
             let applying = queue.throttled.applying();
             let mut keys = applying.filter_map(|(throttle, _)| self.throttles.at(throttle));
-            keys.any(|it| it.key.iter().any(|part| part.kind == kind))
+            keys.any(|it| it.key.iter().any(needs))
         };
-        let attributes = entry.flags.has(Flags::ATTRIBUTES) && asks(KeyKind::Attribute);
+        let attributes =
+            entry.flags.has(Flags::ATTRIBUTES) && asks(|it| it.kind == KeyKind::Attribute);
         scratch.content.clear();
         scratch.attributes.clear();
-        if !attributes && !asks(KeyKind::Header) {
+        if !attributes && !asks(|it| it.header_name().is_some()) {
             return Some(ContentRead::Cached);
         }
         if entry.flags.has(Flags::TRANSIENT) {
@@ -185,11 +186,14 @@ impl BucketFinder<'_> {
             };
             let start = scratch.bytes.len();
             let complete = it.key.iter().all(|part| {
+                let header = part
+                    .header_name()
+                    .and_then(|it| Content::new(form, &content).header(it.as_bytes()));
                 let value = match part.kind {
-                    KeyKind::Header => Content::new(form, &content).header(part.name.as_bytes()),
+                    KeyKind::Header => header,
                     KeyKind::FairnessKey => {
                         let key = Some(lane.name.as_bytes()).filter(|it| !it.is_empty());
-                        key.map(Into::into)
+                        header.or_else(|| key.map(Into::into))
                     }
                     KeyKind::Attribute => {
                         let value = Pairs::new(&attributes).named(part.name.as_bytes());

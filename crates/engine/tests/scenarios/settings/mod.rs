@@ -12,6 +12,7 @@ mod lifetimes;
 mod messages;
 mod presets;
 mod random;
+mod retry_delays;
 mod update_order;
 
 use bytes::Bytes;

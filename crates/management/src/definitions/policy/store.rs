@@ -3,7 +3,7 @@
 use tanda_engine::{
     PolicyKind, TopologyCode, TopologyError, VhostId,
     manage::policy::{ListPolicies, ListPolicyEntries, PolicyEntry, SetPolicies, SetPolicy},
-    settings::{NEEDS_FINALIZE, SETTINGS_VERSION},
+    settings::{KeyTable, NEEDS_FINALIZE, SETTINGS_VERSION, Values},
 };
 use tanda_runtime::client::ClientError;
 
@@ -29,6 +29,28 @@ pub(crate) async fn list(
         all.extend(listed.into_iter().map(|(_, it)| PolicyEntry::new(kind, it)));
     }
     Ok(all)
+}
+
+/// Converts the keys of a policy that a client has written, as in [`KeyTable::stored`].
+///
+/// # Errors
+/// If the broker does not reply.
+pub(crate) async fn convert_keys(
+    client: &mut impl Admin,
+    vhost: VhostId,
+    entry: &mut PolicyEntry,
+) -> Result<Result<(), String>, ClientError> {
+    let (given, version) = (entry.policy.definition.clone(), client.cluster_version());
+    let convert = |current: Values| KeyTable::Policy(&given).stored(&current, version);
+    if convert(Values::default()).is_ok_and(|it| it == given) {
+        return Ok(Ok(()));
+    }
+    let stored = list(client, vhost).await?;
+    let current = stored.iter().find(|it| it.id() == entry.id());
+    let current = current.map(|it| settings::of_policy(&it.policy.definition));
+    Ok(convert(current.unwrap_or_default())
+        .map(|it| entry.policy.definition = it)
+        .map_err(|it| entry.policy.invalid(entry.kind, it.problem).text))
 }
 
 /// Checks that every node can read a policy, and that its scripts compile.

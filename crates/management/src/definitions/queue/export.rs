@@ -4,12 +4,12 @@ use tanda_api::definitions::Queue;
 use tanda_engine::{
     DeclareQueue, Defaults,
     policy::arguments::queue_text,
-    settings::{DefaultValue, Presets, QueueDefinition, QueueType, Setting, Values},
+    settings::{DefaultValue, KeyValue, Presets, QueueDefinition, QueueType, Setting, Values},
 };
 
 use super::TYPE_ARGUMENT;
 use crate::{
-    definitions::{arguments, entry::Object, fila},
+    definitions::{arguments, entry::Object, fila, keys},
     settings::json,
 };
 
@@ -62,6 +62,12 @@ impl QueueExport<'_> {
             .as_object()
             .cloned()
             .unwrap_or_default();
+        keys::export(&mut args, "x-", |setting, value| {
+            own.values
+                .iter()
+                .chain(own.replaced.iter())
+                .any(|it| it == (setting, value))
+        });
         if self.needs_type || own.queue_type != QueueType::Classic {
             args.insert(TYPE_ARGUMENT.to_owned(), own.queue_type.name().into());
         }
@@ -121,10 +127,14 @@ impl QueueExport<'_> {
 
 /// The changes that turn `from` into `to`.
 fn difference(from: &Values, to: &Values) -> Object {
-    let changed = Setting::ALL
-        .iter()
-        .filter(|it| from.get(**it) != to.get(**it));
-    changed
-        .map(|it| (it.name().to_owned(), json::value(to.get(*it))))
+    let wanted = |it| to.get(it).map(|value| KeyValue(it, value).exported());
+    let differs = |it| from.get(it) != wanted(it).as_ref();
+    // The first delay alone would raise the maximum.
+    let ms = |it| to.get(it)?.as_integer();
+    let is_capped = ms(Setting::RetryMax).is_some_and(|it| Some(it) < ms(Setting::RetryInitial));
+    let needs_max = is_capped && differs(Setting::RetryInitial);
+    let all = Setting::ALL.iter().copied();
+    all.filter(|it| differs(*it) || *it == Setting::RetryMax && needs_max)
+        .map(|it| (it.name().to_owned(), json::value(wanted(it).as_ref())))
         .collect()
 }

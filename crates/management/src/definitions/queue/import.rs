@@ -2,8 +2,12 @@
 
 use tanda_engine::{
     DeclareQueue, Defaults, QueueSpec, VhostId, admin_call,
+    key_syntax::KEY_SYNTAX_VERSION,
     manage::settings::ChangeSettings,
-    settings::{Changes, NEEDS_FINALIZE, QueueDefinition, Resolver, SETTINGS_VERSION},
+    settings::{
+        Changes, KeyTable, NEEDS_FINALIZE, QueueDefinition, Resolver, SETTINGS_VERSION, Setting,
+        Values,
+    },
 };
 use tanda_runtime::client::ClientError;
 
@@ -42,7 +46,7 @@ impl<T: Admin> QueueImport<'_, T> {
         if let failed @ Err(_) = self.create().await? {
             return Ok(failed);
         }
-        let outcome = match self.differences().await? {
+        let outcome = match self.differences(is_new).await? {
             Ok(differences) if is_new => self.change(differences).await?,
             Ok(differences) => differences.first().map_or(Ok(()), conflict),
             Err(refusal) => Err(refusal),
@@ -64,10 +68,17 @@ impl<T: Admin> QueueImport<'_, T> {
         let (vhost, queue) = (self.vhost, self.queue);
         Ok(match &queue.creation {
             Creation::Declared(it) => {
-                let spec = DeclareQueue {
+                let mut spec = DeclareQueue {
                     vhost,
                     ..it.clone()
                 };
+                // A leader of an earlier release does not convert keys.
+                if let version @ ..KEY_SYNTAX_VERSION = self.target.cluster_version() {
+                    match KeyTable::Arguments(&it.args).stored(&Values::default(), version) {
+                        Ok(args) => spec.args = args,
+                        Err(error) => return Ok(invalid(error.problem)),
+                    }
+                }
                 let declared = self.target.ask(admin_call::DeclareQueue { spec }).await?;
                 declared.map(drop).map_err(Refusal::from)
             }
@@ -99,7 +110,10 @@ impl<T: Admin> QueueImport<'_, T> {
     }
 
     /// The entry's settings that the queue and its dead-letter queue do not have.
-    async fn differences(&mut self) -> Result<Result<Vec<ChangeSettings>, Refusal>, ClientError> {
+    async fn differences(
+        &mut self,
+        is_new: bool,
+    ) -> Result<Result<Vec<ChangeSettings>, Refusal>, ClientError> {
         let (mut all, vhost, queue) = (Vec::new(), self.vhost, self.queue);
         let Some(source) = self.definition(&queue.name).await? else {
             return Ok(invalid(
@@ -114,6 +128,12 @@ impl<T: Admin> QueueImport<'_, T> {
         let defaults = Defaults::default();
         let own = [&source.values, &source.dead_letter_values];
         for ((name, wanted), own) in queue.changes().into_iter().zip(own) {
+            // In a new queue, an argument of the same text does not decide the meaning.
+            let current = own.filtered(|_| !is_new);
+            let wanted = match wanted.stored(&current, self.target.cluster_version()) {
+                Ok(it) => it,
+                Err(error) => return Ok(invalid(error.problem)),
+            };
             let differing =
                 wanted
                     .0
@@ -122,7 +142,13 @@ impl<T: Admin> QueueImport<'_, T> {
                         true => *value != Resolver::new(&source, None, &defaults).get(*setting),
                         false => value.as_ref() != own.get(*setting),
                     });
-            let changes = Changes(differing.cloned().collect());
+            let mut changes = Changes(differing.cloned().collect());
+            // The first delay alone would raise the maximum.
+            if is_new && changes.has(Setting::RetryInitial) && !changes.has(Setting::RetryMax) {
+                changes
+                    .0
+                    .extend(wanted.0.into_iter().find(|it| it.0 == Setting::RetryMax));
+            }
             if !changes.0.is_empty() {
                 all.push(ChangeSettings {
                     vhost,

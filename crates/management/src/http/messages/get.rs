@@ -19,7 +19,7 @@ use tanda_api::{
 };
 use tanda_engine::{Content, GetError, GetSpec, Settlement, Take, WallOffset};
 use tanda_runtime::client::{ClientError, LocalConsumer};
-use tanda_session::DeadLetterHeaders;
+use tanda_session::AddedHeaders;
 
 use super::{QueuePath, ReadableQueue, view};
 use crate::http::{
@@ -142,12 +142,7 @@ async fn fetch(
             exchange: content.exchange().to_owned(),
             routing_key: view::routing_key(content, &queue.name),
             message_count: got.remaining,
-            properties: view::properties(
-                content,
-                item.id,
-                offset,
-                DeadLetterHeaders::of(batch, item),
-            ),
+            properties: view::properties(content, item.id, offset, AddedHeaders::of(batch, item)),
             payload,
             payload_encoding,
         });

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 use tanda_api::message::Encoding;
 use tanda_engine::{Content, Form, MessageId, WallOffset};
-use tanda_session::DeadLetterHeaders;
+use tanda_session::AddedHeaders;
 use tanda_wire::{
     amqp::Properties,
     fila::Headers,
@@ -56,10 +56,10 @@ pub(super) fn properties(
     content: Content<'_>,
     id: MessageId,
     offset: WallOffset,
-    cause: Option<DeadLetterHeaders<'_>>,
+    added: Option<AddedHeaders<'_>>,
 ) -> Map<String, Value> {
     let encoded = amqp_properties(content, id, offset).unwrap_or_default();
-    let encoded = cause
+    let encoded = added
         .and_then(|it| it.add_to_amqp(&encoded))
         .unwrap_or(encoded);
     let it = Properties::decode(&encoded).unwrap_or_default().values();

@@ -61,6 +61,7 @@ impl<'a> Edit<'a> {
 
     pub(super) async fn create(self, values: Values) -> Result<(), Problem> {
         self.authorize_changes(&values.clone().into())?;
+        let values = self.stored(&values.into(), &Values::default())?.values();
         if !self.define(self.name, values).await? {
             let name = self.name;
             let (code, message) = match self.definition(name).await? {
@@ -150,10 +151,16 @@ impl<'a> Edit<'a> {
         self.scope
             .require_owner(self.state, self.vhost, self.name)
             .await?;
+        *changes = self.stored(changes, &current.values)?;
         complete_route(changes, &current);
         let target = self.name_dead_letter_queue(changes, &current)?;
         self.authorize_changes(changes)?;
         Ok((current, target))
+    }
+
+    fn stored(&self, changes: &Changes, current: &Values) -> Result<Changes, Problem> {
+        let stored = changes.stored(current, self.state.client.cluster_version());
+        stored.map_err(|it| bad(it.problem))
     }
 
     /// The settings after valid changes.

@@ -8,8 +8,8 @@ use tanda_engine::{
     Defaults, MissingOrderingKey, Ordering, QueueKind, admin_call,
     manage::{monitor::QueueSample, settings::SettingsReport},
     settings::{
-        Presets, QueueDefinition, QueueType, Resolver, Setting, SettingValue, Source, ValueType,
-        Values,
+        KeyValue, Presets, QueueDefinition, QueueType, Resolver, Setting, SettingValue, Source,
+        ValueType, Values,
     },
 };
 
@@ -62,7 +62,7 @@ const fn setting_type(value_type: ValueType) -> SettingType {
         ValueType::Limit { .. } => SettingType::Limit,
         ValueType::Bytes => SettingType::Bytes,
         ValueType::Duration { .. } => SettingType::Duration,
-        ValueType::Text { .. } => SettingType::Text,
+        ValueType::Text { .. } | ValueType::Header => SettingType::Text,
         ValueType::Choice(_) => SettingType::Choice,
         ValueType::Queue => SettingType::Queue,
         ValueType::Key { .. } => SettingType::Key,
@@ -103,8 +103,14 @@ pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> A
     let settings = report.effective.iter().map(|(setting, value, source)| {
         let is_overridden = matches!(source, Source::Policy | Source::OperatorPolicy)
             && own.source(*setting) == Source::Queue;
+        let written = |it: Option<&SettingValue>| {
+            json::value(it.map(|it| KeyValue(*setting, it).written()).as_ref())
+        };
         let effective = EffectiveSetting {
-            value: json::value(value.as_ref()),
+            value: written(value.as_ref()),
+            meaning: value
+                .as_ref()
+                .and_then(|it| KeyValue(*setting, it).meaning()),
             source: match source {
                 Source::Default => SettingSource::Default,
                 Source::Queue => SettingSource::Queue,
@@ -112,7 +118,7 @@ pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> A
                 Source::OperatorPolicy => SettingSource::OperatorPolicy,
             },
             pending: is_pending(&report, *setting, value.as_ref()),
-            queue_value: is_overridden.then(|| json::value(own.get(*setting).as_ref())),
+            queue_value: is_overridden.then(|| written(own.get(*setting).as_ref())),
         };
         (setting.name().to_owned(), effective)
     });

@@ -1,4 +1,4 @@
-//! Adds a dead letter's stored cause to the headers of its delivery.
+//! Adds a dead letter's stored cause and the [`delivery_marker`] to the headers of a delivery.
 //!
 //! The stored headers do not change, so a redriven message is delivered as it was published. The
 //! cause travels between nodes in the content's attributes, which every release forwards.
@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use tanda_model::dead_letter_cause::{Stamp, StoredCause};
 use tanda_model::x_death::{self, History, NewDeath};
-use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form, Millis};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form, Millis, delivery_marker};
 use tanda_wire::amqp::{self, Properties, Property, ShortStr, Table, TableWriter};
 use tanda_wire::fila::Headers;
 use tanda_wire::firemq::writer::MapWriter;
@@ -22,44 +22,32 @@ const NAMES: [&str; 3] = [
     "x-dead-letter-error",
 ];
 
-/// The headers that tell a consumer why a message was dead-lettered.
+/// The headers that the broker adds to a delivery.
 #[derive(Debug)]
-pub struct DeadLetterHeaders<'a> {
+pub struct AddedHeaders<'a> {
     content: Content<'a>,
-    cause: StoredCause<'a>,
-    source: Cow<'a, str>,
-    /// When the message moved to its automatic dead-letter queue, which its `x-death` lacks. `None`
-    /// if it came through an exchange.
-    moved_at: Option<Millis>,
+    dead_letter: Option<DeadLetter<'a>>,
+    marker: Option<String>,
 }
 
-impl<'a> DeadLetterHeaders<'a> {
-    /// `None` unless the item is a dead letter with a stored cause.
+impl<'a> AddedHeaders<'a> {
+    /// `None` if there are none.
     #[inline]
     pub fn of(batch: &'a DeliveryBatch, item: &DeliveryItem) -> Option<Self> {
-        item.has_attributes.then(|| Self::read(batch, item))?
+        (item.has_attributes || batch.needs_marker()).then(|| Self::read(batch, item))?
     }
 
+    #[cold]
     fn read(batch: &'a DeliveryBatch, item: &DeliveryItem) -> Option<Self> {
         let content = Content::new(item.form, batch.stored_content(item));
-        let cause = StoredCause::of(content)?;
-        let (source, moved_at) = if cause.is_routed() {
-            let latest = History::of(content).deaths.into_iter().next();
-            (latest.filter(|_| item.redrives == 0)?.queue.into(), None)
-        } else {
-            let source = batch.queue.strip_suffix(".dlq")?;
-            let at = match cause.stamp {
-                Some(_) if cause.is_stale(source, item.redrives.try_into().ok()?) => return None,
-                Some(Stamp::Local { at, .. }) => at,
-                Some(Stamp::Routed) | None => batch.enqueued_at(item),
-            };
-            (source.into(), Some(at))
-        };
-        Some(Self {
+        let dead_letter = DeadLetter::read(batch, item);
+        let marker = batch
+            .needs_marker()
+            .then(|| delivery_marker::of(content, batch.fairness_key(item)));
+        (dead_letter.is_some() || marker.is_some()).then_some(Self {
             content,
-            cause,
-            source,
-            moved_at,
+            dead_letter,
+            marker,
         })
     }
 
@@ -69,7 +57,8 @@ impl<'a> DeadLetterHeaders<'a> {
         let old = properties.headers().unwrap_or_default();
         let mut headers = Vec::new();
         let mut writer = TableWriter::new(&mut headers);
-        writer.copy_without(old, &NAMES.map(str::as_bytes)).ok()?;
+        let replaced: Vec<_> = self.replaced().map(str::as_bytes).collect();
+        writer.copy_without(old, &replaced).ok()?;
         for (name, value) in self.pairs() {
             writer.value(ShortStr::clip(name), &amqp::Value::text(value));
         }
@@ -88,7 +77,7 @@ impl<'a> DeadLetterHeaders<'a> {
         let mut headers = Vec::new();
         let mut writer = MapWriter::begin(&mut headers);
         for (name, value) in old {
-            if !NAMES.map(firemq::Value::Str).contains(&name) {
+            if !self.replaced().any(|it| name == firemq::Value::Str(it)) {
                 value.encode(writer.any_key(&name));
             }
         }
@@ -104,7 +93,7 @@ impl<'a> DeadLetterHeaders<'a> {
     }
 
     pub(crate) fn add_to_texts(&self, headers: &mut TextHeaders<'_>) {
-        headers.retain(|(name, _)| !NAMES.contains(&&**name));
+        headers.retain(|(name, _)| self.replaced().all(|it| it != name));
         headers.extend(
             self.pairs()
                 .map(|(name, value)| (name.into(), value.to_owned().into())),
@@ -122,10 +111,19 @@ impl<'a> DeadLetterHeaders<'a> {
     }
 
     fn pairs(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let values = [self.cause.reason.name(), &self.source];
-        NAMES
-            .into_iter()
-            .zip(values.into_iter().chain(self.cause.error()))
+        let marker = self
+            .marker
+            .as_deref()
+            .map(|it| (delivery_marker::HEADER, it));
+        self.dead_letter
+            .iter()
+            .flat_map(DeadLetter::pairs)
+            .chain(marker)
+    }
+
+    fn replaced(&self) -> impl Iterator<Item = &'static str> {
+        let marker = self.marker.as_ref().map(|_| delivery_marker::HEADER);
+        self.dead_letter.iter().flat_map(|_| NAMES).chain(marker)
     }
 
     fn has_broker_history(&self) -> bool {
@@ -137,14 +135,15 @@ impl<'a> DeadLetterHeaders<'a> {
         &self,
         write: impl FnOnce(&mut Vec<u8>, &History, &NewDeath<'_>),
     ) -> Option<Vec<u8>> {
+        let letter = self.dead_letter.as_ref()?;
         let (exchange, key) = match self.content.form() {
-            Form::Fila => ("", &*self.source),
+            Form::Fila => ("", &*letter.source),
             Form::Amqp | Form::Fire => self.content.address(),
         };
         let new = NewDeath {
-            queue: &self.source,
-            reason: self.cause.reason.in_x_death(),
-            at: self.moved_at?,
+            queue: &letter.source,
+            reason: letter.cause.reason.in_x_death(),
+            at: letter.moved_at?,
             exchange,
             keys: &[key.to_owned()],
             expiration_ms: None,
@@ -157,5 +156,46 @@ impl<'a> DeadLetterHeaders<'a> {
         let mut out = Vec::new();
         write(&mut out, &history, &new);
         Some(out)
+    }
+}
+
+/// Why a message was dead-lettered.
+#[derive(Debug)]
+struct DeadLetter<'a> {
+    cause: StoredCause<'a>,
+    source: Cow<'a, str>,
+    /// When the message moved to its automatic dead-letter queue, which its `x-death` lacks. `None`
+    /// if it came through an exchange.
+    moved_at: Option<Millis>,
+}
+
+impl<'a> DeadLetter<'a> {
+    fn read(batch: &'a DeliveryBatch, item: &DeliveryItem) -> Option<Self> {
+        let content = Content::new(item.form, batch.stored_content(item));
+        let cause = StoredCause::of(content)?;
+        let (source, moved_at) = if cause.is_routed() {
+            let latest = History::of(content).deaths.into_iter().next();
+            (latest.filter(|_| item.redrives == 0)?.queue.into(), None)
+        } else {
+            let source = batch.queue.strip_suffix(".dlq")?;
+            let at = match cause.stamp {
+                Some(_) if cause.is_stale(source, item.redrives.try_into().ok()?) => return None,
+                Some(Stamp::Local { at, .. }) => at,
+                Some(Stamp::Routed) | None => batch.enqueued_at(item),
+            };
+            (source.into(), Some(at))
+        };
+        Some(Self {
+            cause,
+            source,
+            moved_at,
+        })
+    }
+
+    fn pairs(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let values = [self.cause.reason.name(), &self.source];
+        NAMES
+            .into_iter()
+            .zip(values.into_iter().chain(self.cause.error()))
     }
 }
