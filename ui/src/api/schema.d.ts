@@ -6723,6 +6723,7 @@ export interface components {
             counts: components["schemas"]["Counts"];
             dead_letter_queue: string | null;
             id: string;
+            ledger?: components["schemas"]["Ledger"] | null;
             name: string;
             parent: string | null;
             vhost: string;
@@ -6937,6 +6938,15 @@ export interface components {
             attempts: number;
             consumer: number | null;
             expires_at_ms: number | null;
+        };
+        Ledger: {
+            arrived: number;
+            departed: {
+                [key: string]: number;
+            };
+            duplicates: number;
+            length: number;
+            refused: number;
         };
         Limits: {
             bindings_max: number;
