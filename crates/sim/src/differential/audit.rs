@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::DepartureReason as Reason;
+use tanda_engine::manage::browse::MessageState;
 use tanda_engine::settings::Setting;
 
 use super::ledger::Change;
@@ -180,7 +181,15 @@ fn accounted_for(seen: &Observation, changes: &[Change<'_>]) -> Check {
         .iter()
         .filter(|it| it.1)
         .map(|it| it.0);
-    let stored = changes.iter().flat_map(|it| &it.before.messages);
+    let stored = changes.iter().flat_map(|change| {
+        // Another target may have taken a waiting letter, and discarded it, in an earlier step.
+        let has_exchange = matches!(change.route, Route::Fanout | Route::Direct);
+        change
+            .before
+            .messages
+            .iter()
+            .filter(move |it| !has_exchange || it.state != MessageState::DeadLettering)
+    });
     let mut gone: BTreeSet<_> = stored.map(|it| it.tag).chain(accepted).collect();
     let mut entries = 0;
     for change in changes {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_engine::admin_call::{Bind, DeclareExchange};
-use tanda_engine::manage::browse::{Filter, OpenRedrive, RedriveSource, RedriveStep};
+use tanda_engine::manage::browse::{Filter, MessageState, OpenRedrive, RedriveSource, RedriveStep};
 use tanda_engine::manage::messages::RemovalStep;
 use tanda_engine::manage::settings::ShowSettings;
 use tanda_engine::settings::Values;
@@ -133,6 +133,9 @@ impl<'a> Side<'a> {
             }
             Action::Receive => self.receive(name)?,
             Action::Settle(verdicts, next) => {
+                if next.is_some() {
+                    self.sort_by_arrival(name)?;
+                }
                 self.settle(name, verdicts)?;
                 next.iter().try_for_each(|it| self.act(it))?;
             }
@@ -240,6 +243,22 @@ impl<'a> Side<'a> {
         Ok(())
     }
 
+    /// Letters that a move or a deletion interrupts continue in their order of arrival.
+    fn sort_by_arrival(&mut self, name: &str) -> Check {
+        let messages = QueueState::read(&mut self.client, name)?.messages;
+        let held = self.held.entry(name.to_owned()).or_default();
+        for message in messages
+            .iter()
+            .filter(|it| it.state == MessageState::Leased)
+        {
+            if let Some(index) = held.iter().position(|it| it.tag == message.tag) {
+                let delivery = held.remove(index);
+                held.push(delivery);
+            }
+        }
+        Ok(())
+    }
+
     fn settle(&mut self, name: &str, verdicts: &[Verdict]) -> Check {
         let held = self.held.remove(name).unwrap_or_default();
         // An AMQP delivery of a Fila message does not have all its fields.
@@ -283,6 +302,12 @@ impl<'a> Side<'a> {
     }
 
     fn redrive(&mut self, name: &str, to: Option<&str>) -> Check {
+        // Between groups, a message stays behind the head of its ordering group if that stays.
+        let may_leave_head =
+            self.held.contains_key(name) || to.is_none_or(|it| self.confirmed.is_limited(it));
+        if may_leave_head && QueueState::counts(&mut self.client, name)?.behind > 0 {
+            return Ok(());
+        }
         let (source, mut next) = (self.open(name)?, 0);
         while next < source.end && to != Some(name) {
             let progress = granted(
