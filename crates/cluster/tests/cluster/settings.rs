@@ -2,7 +2,6 @@
 //! queue.
 
 use tanda_cluster::{Packet, TrafficClass};
-use tanda_engine::manage::monitor::SampleDirectory;
 use tanda_engine::manage::policy::{ClearPolicy, SetPolicy};
 use tanda_engine::manage::settings::ChangeSettings;
 use tanda_engine::settings::{Changes, Setting};
@@ -145,12 +144,22 @@ fn a_data_group_serves_throughout_a_meta_election() {
     }
 }
 
+/// Whether the meta group's follower on host 2 has received this text.
+fn has_meta_replicated(net: &Net, text: &[u8]) -> bool {
+    net.recorded.iter().flatten().any(|(to, bytes)| {
+        *to == 2
+            && Packet::group_of(bytes).is_meta()
+            && bytes.windows(text.len()).any(|it| it == text)
+    })
+}
+
 #[test]
 fn an_update_reaches_the_meta_group_although_its_report_is_lost() {
     for crashes in [false, true] {
         let mut net = with_queue();
-        let update = |reply, ms: u64| {
-            let changes = Changes(vec![(Setting::MessageTtl, Some(ms.into()))]);
+        net.recorded = Some(Vec::new());
+        let update = |reply, header: &str| {
+            let changes = Changes(vec![(Setting::TtlHeader, Some(header.into()))]);
             let request = ChangeSettings {
                 vhost: VHOST,
                 name: QUEUE.to_owned(),
@@ -159,35 +168,26 @@ fn an_update_reaches_the_meta_group_although_its_report_is_lost() {
             .into_request();
             Request::Admin { reply, request }
         };
-        let conn = net.send(1, |reply| update(reply, 111_111));
+        let conn = net.send(1, |reply| update(reply, "first-update"));
         net.next_event(1, conn);
         net.pass(500);
         drop_calls(&mut net);
         let now = net.now;
         net.member(1).on_request(
             now,
-            update(tanda_engine::ReplyTo { conn, token: 2 }, 777_777),
+            update(tanda_engine::ReplyTo { conn, token: 2 }, "second-update"),
         );
         let event = net.answer(1, conn);
         assert!(
             matches!(event, Event::Admin { reply, .. } if *reply == AdminReply::Updated(Ok(())))
         );
-        let listed = |net: &mut Net| {
-            let reply = net.admin(
-                0,
-                SampleDirectory {
-                    vhost: None,
-                    from: 0,
-                }
-                .into_request(),
-            );
-            format!("{reply:?}")
-        };
-        assert!(listed(&mut net).contains("111111"));
+        net.pass(500);
+        assert!(has_meta_replicated(&net, b"first-update"));
+        assert!(!has_meta_replicated(&net, b"second-update"));
         if crashes {
             net.crash(1);
         }
         heal(&mut net);
-        assert!(listed(&mut net).contains("777777"));
+        assert!(has_meta_replicated(&net, b"second-update"));
     }
 }
