@@ -13,7 +13,15 @@ use crate::packet::{Body, Envelope, Transfer, split};
 
 #[test]
 fn packets_of_0_1_1_keep_their_kind_and_their_bytes() {
-    let fixture = include_str!("../tests/fixtures/packets-0.1.1.tsv");
+    check(include_str!("../tests/fixtures/packets-0.1.1.tsv"));
+}
+
+#[test]
+fn packets_of_0_1_2_keep_their_kind_and_their_bytes() {
+    check(include_str!("../tests/fixtures/packets-0.1.2.tsv"));
+}
+
+fn check(fixture: &str) {
     assert!(fixture.lines().count() > 300);
     for line in fixture.lines() {
         let (kind, packet) = line.split_once('\t').unwrap();
