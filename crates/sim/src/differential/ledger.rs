@@ -111,8 +111,10 @@ impl Change<'_> {
                 .any(|it| *it == SHORT_MS.into()),
         );
         let evicted = any_if(settings.is_limited(name) && may_be(Setting::Overflow, "drop-head"));
-        let refused =
-            any_if(settings.is_limited(name) && may_be(Setting::Overflow, "reject-publish-dlx"));
+        let diverts = settings
+            .values(name, Setting::Overflow)
+            .any(|it| it.as_text() == Some("reject-publish-dlx"));
+        let refused = any_if(settings.is_limited(name) && diverts);
 
         let has_target = self.route != Route::None;
         // A letter that was waiting may have died under earlier settings.
@@ -135,8 +137,12 @@ impl Change<'_> {
             Reason::DroppedDeliveryLimit if !has_target => 0..=requeued,
             Reason::DroppedExpired => 0..=expired.min(drops),
             Reason::DroppedOverflow => 0..=evicted.min(drops),
+            Reason::DeadLetterDropped if may_be(Setting::DeadLetterStrategy, "at-most-once") => {
+                sent(u64::MAX)
+            }
+            // A message that the queue has refused does not wait for a target.
             Reason::DeadLetterDropped => {
-                0..=any_if(has_target && may_be(Setting::DeadLetterStrategy, "at-most-once"))
+                0..=refused.min(self.after.ledger.arrived - self.before.ledger.arrived)
             }
             Reason::DroppedRejected
             | Reason::DroppedDeliveryLimit
