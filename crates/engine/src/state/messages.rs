@@ -137,15 +137,7 @@ impl MessageChange<'_> {
             Self::Classified(slot, Classified::Rewritten(_, content)) => {
                 queue.rewrite(slot, content, segments)
             }
-            Self::Removed(slot, time) => {
-                let entry = queue.remove(slot);
-                if !entry.flags.has(Flags::TRANSIENT) {
-                    segments.remove(entry.at, entry.len);
-                }
-                if entry.flags.has(Flags::DEDUP) {
-                    release_key(queues, index, entry.id, time);
-                }
-            }
+            Self::Removed(slot, time) => remove(queues, index, slot, time, segments),
             Self::KeyReleased(id, time) => release_key(queues, index, id, time),
             Self::PageLoaded {
                 lane,
@@ -167,6 +159,23 @@ impl MessageChange<'_> {
             Self::Remembered(image) => queue.restore_key(image),
         }
         NIL
+    }
+}
+
+#[inline(always)]
+fn remove<Q: QueueRole>(
+    queues: &mut Queues<Q>,
+    index: QueueIndex,
+    slot: Slot,
+    time: Millis,
+    segments: &mut SegmentRefs,
+) {
+    let entry = queues.at_mut(index).state_mut().remove(slot);
+    if !entry.flags.has(Flags::TRANSIENT) {
+        segments.remove(entry.at, entry.len);
+    }
+    if entry.flags.has(Flags::DEDUP) {
+        release_key(queues, index, entry.id, time);
     }
 }
 

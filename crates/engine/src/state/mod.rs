@@ -280,7 +280,7 @@ impl<Q: QueueRole> State<Q> {
         self.topology
             .assert_invariants(|id, vhost| self.queues.can_be_bound(id, vhost));
         for (_, queue) in self.queues.iter() {
-            queue.state().assert_invariants();
+            queue::invariants::assert_all(queue.state());
         }
     }
 }

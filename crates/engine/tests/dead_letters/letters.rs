@@ -26,7 +26,7 @@ fn fill(net: &mut Network, queue: &str, count: usize, shape: impl Fn(Msg) -> Msg
 }
 
 fn reject_next(net: &mut Network, queue: &str) {
-    let get = QueueRequest::Get(build::get_spec(queue).into());
+    let get = QueueRequest::Get(build::get_spec(queue));
     let token = net.request(net.home(queue), |reply| Request::Queue(reply, get));
     let Event::Queue(_, QueueEvent::Got(Ok(got))) = net.reply(token) else {
         panic!("no message");

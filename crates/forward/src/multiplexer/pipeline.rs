@@ -91,7 +91,8 @@ impl Pipeline {
         let Some(key) = is_update(request).then(|| request.queue()).flatten() else {
             return false;
         };
-        self.all.values().any(|operation| matches!(&operation.work, Work::Single(it) if it.key == key && is_update(&it.request)))
+        let mut running = self.all.values().map(|it| &it.work);
+        running.any(|it| matches!(it, Work::Single(it) if it.key == key && is_update(&it.request)))
     }
 
     pub(super) fn waiting(&self) -> impl Iterator<Item = &Operation> {

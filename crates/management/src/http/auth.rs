@@ -119,9 +119,7 @@ pub(super) async fn authenticate(
                 response.headers_mut().remove(header::WWW_AUTHENTICATE);
             }
             // Each guess costs a new connection.
-            let close = HeaderValue::from_static("close");
-            response.headers_mut().insert(header::CONNECTION, close);
-            response
+            ([(header::CONNECTION, "close")], response).into_response()
         }
         Err(AuthError::Token(error)) => refuse_token(&state, peer, &request, error),
         Err(AuthError::Overloaded) => Problem::busy().into_response(),

@@ -49,6 +49,7 @@ mod probe;
 mod problem;
 mod queue_history;
 mod queue_list;
+mod queue_ref;
 mod queue_settings;
 mod queues;
 mod quotas;

@@ -9,35 +9,28 @@ use axum::{
 use tanda_api::{
     explain::Explanation,
     queue::{Details, List, Purged, Stats},
-    rabbit_queue::{ListedQueue, Queue},
+    rabbit_queue::ListedQueue,
 };
 use tanda_engine::{
-    LEDGER_VERSION, MessageId, Permission, PurgeQueueError, QueueDetails, QueueLedger,
-    QueueNotFound, VhostId, admin_call,
-    manage::consumers::CONSUMERS_MAX,
-    manage::controls::ControlSummary,
-    manage::monitor::{QueueSample, ReadLedger, SampleQueue, ServedKeys},
+    MessageId, Permission, PurgeQueueError, QueueNotFound, admin_call, manage::monitor::ServedKeys,
 };
 use tanda_runtime::client::ClientError;
 use tokio::task::spawn_blocking;
 
 use super::{
-    Answer, Api, ApiState,
+    Answer, Api,
     auth::AuthContext,
     body::{Json, bad, refused},
-    connections::consumers,
     controls,
     explain::Viewer,
     fairness, json,
-    pagination::{Columns, Query, Row},
+    pagination::{Columns, Query},
     peers::Missing,
-    principal::Principal,
     problem::Problem,
     queue_history::{SAMPLE_OPTIONS, SampleRequest},
-    queue_settings,
+    queue_ref::QueueRef,
     routes::Routes,
-    scan::{self, QueueRow, QueueScan},
-    vhosts,
+    scan::QueueScan,
 };
 
 /// A virtual host name and a queue name.
@@ -80,143 +73,6 @@ pub(super) fn routes(routes: &mut Routes) {
             ("if-unused", "If true, fails while the queue has consumers"),
         ])
         .error_object();
-}
-
-/// A queue that the caller may access.
-struct QueueRef<'a> {
-    state: &'a ApiState,
-    vhost: VhostId,
-    name: &'a str,
-    /// The queue's name in the audit log.
-    audit_name: String,
-}
-
-impl<'a> QueueRef<'a> {
-    /// Requires the admin permission. It is checked first, so that other callers cannot learn what
-    /// exists.
-    async fn find(
-        state: &'a ApiState,
-        auth: &AuthContext,
-        vhost: &str,
-        name: &'a str,
-        action: &str,
-    ) -> Result<Self, Problem> {
-        auth.require_on_queue(Permission::Admin, vhost, name, action)?;
-        Self::open(state, vhost, name).await
-    }
-
-    /// Like [`Self::find`], for a read that the `monitoring` tag allows too.
-    async fn watch(
-        state: &'a ApiState,
-        auth: &AuthContext,
-        vhost: &str,
-        name: &'a str,
-        action: &str,
-    ) -> Result<Self, Problem> {
-        if scan::sees_all_queues(&auth.principal) {
-            return Self::open(state, vhost, name).await;
-        }
-        Self::find(state, auth, vhost, name, action).await
-    }
-
-    async fn open(state: &'a ApiState, vhost: &str, name: &'a str) -> Result<Self, Problem> {
-        let audit_name = match vhost {
-            "/" => name.to_owned(),
-            vhost => format!("{vhost}/{name}"),
-        };
-        let vhost = vhosts::id_of(state, vhost).await?;
-        Ok(Self {
-            state,
-            vhost,
-            name,
-            audit_name,
-        })
-    }
-
-    async fn details(&self) -> Result<QueueDetails, Problem> {
-        let request = admin_call::InspectQueue {
-            vhost: self.vhost,
-            name: self.name.to_owned(),
-        };
-        let outcome = self.state.client.ask(request).await?;
-        outcome.map_err(|QueueNotFound| self.not_found())
-    }
-
-    async fn sample(&self) -> Result<Box<QueueSample>, Problem> {
-        let request = SampleQueue {
-            vhost: self.vhost,
-            name: self.name.to_owned(),
-        };
-        let sample = self.state.client.ask(request).await?;
-        sample.ok_or_else(|| self.not_found())
-    }
-
-    async fn ledger(&self) -> Result<Option<QueueLedger>, Problem> {
-        if self.state.client.cluster_version() < LEDGER_VERSION {
-            return Ok(None);
-        }
-        let request = ReadLedger {
-            vhost: self.vhost,
-            name: self.name.to_owned(),
-        };
-        let ledger = self.state.client.ask(request).await?;
-        ledger.ok_or_else(|| self.not_found()).map(Some)
-    }
-
-    async fn describe(
-        &self,
-        vhost: &str,
-        viewer: &Principal,
-        samples: Option<SampleRequest>,
-    ) -> Result<(Missing, ListedQueue), Problem> {
-        let state = self.state;
-        let scan = QueueScan::begin(&state.client).await;
-        let unavailable = scan.unavailable_queues(Some(self.vhost)).await?;
-        let found = unavailable.into_iter().find(|it| *it.name == *self.name);
-        let (is_unavailable, sample) = match found {
-            Some(it) => (true, Box::new(it)),
-            None => (false, self.sample().await?),
-        };
-        let controls = match is_unavailable {
-            true => ControlSummary::default(),
-            false => controls::report(state, self.vhost, self.name)
-                .await?
-                .summary(),
-        };
-        let view = super::cluster::view(state);
-        let row = QueueRow {
-            vhost,
-            cluster: view.as_deref(),
-            sample: &sample,
-            controls,
-            viewer,
-            attention: &state.attention.snapshot(),
-            dead_letter_queue: None,
-            ledger: None,
-            is_unavailable,
-        };
-        if is_unavailable {
-            return Ok((Missing::default(), row.json()));
-        }
-        let (missing, consumers) =
-            consumers::of_queue(state, self.vhost, self.name, CONSUMERS_MAX).await?;
-        let delivery_limit = queue_settings::delivery_limit(state, &sample).await?;
-        let queue = match samples {
-            Some(it) => it.describe(state, &row).await?,
-            None => row.running(),
-        };
-        let queue = Queue {
-            delivery_limit,
-            consumer_details: Some(consumers.consumers),
-            missing_nodes: consumers.missing_nodes,
-            ..queue
-        };
-        Ok((missing, ListedQueue::Running(Box::new(queue))))
-    }
-
-    fn not_found(&self) -> Problem {
-        Problem::queue_not_found(self.name)
-    }
 }
 
 async fn list(state: Api, auth: AuthContext) -> Answer<List> {

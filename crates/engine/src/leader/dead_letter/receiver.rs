@@ -151,7 +151,8 @@ impl Receiver<'_> {
         // its letters may be gone.
         let is_current = |index: &QueueIndex| {
             let transit = &self.store.queue(*index).transit;
-            !matches!(offer.origin, Origin::Call(Some(stamp)) if stamp < transit.newest_stamp(message.source))
+            let newest = transit.newest_stamp(message.source);
+            !matches!(offer.origin, Origin::Call(Some(stamp)) if stamp < newest)
         };
         for &(id, is_return) in &offer.arrival.queues {
             match self.store.lookup().served(id).filter(is_current) {

@@ -18,7 +18,6 @@ use crate::leader::script::AfterCheck;
 use crate::leader::script::ScriptJobs;
 use crate::leader::throttle::namespace;
 use crate::manage::Request;
-use crate::manage::settings;
 use crate::typed::DataType;
 use crate::{
     AdminReply, AdminRequest, ConfigRequest, ConnId, Engine, Lsn, ReplyTo, TopologyError,
@@ -288,14 +287,7 @@ impl Engine {
             Request::Import(it) => self.publisher().importer().on_request(cx, to, it),
             Request::DefineQueue(it) => self.creator().on_define_queue(cx, to, it),
             Request::ChangeSettings(it) => self.updater().on_change_settings(cx, to, it),
-            Request::Settings(settings::Request::ShowCreator(it)) => {
-                let creator = self.store.lookup().creator(it.vhost, &it.name);
-                cx.answer(to, settings::Reply::ShowCreator(creator).into());
-            }
-            Request::Settings(settings::Request::ShowSettings(it)) => {
-                let report = self.inspector().show_settings(&it);
-                cx.answer(to, settings::Reply::ShowSettings(report).into());
-            }
+            Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),
             Request::Throttles(it) => {
                 let reply = self.inspector().list_throttles(it);
                 reply_after(cx, to, self.store.catalog_lsn, reply.into());

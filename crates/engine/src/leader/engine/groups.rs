@@ -17,7 +17,6 @@ use crate::leader::groups::import::{Chunk, Importer};
 use crate::leader::groups::moves::LocalStep;
 use crate::leader::groups::orphans::OrphanKeeper;
 use crate::leader::groups::receipts::ReceiptChecker;
-use crate::leader::groups::relay::Relay;
 use crate::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, QueueId, ReplyTo};
 
 impl Engine {
@@ -337,23 +336,10 @@ impl Engine {
             true => Default::default(),
             false => self.batch_router().route(cx, batch),
         };
-        let number = self.relays.open(
-            cx,
-            Relay {
-                reply,
-                stamp,
-                outcomes,
-                groups_left: parts.len(),
-            },
-        );
+        let number = self.relays.open(cx, reply, stamp, outcomes, parts.len());
         for (group, part) in parts {
             // The call would time out, and delay the letters for other groups until then.
-            if self
-                .directory
-                .hints
-                .iter()
-                .any(|it| it.group == group && it.leader.is_none())
-            {
+            if self.directory.lacks_leader(group) {
                 self.relays.on_arrived(cx, number, &part.recipients, None);
                 continue;
             }

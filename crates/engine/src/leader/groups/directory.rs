@@ -106,6 +106,12 @@ impl Directory {
         !self.due.is_empty()
     }
 
+    pub(crate) fn lacks_leader(&self, group: GroupId) -> bool {
+        self.hints
+            .iter()
+            .any(|it| it.group == group && it.leader.is_none())
+    }
+
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let due = self.due.first().map(|it| it.0);
         let times = due.into_iter().chain(self.waiting.front().map(|it| it.0));

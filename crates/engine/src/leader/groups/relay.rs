@@ -16,11 +16,11 @@ pub(crate) struct Relays {
 
 /// A batch of letters that waits for some groups.
 #[derive(Debug)]
-pub(crate) struct Relay {
-    pub(crate) reply: ReplyTo,
-    pub(crate) stamp: Option<BatchStamp>,
-    pub(crate) outcomes: Vec<Outcome>,
-    pub(crate) groups_left: usize,
+struct Relay {
+    reply: ReplyTo,
+    stamp: Option<BatchStamp>,
+    outcomes: Vec<Outcome>,
+    groups_left: usize,
 }
 
 /// For each arrival in one group, the index of its letter and its target queues.
@@ -33,7 +33,20 @@ impl Relays {
     }
 
     /// Returns the number of the relay.
-    pub(crate) fn open(&mut self, cx: &mut Cx<'_>, relay: Relay) -> u64 {
+    pub(crate) fn open(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        stamp: Option<BatchStamp>,
+        outcomes: Vec<Outcome>,
+        groups_left: usize,
+    ) -> u64 {
+        let relay = Relay {
+            reply,
+            stamp,
+            outcomes,
+            groups_left,
+        };
         self.next += 1;
         self.wait_or_answer(cx, self.next, relay);
         self.next

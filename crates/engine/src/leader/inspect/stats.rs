@@ -4,7 +4,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::settings::{QueueType, Setting};
 
 use super::Inspector;
-use crate::manage::settings::{SettingsReport, ShowSettings};
+use crate::manage::settings::{Reply, Request, SettingsReport, ShowSettings};
 use crate::{AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, VhostId};
 
 /// Lanes visited per slice; takes well under a millisecond.
@@ -111,10 +111,16 @@ impl Inspector<'_> {
         })
     }
 
-    pub(crate) fn show_settings(
-        &self,
-        it: &ShowSettings,
-    ) -> Result<Box<SettingsReport>, QueueNotFound> {
+    pub(crate) fn on_settings(&self, request: &Request) -> Reply {
+        match request {
+            Request::ShowCreator(it) => {
+                Reply::ShowCreator(self.store.lookup().creator(it.vhost, &it.name))
+            }
+            Request::ShowSettings(it) => Reply::ShowSettings(self.show_settings(it)),
+        }
+    }
+
+    fn show_settings(&self, it: &ShowSettings) -> Result<Box<SettingsReport>, QueueNotFound> {
         let queue = self.queues.at(self
             .queues
             .find_in(it.vhost, &it.name)

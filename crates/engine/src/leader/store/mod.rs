@@ -8,8 +8,7 @@ pub(crate) mod ledgers;
 pub(crate) mod lookup;
 pub(crate) mod messages;
 pub(crate) mod recorder;
-
-use std::collections::BTreeSet;
+mod shared_changes;
 
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
@@ -21,6 +20,7 @@ use self::lease_log::LeaseLog;
 use self::ledgers::Ledgers;
 use self::lookup::Lookup;
 use self::messages::Messages;
+use self::shared_changes::SharedChanges;
 use crate::leader::agenda::Agenda;
 use crate::leader::context::{Cx, Space};
 use crate::leader::history::Histories;
@@ -44,7 +44,6 @@ use crate::record::queue::QueueRecord;
 use crate::record::relay::RelayRecord;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
-use crate::state::runtime_config::ConfigKey;
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::{
@@ -91,15 +90,6 @@ pub(crate) struct QueueStore {
     pub(crate) record: Vec<u8>,
     pub(crate) atomic: Atomic,
     positions: Vec<u64>,
-}
-
-/// Changes of the settings that the meta group copies to the data groups.
-#[derive(Debug, Default)]
-pub(crate) struct SharedChanges {
-    /// Incremented by every change.
-    pub(crate) version: u64,
-    /// The runtime configuration that has changed since the last copy.
-    pub(crate) config_keys: BTreeSet<ConfigKey>,
 }
 
 impl QueueStore {

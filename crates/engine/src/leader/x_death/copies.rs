@@ -80,5 +80,5 @@ pub(crate) fn marks_dead_letter(attributes: &[u8]) -> bool {
 
 /// Whether these are the attributes of a dead letter that is one of several copies.
 pub(crate) fn marks_one_of_several(attributes: &[u8]) -> bool {
-    matches!(*attributes, [_, _, 0, 0, 0, 3, b'd', high, low, ..] if u16::from_be_bytes([high, low]) > 1)
+    matches!(*attributes, [_, _, 0, 0, 0, 3, b'd', high, low, ..] if high > 0 || low > 1)
 }

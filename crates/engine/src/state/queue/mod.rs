@@ -5,6 +5,7 @@ pub(crate) mod column;
 pub(crate) mod controls;
 pub(crate) mod dedup;
 pub(crate) mod entries;
+pub(super) mod invariants;
 pub(crate) mod keys;
 pub(crate) mod ledger;
 pub(crate) mod location;
@@ -18,7 +19,6 @@ pub(crate) mod transient;
 pub(crate) mod transit;
 pub(crate) mod unclassified;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
@@ -462,65 +462,5 @@ impl QueueState {
             self.unclassified.free_if(|_| true);
         }
         Ok(())
-    }
-
-    pub(super) fn assert_invariants(&self) {
-        let name = &self.identity.name;
-        self.dedup.assert_invariants();
-        let ledger = self.ledger();
-        let explained = self.messages() + ledger.departed_total();
-        assert_eq!(ledger.arrived, explained, "{name}: {ledger:?}");
-        let (mut bytes, mut expiring, mut timed, mut grouped) = (0, 0, 0, 0);
-        let (mut in_memory, mut spilled) = (0, 0);
-        let mut held = BTreeMap::<u32, u32>::new();
-        for slot in self.entries.live_slots(0, self.entries.slots()) {
-            let entry = self.entries.at(slot);
-            assert!(
-                entry.position < self.next_position,
-                "{} has a position beyond the end of the queue",
-                entry.id
-            );
-            bytes += u64::from(entry.len);
-            in_memory += u64::from(entry.len) * u64::from(entry.flags.has(Flags::TRANSIENT));
-            spilled += u64::from(entry.len) * u64::from(self.is_spilled(slot));
-            expiring += usize::from(entry.flags.has(Flags::EXPIRES));
-            timed += usize::from(self.timings.get(slot).is_some());
-            grouped += usize::from(self.groups.get(slot).is_some());
-            *held.entry(entry.lane).or_default() += 1;
-        }
-        for (lane, page) in self.keys.pages() {
-            bytes += page.bytes;
-            *held.entry(lane).or_default() += page.count;
-        }
-        let mixed: u64 = self.mixed.after(0).map(|page| page.bytes).sum();
-        assert_eq!(
-            in_memory,
-            self.transient.total().bytes,
-            "{name}: transient bytes"
-        );
-        assert!(
-            (spilled..=spilled + mixed).contains(&self.spilled().bytes),
-            "{name}: spilled bytes"
-        );
-        assert_eq!(bytes + mixed, self.bytes, "{name}: content bytes");
-        let columns = (
-            self.expiries.count(),
-            self.timings.count(),
-            self.groups.count(),
-        );
-        assert_eq!(
-            (expiring, timed, grouped),
-            columns,
-            "{name}: values in columns"
-        );
-        let (mut lanes, mut in_mixed_pages) = (0, 0);
-        for (lane, key) in (0..).map_while(|lane| Some((lane, self.keys.get(lane)?))) {
-            let elsewhere = held.get(&lane).copied().unwrap_or(0);
-            assert!(key.held >= elsewhere, "{name}: messages of lane {lane}");
-            in_mixed_pages += u64::from(key.held - elsewhere);
-            lanes += usize::from(key.held > 0);
-        }
-        assert_eq!(lanes, self.keys.len(), "{name}: lanes");
-        assert_eq!(in_mixed_pages, self.mixed.messages(), "{name}: mixed pages");
     }
 }

@@ -314,10 +314,8 @@ impl SettingsClient {
                 // The timeout of one delivery ends all leases of its consumer.
                 if let Event::Queue(_, QueueEvent::SubscriptionEnded(AckTimedOut { .. })) = event {
                     let ended = self.worker.consumers.remove(&token);
-                    self.history
-                        .jobs
-                        .leases
-                        .retain(|it| Some(it.consumer) != ended);
+                    let leases = &mut self.history.jobs.leases;
+                    leases.retain(|it| Some(it.consumer) != ended);
                 }
                 self.conn.subscriptions.retain(|_, it| *it != token);
                 let is_refused = matches!(
@@ -353,11 +351,8 @@ impl SettingsClient {
                 (self.history.unsettled.get_mut(&tag), result)
             {
                 message.confirmed_at = Some(cx.history.tick());
-                self.history
-                    .jobs
-                    .published
-                    .entry(tag)
-                    .and_modify(|it| it.id = Some(id));
+                let published = self.history.jobs.published.entry(tag);
+                published.and_modify(|it| it.id = Some(id));
                 let queue = self.history.family.source.clone();
                 self.operator.known.push(Target { queue, id, tag });
             }

@@ -82,8 +82,8 @@ impl BlockedLists {
         oldest.map(|it| it.problem)
     }
 
-    /// The obstacles during a retry of `except`'s letters. Those of one key are older than the key's
-    /// letters in the list of the whole target, so they pass that list too.
+    /// The obstacles during a retry of `except`'s letters. Those of one key are older than the
+    /// key's letters in the list of the whole target, so they pass that list too.
     pub(super) fn obstacles(&self, except: Obstacle) -> BTreeSet<Obstacle> {
         let of_targets = self.lists.keys().filter(|it| it.queue().is_some());
         of_targets
