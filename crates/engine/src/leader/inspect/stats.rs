@@ -114,7 +114,9 @@ impl Inspector<'_> {
     pub(crate) fn on_settings(&self, request: &Request) -> Reply {
         match request {
             Request::ShowCreator(it) => {
-                Reply::ShowCreator(self.store.lookup().creator(it.vhost, &it.name))
+                let index = self.queues.find_in(it.vhost, &it.name);
+                let creator = index.and_then(|it| self.queues.at(it).identity().creator.as_deref());
+                Reply::ShowCreator(creator.cloned())
             }
             Request::ShowSettings(it) => Reply::ShowSettings(self.show_settings(it)),
         }

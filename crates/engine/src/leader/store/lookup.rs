@@ -44,11 +44,6 @@ impl Lookup<'_> {
         Err(self.locked(index))
     }
 
-    pub(crate) fn creator(&self, vhost: VhostId, name: &str) -> Option<crate::Subject> {
-        let queue = self.store.queue(self.store.find_in(vhost, name)?);
-        queue.identity().creator.as_deref().cloned()
-    }
-
     pub(crate) fn locked(&self, index: QueueIndex) -> TopologyError {
         locked_error(&self.text_of(index))
     }
