@@ -328,7 +328,15 @@ fn letters_in_transit_do_not_fill_their_source() {
     for net in &mut Network::both() {
         net.queue(
             "latest",
-            &[dead_to("dead"), vec![AT_LEAST_ONCE, max_length(1)]].concat(),
+            &[
+                dead_to("dead"),
+                vec![
+                    AT_LEAST_ONCE,
+                    max_length(1),
+                    ("x-max-length-per-key", Value::I32(2)),
+                ],
+            ]
+            .concat(),
         );
         net.queue("dead", &[]);
         (0..9).for_each(|_| fill(net, "latest", 1, |it| it));

@@ -31,7 +31,6 @@ pub(super) struct Queue {
     /// A target has a TTL or a length limit, but not both: its room would depend on the time.
     may_expire: bool,
     may_fill: bool,
-    is_target: bool,
     /// The queue is created with these values instead of drawn ones.
     preset: Vec<(Setting, SettingValue)>,
 }
@@ -75,7 +74,6 @@ impl Topology {
                 targets,
                 may_expire,
                 may_fill: !may_expire || source.is_none(),
-                is_target: source.is_some(),
                 preset: Vec::new(),
             });
         }
@@ -86,7 +84,6 @@ impl Topology {
             targets: Vec::new(),
             may_expire: false,
             may_fill: false,
-            is_target: true,
             preset: Vec::new(),
         });
         Self(queues)
@@ -207,10 +204,6 @@ impl Queue {
             if random.percent(percent) {
                 values.set(setting, random.pick(&choices).cloned());
             }
-        }
-        // This limit counts the letters that are leaving, so arriving letters would race with them.
-        if self.is_target && self.route != Route::None {
-            values.set(Setting::MaxLengthPerKey, None);
         }
         values
     }

@@ -44,8 +44,10 @@ impl KeyLimits {
         let (id, key) = (queue.identity().id, queue.fairness_key(new));
         let (held, lane) = queue.keys.held_by(&key);
         let mut none = 0;
-        let coming = planned.map_or(&mut none, |it| it.0.entry((id, key.into())).or_default());
-        if held + *coming >= max {
+        let coming = planned.map_or(&mut none, |it| {
+            it.0.entry((id, key.to_string())).or_default()
+        });
+        if held + *coming >= max && held + *coming - queue.leaving_with_key(&key) >= max {
             self.last_refused.insert(id, lane);
             return Err(PublishError::Limited(Limit::KeyLength(id, lane)));
         }

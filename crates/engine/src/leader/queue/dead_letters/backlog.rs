@@ -8,7 +8,7 @@ use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::{Entry, Slot};
 
 /// Expiry pauses while this many messages await dead-lettering.
-const PENDING_MAX: usize = 1024;
+pub(super) const PENDING_MAX: usize = 1024;
 
 /// A queue's messages that are being dead-lettered.
 #[derive(Debug, Default)]

@@ -9,6 +9,7 @@ pub(crate) mod waiting;
 
 use tanda_model::policy::delayed_retry::RequeueCause;
 
+use self::backlog::PENDING_MAX;
 use self::waiter::{LetterKind, Waiter, WaiterState};
 use super::Queue;
 use crate::Millis;
@@ -40,11 +41,27 @@ impl Queue {
         self.settings().dead_letters_at_least_once && self.settings().has_dead_letter_target()
     }
 
+    /// The dead letters of a fairness key that nothing has held up yet. They take no room, because
+    /// only the speed of the broker decides when they leave.
+    pub(crate) fn leaving_with_key(&self, key: &str) -> u64 {
+        let pending = &self.pending_dead_letters;
+        let listed = pending
+            .line
+            .iter()
+            .take(PENDING_MAX)
+            .map(|(slot, _)| (self.entries.at(*slot).lane, 1));
+        let lanes = listed.chain(pending.waiting.in_transit_by_lane());
+        lanes
+            .filter_map(|(lane, count)| (*self.keys.at(lane).name == *key).then_some(count))
+            .sum()
+    }
+
     /// A new letter for this message.
     pub(crate) fn waiter(&self, slot: Slot, kind: LetterKind) -> Waiter {
         Waiter {
             slot,
             kind,
+            lane: self.entries.at(slot).lane,
             state: WaiterState::New,
             body_bytes: self.body_bytes(slot),
             is_recorded: false,

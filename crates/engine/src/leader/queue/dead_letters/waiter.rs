@@ -8,6 +8,7 @@ use crate::state::queue::entries::Slot;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Waiter {
     pub(crate) slot: Slot,
+    pub(crate) lane: u32,
     pub(crate) kind: LetterKind,
     pub(crate) state: WaiterState,
     /// Counts against `x-max-length-bytes`.

@@ -48,6 +48,7 @@ pub(crate) struct Waiting {
     body_bytes: u64,
     /// The letters in [`WaiterState::New`].
     new: Load,
+    new_by_lane: BTreeMap<u32, u64>,
     /// The letters without an outcome, in the order in which they left the schedule.
     untried: VecDeque<u64>,
     blocked: BlockedLists,
@@ -78,6 +79,12 @@ impl Waiting {
             messages: self.len() as u64 - in_transit.messages,
             bytes: self.body_bytes - in_transit.bytes,
         }
+    }
+
+    /// The number of the other letters in each lane.
+    pub(crate) fn in_transit_by_lane(&self) -> impl Iterator<Item = (u32, u64)> {
+        let lanes = self.new_by_lane.iter().take_while(|_| self.stall_ms == 0);
+        lanes.map(|(lane, count)| (*lane, *count))
     }
 
     pub(crate) fn problem(&self) -> Option<DeadLetterProblem> {
@@ -152,6 +159,7 @@ impl Waiting {
         self.body_bytes += waiter.body_bytes;
         if waiter.state == WaiterState::New {
             self.new.messages += 1;
+            *self.new_by_lane.entry(waiter.lane).or_default() += 1;
             self.new.bytes += waiter.body_bytes;
         }
         if let Some(old) = self.by_position.insert(position, waiter) {
@@ -163,6 +171,9 @@ impl Waiting {
         self.body_bytes -= waiter.body_bytes;
         if waiter.state == WaiterState::New {
             self.new.messages -= 1;
+            if let Some(count @ 2..) = self.new_by_lane.remove(&waiter.lane) {
+                self.new_by_lane.insert(waiter.lane, count - 1);
+            }
             self.new.bytes -= waiter.body_bytes;
         }
     }
