@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from checks import having
+from checks import having, until
 from clients import Clients
 
 ROUTES = ["named", "policy", "own .dlq", "foreign .dlq", "key", "own key", "nested", "alternate"]
@@ -84,7 +84,8 @@ def test_a_dead_letter_queue_can_be_named(clients: Clients, name: str, queue_typ
         assert "rejected" in tanda("queue", "dead-letters", failed)
         tanda("redrive", failed, *flags)
         clients.expect(destination, "dead")
-    assert "moved 0 " in tanda("redrive", failed, "--to", slow)
+    if queue_type == "fila":
+        assert "moved 0 " in tanda("redrive", failed, "--to", slow)
     tanda("redrive", failed, "--to", slow, "--exact")
     clients.expect(slow, "live")
 
@@ -99,7 +100,88 @@ def test_jobs_from_a_delay_queue_are_live(clients: Clients, name: str) -> None:
     clients.publish(retry, "delayed")
     clients.wait_for_depth(name, 2)
     assert "may be live" in tanda("redrive", name, "--to", slow)
+    assert "may be live" in tanda("redrive", retry, "--to", slow, status=1)
     clients.expect(name, "retried", "delayed")
+
+
+def occupy_consumer(clients: Clients, queue: str) -> None:
+    """Adds a consumer that holds one message, and has no room for another."""
+    clients.publish(queue, "held")
+    clients.amqp.basic_qos(prefetch_count=1)
+    clients.amqp.basic_consume(queue, lambda *_: None)
+    until(
+        lambda: clients.amqp.queue_declare(queue, passive=True).method.message_count == 0,
+        "the consumer holds the message",
+    )
+
+
+@pytest.mark.parametrize("queue_type", ["fila", "classic"])
+def test_delayed_jobs_stay_with_consumers(clients: Clients, name: str, queue_type: str) -> None:
+    delay, slow, tanda = f"{name}-delay", f"{name}-slow", clients.broker.tanda
+    clients.create(name, {"queue-type": queue_type})
+    clients.create(delay, {"dead-letter-queue": name, "message-ttl": 0})
+    clients.create(slow, {})
+    occupy_consumer(clients, name)
+    clients.publish(delay, "delayed")
+    until(lambda: "expired" in tanda("queue", "dead-letters", name), "the job arrives")
+    assert "--origin" in tanda("redrive", delay, "--to", slow, status=1)
+    assert "--origin" in tanda("redrive", name, "--to", slow, status=int(queue_type == "classic"))
+    assert "moved 0 " in tanda("redrive", delay, "--to", slow, "--reason=rejected")
+    assert "moved 1 " in tanda("redrive", name, "--to", slow, "--origin", delay)
+    clients.expect(slow, "delayed")
+
+
+def test_expired_dead_letters_are_counted_and_move(clients: Clients, name: str) -> None:
+    failed, slow = share_target(clients, "named", [name]), f"{name}-slow"
+    clients.create(slow, {})
+    clients.update(name, {"message-ttl": 0})
+    clients.publish(name, "dead")
+    clients.wait_for_depth(failed, 1)
+    for queue in (name, failed):
+        report = json.loads(clients.broker.tanda("queue", "dead-letters", queue, "--json"))
+        assert report == having(dead_letter_queue=failed, groups=[having(reason="expired")])
+    clients.broker.tanda("redrive", name, "--to", slow)
+    clients.expect(slow, "dead")
+
+
+def test_the_middle_of_a_chain_returns_what_it_holds(clients: Clients, name: str) -> None:
+    middle = f"{name}-middle"
+    archive = share_target(clients, "named", [middle])
+    clients.create(name, {"dead-letter-queue": middle})
+    for depth, body in enumerate("abc", 1):
+        dead_letter(clients, name, body, middle, depth)
+    clients.reject(middle)
+    clients.wait_for_depth(archive, 1)
+    clients.broker.tanda("redrive", middle)
+    clients.expect(name, "b", "c")
+    clients.expect(archive, "a")
+
+
+@pytest.mark.parametrize(("holder", "named"), [(".dlq", ""), ("-failed", "-failed")])
+def test_failures_that_a_program_published_move(
+    clients: Clients, name: str, holder: str, named: str
+) -> None:
+    for queue in (name + holder, name):
+        clients.amqp.queue_declare(queue, durable=True)
+    clients.publish(name + holder, "failed")
+    assert "moved 1 " in clients.broker.tanda("redrive", name + named, "--to", name)
+    clients.expect(name, "failed")
+
+
+@pytest.mark.parametrize("sign", ["consumer", "unbound target"])
+def test_a_work_queue_without_dead_letters_keeps_its_jobs(
+    clients: Clients, name: str, sign: str
+) -> None:
+    slow = f"{name}-slow"
+    clients.create(slow, {})
+    if sign == "consumer":
+        clients.create(name, {"queue-type": "classic"})
+        occupy_consumer(clients, name)
+    else:
+        clients.amqp.exchange_declare(name)
+        clients.create(name, {"dead-letter-exchange": name})
+    clients.publish(name, "live")
+    assert "moved 0 " in clients.broker.tanda("redrive", name, "--to", slow)
 
 
 def test_copies_in_several_targets_need_a_choice(clients: Clients, name: str) -> None:

@@ -11,7 +11,7 @@ use crate::{
     output::Output,
     redrive::{
         DEAD_LETTER_SUFFIX,
-        source::{Part, Source, SourceFinder},
+        source::{Source, SourceFinder, Subset},
     },
     table::{Table, counted, grouped},
     target::TargetArgs,
@@ -46,12 +46,13 @@ pub(super) async fn run(args: DeadLettersArgs, before: TargetArgs) -> Result<(),
         name: &args.name,
     };
     let source = match args.origin {
-        Some(origin) => finder.itself(Part::Origin(origin)),
-        None if args.exact || args.name.ends_with(DEAD_LETTER_SUFFIX) => finder.itself(Part::All),
+        Some(origin) => finder.itself(Subset::Origin(origin)),
+        None if args.exact || args.name.ends_with(DEAD_LETTER_SUFFIX) => finder.itself(Subset::All),
+        None if finder.holds_dead_letters().await? => finder.itself(Subset::All),
         None => finder
             .find()
             .await?
-            .unwrap_or_else(|| finder.itself(Part::All)),
+            .unwrap_or_else(|| finder.itself(Subset::All)),
     };
     let all = count(&api, vhost.as_deref(), &source).await?;
     print(all, &args.name, &source.queue, target.json)
@@ -66,10 +67,10 @@ async fn count(
     let (mut all, mut next) = (DeadLetterGroups::default(), Some(String::new()));
     while let Some(query) = next {
         let path = format!("{queue}/dead-letters?{filter}{query}");
-        let part: DeadLetterGroups = decode(&api.call_recent(Method::GET, &path, None).await?)?;
-        all.examined += part.examined;
-        part.groups.into_iter().for_each(|it| all.add(it));
-        next = part
+        let page: DeadLetterGroups = decode(&api.call_recent(Method::GET, &path, None).await?)?;
+        all.examined += page.examined;
+        page.groups.into_iter().for_each(|it| all.add(it));
+        next = page
             .next_cursor
             .map(|it| format!("&cursor={}", segment(&it)));
         if next.is_none() || all.groups.len() > GROUPS_MAX {

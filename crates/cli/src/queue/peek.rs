@@ -71,7 +71,7 @@ pub(crate) struct FilterArgs {
     contains: Option<String>,
     /// Only dead letters with this reason, like rejected, expired or max_attempts
     #[arg(long)]
-    reason: Option<String>,
+    pub(crate) reason: Option<String>,
     /// Only dead letters with this error, apart from its IDs and numbers
     #[arg(long, value_name = "TEXT")]
     error: Option<String>,

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tanda_api::redrive::{self, Job, Start, State};
 use tanda_client::admin::Reclassify;
 
-use self::source::{Part, Source, SourceFinder};
+use self::source::{EXPIRED, Source, SourceFinder, Subset};
 use crate::{
     failure::Failure,
     http_client::{decode, queue_path},
@@ -172,7 +172,7 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
         return Ok(());
     }
     report(&job, to.as_deref(), target.json)?;
-    if source.part == Part::DeadLetters && job.matched == 0 && job.total > 0 {
+    if source.subset == Subset::DeadLetters && job.matched == 0 && job.total > 0 {
         note(format_args!(
             "{name:?} has no matching dead letter; --exact also selects its live messages"
         ));
@@ -192,16 +192,28 @@ impl JobArgs {
     async fn source(&self, finder: &SourceFinder<'_>) -> Result<Option<Source>, Failure> {
         if self.names_source(finder.name) {
             let may_consume = finder.probe(finder.name).await? != StatusCode::FORBIDDEN;
-            Ok(may_consume.then(|| finder.itself(Part::All)))
+            Ok(may_consume.then(|| finder.itself(Subset::All)))
         } else if self.list || self.cancel {
             finder.find_redriven().await.map(Some)
         } else {
-            finder.find().await
+            let Some(mut source) = finder.find().await? else {
+                return Ok(None);
+            };
+            if self.filter.reason.as_deref().is_none_or(|it| it == EXPIRED) {
+                finder.refuse_delayed_jobs(&source).await?;
+            }
+            if self.to.is_some()
+                && source.subset == Subset::DeadLetters
+                && finder.is_standalone().await?
+            {
+                source.subset = Subset::All;
+            }
+            Ok(Some(source))
         }
     }
 
     fn into_start(self, source: &Source, count: Option<u64>, mode: Mode) -> Result<Start, Failure> {
-        if source.part == Part::Unchecked && self.to.is_some() {
+        if source.subset == Subset::Unchecked && self.to.is_some() {
             return Err(Failure::Refused(format!(
                 "this broker cannot tell the dead letters in {:?} from live messages; complete \
                  its upgrade to 0.1.3, or name the dead-letter queue and pass --exact",
@@ -209,7 +221,7 @@ impl JobArgs {
             )));
         }
         let mut filter = self.filter.into_api();
-        filter.dead_letters = source.part == Part::DeadLetters;
+        filter.dead_letters = source.subset == Subset::DeadLetters;
         filter.origin = filter.origin.or_else(|| source.origin().map(str::to_owned));
         // The automatic dead-letter queue of another queue would return them to that one.
         let parent = source.queue.strip_suffix(DEAD_LETTER_SUFFIX);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use hyper::{Method, StatusCode};
+use serde_json::Value;
 use tanda_api::{
     dead_letters::{DeadLetterGroups, DeadLetterTargets},
     message::Page,
@@ -16,14 +17,17 @@ use crate::{
     note::note,
 };
 
+/// The reason with which a delay queue passes on its jobs.
+pub(super) const EXPIRED: &str = "expired";
+
 /// Some messages of one queue.
 pub(crate) struct Source {
     pub(crate) queue: String,
-    pub(crate) part: Part,
+    pub(crate) subset: Subset,
 }
 
 #[derive(PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum Subset {
     /// The user has asked for every message.
     All,
     /// The dead letters of any queue.
@@ -53,32 +57,32 @@ struct Candidates {
 
 impl Source {
     pub(super) fn origin(&self) -> Option<&str> {
-        match &self.part {
-            Part::Origin(queue) => Some(queue),
-            Part::All | Part::DeadLetters | Part::Unchecked => None,
+        match &self.subset {
+            Subset::Origin(queue) => Some(queue),
+            Subset::All | Subset::DeadLetters | Subset::Unchecked => None,
         }
     }
 
     /// The parameters that select the messages.
     pub(crate) fn query(&self) -> String {
-        match &self.part {
-            Part::All | Part::Unchecked => String::new(),
-            Part::DeadLetters => "dead_letters=true".to_owned(),
-            Part::Origin(queue) => format!("origin={}", segment(queue)),
+        match &self.subset {
+            Subset::All | Subset::Unchecked => String::new(),
+            Subset::DeadLetters => "dead_letters=true".to_owned(),
+            Subset::Origin(queue) => format!("origin={}", segment(queue)),
         }
     }
 }
 
 impl SourceFinder<'_> {
-    pub(crate) fn itself(&self, part: Part) -> Source {
+    pub(crate) fn itself(&self, subset: Subset) -> Source {
         Source {
             queue: self.name.to_owned(),
-            part,
+            subset,
         }
     }
 
-    /// The named queue's own dead letters, or else those that it holds for other queues. `None` if
-    /// the user may not consume from its target.
+    /// The named queue's own dead letters, or those that it holds for other queues, which come
+    /// first unless `NAME.dlq` exists. `None` if the user may not consume from its target.
     pub(crate) async fn find(&self) -> Result<Option<Source>, Failure> {
         let Candidates {
             queues,
@@ -91,27 +95,94 @@ impl SourceFinder<'_> {
             }
             // This reports a missing queue.
             self.api.read(&self.first_message(self.name)).await?;
-            let part = if targets.is_some() {
-                Part::DeadLetters
+            let subset = if targets.is_some() {
+                Subset::DeadLetters
             } else {
-                Part::Unchecked
+                Subset::Unchecked
             };
-            return Ok(Some(self.itself(part)));
+            return Ok(Some(self.itself(subset)));
         };
         let Some(targets) = targets else {
             return Ok(Some(Source {
                 queue: first,
-                part: Part::All,
+                subset: Subset::All,
             }));
         };
+        let is_paired = first == self.paired();
+        if !is_paired && self.is_dead_letter_queue(&targets).await? {
+            return Ok(Some(self.itself(Subset::DeadLetters)));
+        }
         let queue = match self.holder(queues).await? {
             Some(queue) => queue,
-            None if self.is_dead_letter_queue(&targets).await? => {
-                return Ok(Some(self.itself(Part::DeadLetters)));
+            None if is_paired && self.is_dead_letter_queue(&targets).await? => {
+                return Ok(Some(self.itself(Subset::DeadLetters)));
             }
             None => first,
         };
         Ok(Some(self.letters_in(queue)))
+    }
+
+    /// Whether the named queue itself has dead letters that the user may read.
+    pub(crate) async fn holds_dead_letters(&self) -> Result<bool, Failure> {
+        if !self.probe(self.name).await?.is_success() {
+            return Ok(false);
+        }
+        if self.targets(self.name).await?.is_some() {
+            let query = self.itself(Subset::DeadLetters).query();
+            return self.has_messages(self.name, &query).await;
+        }
+        let path = format!("{}/dead-letters", self.path(self.name));
+        let page: DeadLetterGroups = decode(&self.api.read(&path).await?)?;
+        Ok(!page.groups.is_empty())
+    }
+
+    /// Whether the named queue has no consumers, no dead-letter target and no dead letters, so that
+    /// its name can only stand for the messages that a program has published to it.
+    pub(super) async fn is_standalone(&self) -> Result<bool, Failure> {
+        let targets = self.targets(self.name).await?;
+        if targets.is_none_or(|it| it.has_consumers || !it.queues.is_empty()) {
+            return Ok(false);
+        }
+        // Only the settings show a target that reaches no queue.
+        let path = format!("{}/settings", self.path(self.name));
+        if self.api.status(&path).await? == StatusCode::FORBIDDEN {
+            return Ok(false);
+        }
+        let report = self.api.read(&path).await?;
+        let has_target = ["queue", "exchange"].iter().any(|kind| {
+            let value = report.pointer(&format!("/settings/dead-letter-{kind}/value"));
+            value.is_some_and(Value::is_string)
+        });
+        Ok(!has_target && !self.holds_dead_letters().await?)
+    }
+
+    /// Refuses expired messages in a queue that has consumers or dead-letters back to their origin.
+    pub(super) async fn refuse_delayed_jobs(&self, source: &Source) -> Result<(), Failure> {
+        let queue = &source.queue;
+        if *queue == self.paired() {
+            return Ok(());
+        }
+        let targets = self.targets(queue).await?.unwrap_or_default();
+        let queries: Vec<String> = if targets.has_consumers {
+            vec![source.query()]
+        } else {
+            let origins = targets.queues.iter();
+            origins
+                .filter(|it| source.origin().is_none_or(|origin| origin == it.as_str()))
+                .map(|it| format!("origin={}", segment(it)))
+                .collect()
+        };
+        for query in queries {
+            let query = format!("{query}&reason={EXPIRED}");
+            if self.has_messages(queue, &query).await? {
+                return Err(Failure::Refused(format!(
+                    "{queue:?} has consumers or is in a retry loop, so the messages that expired \
+                     into it may be live jobs; to move them, name {queue:?} and add --origin \
+                     QUEUE or --exact, or else select other dead letters with --reason"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// The source of the named queue's running redrive, or else of its latest one.
@@ -119,23 +190,25 @@ impl SourceFinder<'_> {
         let queues = self.candidates().await?.queues;
         let mut sources: Vec<_> = queues.into_iter().map(|it| self.letters_in(it)).collect();
         if self.probe(self.name).await?.is_success() {
-            sources.push(self.itself(Part::All));
+            sources.push(self.itself(Subset::All));
         }
         let mut ranked = Vec::new();
         for mut source in sources {
             if source.queue == self.paired() {
-                source.part = Part::All;
+                source.subset = Subset::All;
             }
             let path = format!("{}/redrives", self.path(&source.queue));
             let mut jobs = decode::<List>(&self.api.read(&path).await?)?.redrives;
-            jobs.retain(|it| source.part == Part::All || it.origin.as_deref() == Some(self.name));
+            jobs.retain(|it| {
+                source.subset == Subset::All || it.origin.as_deref() == Some(self.name)
+            });
             let ranks = jobs
                 .iter()
                 .map(|it| (it.state == State::Running && !it.dry_run, it.started_at_ms));
             ranked.push((ranks.max(), source));
         }
         let best = ranked.into_iter().max_by_key(|it| it.0);
-        Ok(best.map_or_else(|| self.itself(Part::All), |it| it.1))
+        Ok(best.map_or_else(|| self.itself(Subset::All), |it| it.1))
     }
 
     pub(super) async fn probe(&self, queue: &str) -> Result<StatusCode, Failure> {
@@ -185,7 +258,7 @@ impl SourceFinder<'_> {
         let (name, mut holders) = (self.name, Vec::new());
         for queue in queues {
             let source = self.letters_in(queue);
-            if self.has_messages(&source).await? {
+            if self.has_messages(&source.queue, &source.query()).await? {
                 holders.push(source.queue);
             }
         }
@@ -202,8 +275,8 @@ impl SourceFinder<'_> {
         Ok(holders.into_iter().next())
     }
 
-    async fn has_messages(&self, source: &Source) -> Result<bool, Failure> {
-        let path = format!("{}&{}", self.first_message(&source.queue), source.query());
+    async fn has_messages(&self, queue: &str, query: &str) -> Result<bool, Failure> {
+        let path = format!("{}&{query}", self.first_message(queue));
         let mut next = Some(path.clone());
         while let Some(page) = next {
             let page: Page = decode(&self.api.read(&page).await?)?;
@@ -227,12 +300,12 @@ impl SourceFinder<'_> {
         let path = format!(
             "{}/dead-letters?{}",
             self.path(name),
-            self.itself(Part::DeadLetters).query()
+            self.itself(Subset::DeadLetters).query()
         );
         let groups = decode::<DeadLetterGroups>(&self.api.read(&path).await?)?.groups;
         let failures = groups
             .iter()
-            .filter(|it| it.reason != "expired" && !own.has_consumers);
+            .filter(|it| it.reason != EXPIRED && !own.has_consumers);
         for origin in failures.flat_map(|it| &it.queues).collect::<BTreeSet<_>>() {
             let targets = self.targets(origin).await?.unwrap_or_default();
             if targets.queues.iter().any(|it| it == name) {
@@ -251,7 +324,7 @@ impl SourceFinder<'_> {
     fn letters_in(&self, queue: String) -> Source {
         Source {
             queue,
-            part: Part::Origin(self.name.to_owned()),
+            subset: Subset::Origin(self.name.to_owned()),
         }
     }
 

@@ -6,6 +6,7 @@ use tanda_model::x_death::History;
 use crate::leader::queue::Queue;
 use crate::leader::x_death::origin::Origins;
 use crate::manage::browse::{DeadLetter, Filter, MessageState};
+use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queue::entries::Location;
 use crate::state::queues::Queues;
 use crate::{Content, DeadLetterCause, DeadLetterReason};
@@ -40,7 +41,11 @@ impl Matcher<'_> {
     ) -> bool {
         let has_header = |(name, value): &(String, String)| {
             if name == Filter::ORIGIN {
-                let origin = origin_of(queues, index, content);
+                let origin = origin_of(queues, index, content).or_else(|| {
+                    // A program may publish the failed jobs of NAME to `NAME.dlq` itself.
+                    let own = &*queues.at(index).identity().name;
+                    own.strip_suffix(DEAD_LETTER_SUFFIX).map(str::to_owned)
+                });
                 return origin.is_some_and(|it| value.is_empty() || it == *value);
             }
             content.header(name.as_bytes()).as_deref() == Some(value.as_bytes())
