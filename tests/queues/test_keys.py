@@ -147,6 +147,41 @@ def test_a_malformed_key_is_refused(clients, name, settings):
         by_declaration(clients, name, settings)
 
 
+@pytest.mark.parametrize("setting", ["dedup-key", "ordering-key"])
+@pytest.mark.parametrize(("key", "count"), [(["fairness-key"], 3), ("fairness-key", 1)])
+def test_only_the_new_form_sees_a_fairness_key_from_a_header(clients, name, setting, key, count):
+    missing = {"missing-ordering-key": "unordered"} if setting == "ordering-key" else {}
+    by_creation(clients, name, {setting: key, "fairness-key": "tenant"} | missing)
+    for _ in range(3):
+        clients.publish(name, "1", headers={"tenant": "1"})
+    assert deliverable(clients, name, count) == "1" * count
+
+
+def test_a_throttle_flag_uses_the_fairness_header_of_its_command(clients, name):
+    by_flags(clients, name, {"fairness-key": "tenant", "throttles": throttle(name, "fairness-key")})
+    assert clients.settings(name)["throttles"][0]["key"] == ["tenant"]
+
+
+@pytest.mark.parametrize("give", WAYS)
+def test_a_throttle_takes_the_meaning_that_its_name_has(start_broker, give):
+    with Clients(start_broker()) as clients:
+        by_creation(clients, "old", {"throttles": throttle("api", [{"header": "fairness-key"}])})
+        give(clients, "new", {"throttles": throttle("api", ["fairness-key"])})
+        for tenant in "1112":
+            clients.publish("new", tenant, headers={"fairness-key": tenant})
+        assert sorted(deliverable(clients, "new", 2)) == ["1", "2"]
+
+
+def test_commands_report_that_a_policy_caps_the_first_retry_delay(start_broker):
+    tanda, flags = start_broker().tanda, ["--type=classic", "--retry-initial=5m"]
+    assert "set --retry-max" in tanda("queue", "create", "q1", *flags)
+    assert "limits to" not in tanda("policy", "set", "cap", "^q", "--retry-max=10m")
+    assert "limits to 10s" in tanda("policy", "set", "cap", "^q", "--retry-max=10s")
+    output = tanda("queue", "create", "q2", *flags)
+    assert "because of a policy" in output
+    assert "set --retry-max" not in output
+
+
 def reports(clients, queues):
     return [clients.broker.api("GET", f"queues/{it}/settings")["settings"] for it in queues]
 

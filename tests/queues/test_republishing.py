@@ -19,7 +19,7 @@ KEYS = [
     {"dedup-key": "payload"},
     {"dedup-key": ["headers"]},
     {"dedup-key": "header:order,payload"},
-    {"dedup-key": ["fairness-key"], "fairness-key": "order"},
+    {"dedup-key": "fairness-key", "fairness-key": "order"},
     {"dedup-key": ["fairness-key"], "on-enqueue": TENANT},
     {"dedup-key": "attribute:tag", "on-enqueue": TAG},
 ]
@@ -87,6 +87,20 @@ def test_a_retry_returns_from_a_delay_queue(clients, name):
     for _ in range(3):
         over_amqp(clients, delay, amqp_get(clients, name))
     clients.expect(name, "1")
+
+
+def test_retries_with_the_same_marker_are_all_stored(clients, name):
+    """The queue `work` has no `dedup-key`, so it delivers the marker of the first queue."""
+    work, delay = f"{name}-work", f"{name}-delay"
+    clients.create(name, BY_ORDER)
+    clients.create(work, {})
+    clients.create(delay, BY_ORDER | {"message-ttl": 1, "dead-letter-queue": work})
+    over_amqp(clients, name, {"order": "1"})
+    over_amqp(clients, work, amqp_get(clients, name))
+    for _ in range(3):
+        headers = amqp_get(clients, work)
+        over_amqp(clients, delay, {it: headers[it] for it in ["order", "x-dedup-delivered"]})
+    clients.expect(work, "1")
 
 
 @pytest.mark.parametrize("read", [fila_consumer, amqp_get])

@@ -533,7 +533,7 @@ pub enum UpdateQueueError {
 }
 
 impl UpdateQueueError {
-    /// The queue is exclusive to another connection. This is no variant of its own, because nodes
+    /// The queue is exclusive to another connection. This is not a separate variant, because nodes
     /// of every release must decode it.
     #[must_use]
     pub fn exclusive() -> Self {

@@ -16,7 +16,7 @@ use crate::{
     verb::{Object, Verb},
 };
 
-/// Each check for a dead-letter target is a request.
+/// Each check of a queue's settings is a request.
 const CHECKED_QUEUES_MAX: usize = 50;
 
 #[derive(Args, Debug)]
@@ -201,15 +201,17 @@ impl Change {
         report::replaced(&status, &self.queues, policy.field())
             .iter()
             .for_each(note);
-        let keys = [Setting::MaxAttempts, Setting::DeadLetterQueue];
-        if keys
-            .iter()
-            .any(|it| body.definition.contains_key(it.name()))
-        {
+        let sets = |it: Setting| body.definition.contains_key(it.name());
+        let needs_target = sets(Setting::MaxAttempts) || sets(Setting::DeadLetterQueue);
+        if needs_target || sets(Setting::RetryMax) {
             for queue in status.queues.iter().take(CHECKED_QUEUES_MAX) {
                 let path = queue_path(Some(&policy.vhost), &queue.name);
                 // The policy is stored by now, so a failed read does not fail the command.
-                if let Ok(Some(settings)) = Effective::read(&policy.api, &path).await {
+                let Ok(Some(settings)) = Effective::read(&policy.api, &path).await else {
+                    continue;
+                };
+                settings.warn_of_policy_cap();
+                if needs_target {
                     settings.warn(&Given::new());
                 }
             }

@@ -115,12 +115,7 @@ impl Effective {
                 Some(it) if it.pending => note(format_args!(
                     "{name} is pending until the queue and its dead-letter queue are empty"
                 )),
-                Some(it)
-                    if matches!(
-                        it.source,
-                        SettingSource::Policy | SettingSource::OperatorPolicy
-                    ) =>
-                {
+                Some(it) if self.is_from_policy(setting) => {
                     let value = shown(Some(setting), &it.value);
                     note(format_args!(
                         "{name} is {value} because of a policy; see `tanda queue show`"
@@ -142,12 +137,42 @@ impl Effective {
         }
         if initial > max && (has_max || given.contains_key(&Setting::RetryBackoff)) {
             warn_of_cap(max);
-        } else if initial == max && has_initial && !has_max {
+        } else if initial == max
+            && has_initial
+            && !has_max
+            && !self.is_from_policy(Setting::RetryMax)
+        {
             note(format_args!(
                 "the longest retry delay is {} too; set --retry-max to let the delay grow",
                 durations::exact(max)
             ));
         }
+    }
+
+    /// Warns if a policy's longest retry delay shortens the queue's own first delay.
+    pub(crate) fn warn_of_policy_cap(&self) {
+        let initial = self.0.settings.get(Setting::RetryInitial.name());
+        if let Some(own) = initial.and_then(|it| it.queue_value.as_ref()?.as_u64())
+            && let Some(max) = self.value(Setting::RetryMax).as_u64()
+            && own > max
+            && self.is_from_policy(Setting::RetryMax)
+        {
+            note(format_args!(
+                "warning: queue {:?} has a first retry delay of {}, which the policy's \
+                 --retry-max limits to {}",
+                self.0.name,
+                durations::exact(own),
+                durations::exact(max)
+            ));
+        }
+    }
+
+    fn is_from_policy(&self, setting: Setting) -> bool {
+        let source = self.0.settings.get(setting.name()).map(|it| &it.source);
+        matches!(
+            source,
+            Some(SettingSource::Policy | SettingSource::OperatorPolicy)
+        )
     }
 
     fn has_target(&self) -> bool {

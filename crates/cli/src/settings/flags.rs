@@ -64,7 +64,9 @@ impl<S: Scope> SettingFlags<S> {
             );
         }
         if !self.throttles.is_empty() {
-            let all = self.throttles.iter().map(value::of_throttle).collect();
+            let header = given.get(&Setting::FairnessKey).and_then(Value::as_str);
+            let throttles = self.throttles.iter();
+            let all: Value = throttles.map(|it| value::of_throttle(it, header)).collect();
             given.insert(Setting::Throttles, all);
         }
         Ok(given)

@@ -18,7 +18,7 @@ use crate::leader::queue::tenants::TenantGate;
 
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
-use crate::leader::throttle::namespace;
+use crate::leader::throttle::{namespace, queue_keys};
 use crate::manage::policy::Reply;
 use crate::record::queue::QueueRecord;
 use crate::throttle::registry::Throttles;
@@ -132,7 +132,9 @@ impl Reconfigurer<'_> {
 
     /// Call before a queue is deleted.
     pub(crate) fn withdraw_policy_throttles(&mut self, now: Millis, index: QueueIndex) {
-        let old = self.store.queue_mut(index).policy.throttled_by.take();
+        let policy = &mut self.store.queue_mut(index).policy;
+        policy.configured_throttles = None;
+        let old = policy.throttled_by.take();
         self.gate()
             .withdraw(now, index, old.as_deref().map_or(&[], Vec::as_slice));
     }
@@ -168,18 +170,25 @@ impl Reconfigurer<'_> {
         }
         let (vhost, new) = (queue.identity().vhost, queue.settings().throttles.clone());
         let specs = new.as_deref().map_or(&[][..], Vec::as_slice);
+        let (old, mut declared) = (queue.policy.configured_throttles.clone(), new.clone());
         // The old declarations stay until the new ones exist, so that the buckets keep their
         // history. They go first only if they are in the way.
         if namespace::check(self.store, self.throttles, index, specs).is_err() {
             self.withdraw_policy_throttles(now, index);
+            let old = old.as_deref().map_or(&[][..], Vec::as_slice);
+            let resolved = queue_keys::resolve(self.store, self.throttles, index, specs, old);
+            declared = Some(Arc::new(resolved));
         }
+        let specs = declared.as_deref().map_or(&[][..], Vec::as_slice);
         if namespace::check(self.store, self.throttles, index, specs).is_err() {
             self.policies.conflicts.insert(vhost);
             return;
         }
         self.gate().declare(now, index, specs);
         self.withdraw_policy_throttles(now, index);
-        self.store.queue_mut(index).policy.throttled_by = new;
+        let policy = &mut self.store.queue_mut(index).policy;
+        policy.throttled_by = declared;
+        policy.configured_throttles = new;
     }
 
     /// Ends a step. Pending orderings apply here, before the next request can add a message.

@@ -11,7 +11,7 @@ use super::{Setting, SettingError, SettingValue, ValueType, Values};
 use crate::key_syntax::{KEY_SYNTAX_VERSION, KeySyntax};
 use crate::{KeyKind, KeyPart};
 
-const NEEDS_FINALIZE: &str =
+const NEEDS_KEY_SYNTAX: &str =
     "needs cluster version 3; upgrade every node and run `tanda cluster finalize`";
 
 /// The value of a setting that may hold keys. Conversions leave other values unchanged.
@@ -60,7 +60,7 @@ impl<'a> KeyValue<'a> {
         if !has_syntax {
             return Err(SettingError::new(
                 setting,
-                format!("with this key {NEEDS_FINALIZE}"),
+                format!("with this key {NEEDS_KEY_SYNTAX}"),
             ));
         }
         let texts = KeyValue(setting, &stored).texts();

@@ -247,7 +247,8 @@ impl<'a> Resolver<'a> {
             (Setting::Durable, _) => Some(Flag(self.queue.durable)),
             (Setting::AutoDelete, _) => Some(Flag(self.queue.auto_delete)),
             (Setting::Durability, _) if !self.queue.durable => Some("fast".into()),
-            // The word may mean a header. A throttle that read it itself would need wait lists.
+            // In a throttle's key, `fairness-key` may mean the header of that name. The queue takes
+            // its fairness key from that header, because a throttle by header needs wait lists.
             (Setting::FairnessKey, _) => {
                 let throttles = self.get(Setting::Throttles)?;
                 Some(

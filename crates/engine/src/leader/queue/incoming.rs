@@ -172,7 +172,7 @@ impl Intake<'_> {
         }
     }
 
-    /// A consumer's republished delivery has no key, so it is no duplicate.
+    /// A consumer's republished delivery has no key, so it is not a duplicate.
     #[inline(never)]
     fn dedup_by_key(&self, parts: &[KeyPart], new: &Incoming<'_>) -> Option<u128> {
         let fairness_key = self.fairness_key_for(parts, new);
@@ -185,11 +185,15 @@ impl Intake<'_> {
         key_hash(parts, new.properties(&self.fairness_key_for(parts, new)))
     }
 
-    /// Reads no header unless `parts` have the fairness key.
+    /// Only the string `fairness-key`, whose part has a name, sees a key that the queue takes from
+    /// a header. Release 0.1.2 stored the part without a name, which must keep its meaning.
     fn fairness_key_for<'a>(&self, parts: &[KeyPart], new: &Incoming<'a>) -> Cow<'a, str> {
-        match parts.iter().any(|it| it.kind == KeyKind::FairnessKey) {
+        match parts
+            .iter()
+            .any(|it| it.kind == KeyKind::FairnessKey && !it.name.is_empty())
+        {
             true => self.queue.fairness_key(new),
-            false => Cow::Borrowed(""),
+            false => Cow::Borrowed(new.key),
         }
     }
 

@@ -16,6 +16,8 @@ pub(crate) struct QueuePolicy {
     pub(crate) overlay: Option<Box<Overlay>>,
     /// The throttles that are declared for the queue.
     pub(crate) throttled_by: Option<Arc<Vec<ThrottleSpec>>>,
+    /// The same throttles with the keys that the settings give them.
+    pub(crate) configured_throttles: Option<Arc<Vec<ThrottleSpec>>>,
     /// The work that brings existing messages under a new TTL or limit.
     pub(crate) backlog: Option<Box<BacklogScan>>,
 }
@@ -60,7 +62,7 @@ impl Queue {
     }
 
     pub(crate) fn lacks_throttles(&self) -> bool {
-        self.settings().throttles != self.policy.throttled_by
+        self.settings().throttles != self.policy.configured_throttles
     }
 
     /// Adapts the schedule to the settings that have replaced `before`.

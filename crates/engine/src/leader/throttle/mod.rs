@@ -4,4 +4,5 @@ pub(crate) mod admit;
 pub(crate) mod consumer_keys;
 pub(crate) mod kept;
 pub(crate) mod namespace;
+pub(crate) mod queue_keys;
 pub(crate) mod wanted;

@@ -17,7 +17,7 @@ pub(crate) struct Unclassified {
     pub(crate) idempotency_key: Box<[u8]>,
 }
 
-/// The idempotency key of a message that is no publisher's repeat. It is not UTF-8.
+/// The idempotency key of a message that is not a publisher's repeat. It is not UTF-8.
 const EXEMPT: &[u8] = &[0xff];
 
 impl Unclassified {
