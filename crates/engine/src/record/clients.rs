@@ -23,7 +23,7 @@ pub(crate) struct QueueClients {
     pub(crate) subscriptions: u32,
     pub(crate) sole: Option<SoleConsumer>,
     pub(crate) home: QueuePlacement,
-    /// Those of the queue, and those of its dead-letter queue.
+    /// The throttles that consumers have declared on the queue and on its dead-letter queue.
     pub(crate) throttles: Option<Arc<[DeclaredThrottles; 2]>>,
 }
 

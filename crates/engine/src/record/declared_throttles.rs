@@ -5,7 +5,7 @@ use super::reader::{Reader, decode_narrow};
 use super::{put_short, put_varint};
 use crate::{MissingThrottleKey, ReplayError, ThrottleLimit, ThrottleSpec};
 
-/// The cluster version from which a queue's record has them.
+/// The cluster version from which a queue's record includes the declared throttles.
 pub(crate) const DECLARED_THROTTLES_VERSION: u16 = 3;
 /// Limits the size of the record, which every subscription writes again.
 const DISTINCT_MAX: usize = 256;

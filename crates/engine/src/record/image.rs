@@ -64,7 +64,7 @@ pub(crate) struct Image<'a> {
     /// Attributes follow the payload in the content.
     pub(crate) attributes: bool,
     pub(crate) unclassified: Option<UnclassifiedFields<'a>>,
-    /// The message's own expiry time.
+    /// The message's own expiry time, and the time from which the queue's TTL counts.
     pub(crate) expires: Option<Lifetime>,
     pub(crate) form: Form,
     /// Only in queues with a byte limit.

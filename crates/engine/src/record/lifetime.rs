@@ -9,7 +9,8 @@ pub(crate) const TTL_START_VERSION: u16 = 3;
 /// Takes the place of a fixed time if both times follow.
 const HAS_BOTH: u64 = 0;
 
-/// The queue's TTL is not part of it, so that a change of that TTL reaches the message.
+/// The times that decide when a message expires. They do not include the queue's TTL, so that a
+/// change of that TTL applies to stored messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lifetime {
     /// When the message expires whatever the queue's TTL, or `NEVER`.

@@ -84,7 +84,7 @@ pub(crate) struct StoredMessage<'a> {
     /// A script's attributes follow the payload in the content.
     pub(crate) attributes: bool,
     pub(crate) unclassified: Option<UnclassifiedFields<'a>>,
-    /// The message's own expiry time, which replaces the queue's TTL.
+    /// The message's own expiry time, and the time from which the queue's TTL counts.
     pub(crate) expires: Option<Lifetime>,
     pub(crate) form: Form,
     /// The length of the body, in a queue with a limit on bytes.

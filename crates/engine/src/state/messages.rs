@@ -37,7 +37,7 @@ pub(crate) enum MessageChange<'a> {
         to: QueueIndex,
         position: u64,
         reason: MoveReason,
-        /// The end of its TTL in the new queue.
+        /// The message's lifetime in the new queue.
         expires: Option<Lifetime>,
     },
     /// A page was read back. The slots of its messages are appended to `slots`.

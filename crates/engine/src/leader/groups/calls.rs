@@ -24,7 +24,7 @@ pub(crate) enum CallPurpose {
     Export(QueueId),
     Import(QueueId),
     Share(u64),
-    /// With the time of the request.
+    /// A request for a policy lease, with the time at which it was sent.
     Lease(Millis),
     Settings,
     Survey,

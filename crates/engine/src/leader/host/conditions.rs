@@ -52,7 +52,7 @@ impl<'a> Conditions<'a> {
         self.store.space.shortage = cause;
     }
 
-    /// Has the next passes log the ledgers that wait for it. Call before the engine is stopped.
+    /// Schedules all unlogged ledger changes for the next passes. Call it before the engine stops.
     pub const fn flush_ledgers(&mut self) {
         if !self.store.space.is_full || self.store.space.lacks_only_memory {
             self.store.agenda.ledgers.flush();

@@ -358,7 +358,7 @@ impl QueueState {
         self.groups.get(slot).map(u128::from_ne_bytes)
     }
 
-    /// A message's own expiry time, which replaces the queue's TTL.
+    /// The message's own expiry time, and the time from which the queue's TTL counts.
     pub(crate) fn own_expiry(&self, slot: Slot) -> Option<Lifetime> {
         self.expiries.get(slot)
     }
