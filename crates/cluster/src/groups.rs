@@ -94,6 +94,8 @@ pub(crate) struct Assignment {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReplicaReport {
     pub(crate) led: Option<LedGroup>,
+    /// The member leads, and has lacked a policy lease for some seconds.
+    pub(crate) is_suspended: bool,
     /// A leader has recently confirmed that the replica has caught up.
     pub(crate) is_current: bool,
     pub(crate) alarms: PeerAlarms,

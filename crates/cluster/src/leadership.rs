@@ -42,7 +42,7 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) gateway: Gateway,
     pub(crate) changes: Changes,
     pub(crate) routes: RouteNotifier,
-    suspended: SuspendedRequests,
+    pub(crate) suspended: SuspendedRequests,
     since: Millis,
     backlog_bytes_max: usize,
     /// The commit index, and the time when it last advanced or covered the whole log.
@@ -160,14 +160,17 @@ impl<D: Disk> Leadership<D> {
     pub(crate) fn run_node(&mut self, now: Millis) -> bool {
         // Acknowledgements and attachments that have waited go before the timers that they stop.
         self.resume(now);
+        let is_suspended = self.node.is_suspended(now);
+        self.suspended.set_suspended(now, is_suspended);
         self.suspended.expire(now, &mut self.gateway);
         self.is_running() && self.node.run(now)
     }
 
+    /// Ignores the capacity, so that no timer overtakes the requests, which have their own limit.
     fn resume(&mut self, now: Millis) {
         while !self.suspended.is_empty()
             && !self.node.is_suspended(now)
-            && self.has_capacity()
+            && self.is_running()
             && let Some(request) = self.suspended.pop()
         {
             self.execute(now, request);

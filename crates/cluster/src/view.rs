@@ -1,6 +1,6 @@
 //! Describes a member to the other nodes, and the cluster to its clients and operators.
 
-use tanda_engine::{ClusterView, GroupView, Millis, NodeId, NodeRole, NodeView, OwnState};
+use tanda_engine::{ClusterView, GroupId, GroupView, Millis, NodeId, NodeRole, NodeView, OwnState};
 use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
@@ -147,9 +147,23 @@ pub(crate) fn describe<D: Disk>(
         snapshots_received: it.reporter.snapshots_received,
         nodes: nodes.collect(),
         groups: groups(now, it, published),
+        suspended_groups: suspended_groups(now, role, config, published),
         relays: it.reachability.relays(),
         is_disk_stalled: is_disk_stalled(role, published),
     }
+}
+
+/// A data group's member lists its own group, and the meta group's member collects their reports.
+fn suspended_groups<D: Disk>(
+    now: Millis,
+    role: &Role<D>,
+    config: &MemberConfig,
+    published: &PublishedState,
+) -> Vec<GroupId> {
+    let leader = role.leadership();
+    let is_suspended = leader.is_some_and(|it| it.suspended.is_prolonged(now));
+    let own = is_suspended.then(|| config.group());
+    published.hosting.suspended().chain(own).collect()
 }
 
 /// The data groups as their leaders report them, corrected where this node has newer knowledge.

@@ -113,6 +113,8 @@ pub struct ClusterView {
     pub nodes: Vec<NodeView>,
     /// The data groups, by number.
     pub groups: Vec<GroupView>,
+    /// The data groups that this node leads, and that have lacked a policy lease for some seconds.
+    pub suspended_groups: Vec<GroupId>,
     /// The nodes to which the direct link is down, each with the node that relays its packets.
     pub relays: Vec<(NodeId, NodeId)>,
 }

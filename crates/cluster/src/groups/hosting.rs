@@ -74,6 +74,12 @@ impl Hosting {
         self.hosted.values().filter_map(|it| it.report.led.as_ref())
     }
 
+    /// The groups that this node leads without a policy lease.
+    pub(crate) fn suspended(&self) -> impl Iterator<Item = GroupId> {
+        let suspended = self.hosted.iter().filter(|(_, it)| it.report.is_suspended);
+        suspended.map(|(group, _)| *group)
+    }
+
     /// Whether this node's replica of a group runs and has caught up.
     pub(crate) fn is_current(&self, group: GroupId) -> bool {
         self.hosted

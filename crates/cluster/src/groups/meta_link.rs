@@ -85,6 +85,7 @@ impl MetaLink {
                 term: u32::try_from(view.term).unwrap_or(u32::MAX),
                 replicas: view.nodes.iter().map(describe).collect(),
             }),
+            is_suspended: view.is_leader() && view.suspended_groups.contains(&self.group),
             is_current: view.own_state == OwnState::Current,
             alarms,
             stopped: stopped.map(|it| (it.to_owned(), it == REMOVED || view.damage.is_some())),

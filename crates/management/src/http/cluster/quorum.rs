@@ -82,15 +82,21 @@ pub(in crate::http) async fn settled_view(client: &LocalClient) -> Option<Arc<Cl
     Some(Arc::clone(&views.borrow()))
 }
 
-/// Names every group that has no leader or no quorum; `None` if there is none.
+/// Names every group that has no leader, quorum or policy lease; `None` if there is none.
 pub(in crate::http) fn stalled_groups(view: &ClusterView) -> Option<String> {
     let describe = |it: Quorum| match (it.is_reachable(view), it.has_leader) {
         (false, _) => format!("group {} has lost its quorum", it.group),
         (true, false) => format!("group {} has no leader", it.group),
+        (true, true) if !it.is_stalled() => {
+            format!(
+                "group {} has no policy lease from the meta leader",
+                it.group
+            )
+        }
         (true, true) => format!("group {} has no quorum of replicas that are up", it.group),
     };
     let all: Vec<_> = Quorum::all(view)
-        .filter(Quorum::is_stalled)
+        .filter(|it| it.is_stalled() || view.suspended_groups.contains(&it.group))
         .map(describe)
         .collect();
     let whose = if all.len() == 1 { "its" } else { "their" };

@@ -104,6 +104,14 @@ fn a_group_stands_still_without_a_leader_or_a_majority_that_is_up() {
 }
 
 #[test]
+fn a_group_stands_still_without_a_policy_lease() {
+    let mut view = with_group(Some(1), &[]);
+    view.suspended_groups.push(GroupId(1));
+    let cause = stalled_groups(&view).unwrap();
+    assert!(cause.starts_with("group 1 has no policy lease"), "{cause}");
+}
+
+#[test]
 fn nodes_stop_in_turn_and_only_while_the_other_replicas_are_up() {
     let times = |view: &ClusterView, id| -> Vec<u64> {
         let view = ClusterView {
