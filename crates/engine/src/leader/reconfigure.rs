@@ -14,6 +14,7 @@ use crate::leader::policy::agenda::PolicyWalk;
 use crate::leader::policy::overlay::Overlay;
 use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
+use crate::leader::queue::policy::QueueThrottles;
 use crate::leader::queue::tenants::TenantGate;
 
 use crate::leader::store::QueueStore;
@@ -132,9 +133,13 @@ impl Reconfigurer<'_> {
 
     /// Call before a queue is deleted.
     pub(crate) fn withdraw_policy_throttles(&mut self, now: Millis, index: QueueIndex) {
-        let policy = &mut self.store.queue_mut(index).policy;
-        policy.configured_throttles = None;
-        let old = policy.throttled_by.take();
+        let old = self
+            .store
+            .queue_mut(index)
+            .policy
+            .throttled_by
+            .take()
+            .map(|it| it.declared);
         self.gate()
             .withdraw(now, index, old.as_deref().map_or(&[], Vec::as_slice));
     }
@@ -170,7 +175,7 @@ impl Reconfigurer<'_> {
         }
         let (vhost, new) = (queue.identity().vhost, queue.settings().throttles.clone());
         let specs = new.as_deref().map_or(&[][..], Vec::as_slice);
-        let (old, mut declared) = (queue.policy.configured_throttles.clone(), new.clone());
+        let (old, mut declared) = (queue.policy.configured_throttles().cloned(), new.clone());
         // The old declarations stay until the new ones exist, so that the buckets keep their
         // history. They go first only if they are in the way.
         if namespace::check(self.store, self.throttles, index, specs).is_err() {
@@ -187,8 +192,9 @@ impl Reconfigurer<'_> {
         self.gate().declare(now, index, specs);
         self.withdraw_policy_throttles(now, index);
         let policy = &mut self.store.queue_mut(index).policy;
-        policy.throttled_by = declared;
-        policy.configured_throttles = new;
+        policy.throttled_by = declared
+            .zip(new)
+            .map(|(declared, new)| Box::new(QueueThrottles::new(declared, new)));
     }
 
     /// Ends a step. Pending orderings apply here, before the next request can add a message.

@@ -14,12 +14,16 @@ use crate::{AppliedPolicy, Millis, ThrottleSpec};
 #[derive(Debug, Default)]
 pub(crate) struct QueuePolicy {
     pub(crate) overlay: Option<Box<Overlay>>,
-    /// The throttles that are declared for the queue.
-    pub(crate) throttled_by: Option<Arc<Vec<ThrottleSpec>>>,
-    /// The same throttles with the keys that the settings give them.
-    pub(crate) configured_throttles: Option<Arc<Vec<ThrottleSpec>>>,
+    pub(crate) throttled_by: Option<Box<QueueThrottles>>,
     /// The work that brings existing messages under a new TTL or limit.
     pub(crate) backlog: Option<Box<BacklogScan>>,
+}
+
+#[derive(Debug, derive_more::Constructor)]
+pub(crate) struct QueueThrottles {
+    pub(crate) declared: Arc<Vec<ThrottleSpec>>,
+    /// The same throttles with the keys that the settings give them.
+    configured: Arc<Vec<ThrottleSpec>>,
 }
 
 impl QueuePolicy {
@@ -38,7 +42,13 @@ impl QueuePolicy {
 
     /// The throttles that the queue's settings have declared.
     pub(crate) fn throttles(&self) -> &[ThrottleSpec] {
-        self.throttled_by.as_deref().map_or(&[], Vec::as_slice)
+        self.throttled_by
+            .as_ref()
+            .map_or(&[], |it| it.declared.as_slice())
+    }
+
+    pub(crate) fn configured_throttles(&self) -> Option<&Arc<Vec<ThrottleSpec>>> {
+        self.throttled_by.as_ref().map(|it| &it.configured)
     }
 }
 
@@ -62,7 +72,7 @@ impl Queue {
     }
 
     pub(crate) fn lacks_throttles(&self) -> bool {
-        self.settings().throttles != self.policy.configured_throttles
+        self.settings().throttles.as_ref() != self.policy.configured_throttles()
     }
 
     /// Adapts the schedule to the settings that have replaced `before`.
