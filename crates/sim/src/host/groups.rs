@@ -43,6 +43,14 @@ impl Host {
         }
     }
 
+    /// Whether the node leads a data group that cannot serve yet.
+    pub(crate) fn awaits_policy_lease(&self, now: Millis) -> bool {
+        self.groups().into_iter().any(|group| {
+            let node = self.member_of(group).and_then(Member::node);
+            node.is_some_and(|it| it.engine().status().is_suspended(now))
+        })
+    }
+
     pub(crate) fn has_lost_power(&self) -> bool {
         self.disks().any(MemDisk::is_down)
     }

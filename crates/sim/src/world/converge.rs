@@ -123,6 +123,7 @@ impl World {
         let mut members = self.hosts.iter().filter_map(Host::member);
         is_settled
             && self.is_replicated()
+            && !self.hosts.iter().any(|it| it.awaits_policy_lease(self.now))
             && cluster.operator.is_idle()
             && cluster.operator.has_root_key
             && Operator::is_complete(&self.hosts)
