@@ -26,9 +26,6 @@ use crate::record::relay::{Receipt, RelayRecord};
 use crate::throttle::registry::Throttles;
 use crate::{AmqpOverflow, DeadLetterProblem, Limit, PublishError, idempotency_hash};
 
-/// A larger letter that the log has no room for does not hold back others.
-const SMALL_BYTES: usize = 64 << 10;
-
 /// A routed letter, as this engine's queues get it.
 pub(crate) struct Offer<'a> {
     pub(crate) arrival: &'a Arrival,
@@ -93,8 +90,7 @@ impl Receiver<'_> {
         // A move to one queue needs no memory, and lets a consumer there end the shortage.
         let is_move = candidates.len() == 1 && offer.origin != Origin::Unstored;
         let lacks_memory = space.is_full && space.lacks_only_memory && !is_move;
-        let lacks_disk = space.is_full && !space.lacks_only_memory
-            || !cx.journal.has_room_for(new.content.len().min(SMALL_BYTES));
+        let lacks_disk = space.is_full && !space.lacks_only_memory || !cx.journal.has_room_for(1);
         // Each target may need a receipt, and the source a record.
         let fits = room.take_settlements(1 + candidates.len()).is_ok()
             && room

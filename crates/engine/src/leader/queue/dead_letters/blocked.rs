@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::relay::{Obstacle, Wait};
+use tanda_model::relay::{Obstacle, Outcome, Wait};
 
 use crate::{DeadLetterProblem, Millis};
 
@@ -37,13 +37,20 @@ impl BlockedLists {
     }
 
     /// Replaces what a letter waits for.
-    pub(super) fn set(&mut self, position: u64, waits: &[Wait], now: Millis) {
+    pub(super) fn set(&mut self, position: u64, outcome: &Outcome, now: Millis) {
+        let waits = &outcome.waits;
         self.remove(position, waits);
         for &Wait { obstacle, problem } in waits {
             let fits = self.lists.len() < OBSTACLES_MAX || self.lists.contains_key(&obstacle);
             let obstacle = if fits { obstacle } else { Obstacle::Other };
             let list = self.lists.entry(obstacle).or_insert_with(|| {
-                let pause_ms = obstacle.queue().map_or(RETRY_MS_MAX, |_| RETRY_MS_MIN);
+                // A missing route or a shortage of space lasts longer than an election.
+                let may_end_soon = outcome.is_in_doubt || problem == DeadLetterProblem::Refused;
+                let pause_ms = if may_end_soon {
+                    RETRY_MS_MIN
+                } else {
+                    RETRY_MS_MAX
+                };
                 let due = now.after_ms(pause_ms);
                 self.due.insert((due, obstacle));
                 List {

@@ -131,7 +131,7 @@ impl Waiting {
             };
         }
         self.put(position, waiter.after(outcome));
-        self.blocked.set(position, &outcome.waits, now);
+        self.blocked.set(position, outcome, now);
     }
 
     /// Call when a letter leaves for other groups.
