@@ -174,6 +174,15 @@ impl World {
             && let Some((class, mut bytes)) = self.cluster.links.receive(now_ms, index)
         {
             count += 1;
+            // A node uses an old binding only if it misses both the notice and the entry.
+            if self.canary == Canary::EarlyUnbinds
+                && !self.is_healed
+                && index == 1
+                && class != TrafficClass::Forwarding
+                && self.network.one_in(2)
+            {
+                continue;
+            }
             if self.canary == Canary::AlteredRecords
                 && (index, class) == (1, TrafficClass::Replication)
             {
