@@ -208,8 +208,10 @@ impl Receiver<'_> {
             false if is_redrive => self.check_redrive(queue, new),
             false => Ok(()),
         };
-        let admitted =
-            checked.and_then(|()| self.admitter().letter_target(index, new, &mut plan.added));
+        let admitted = checked.and_then(|()| {
+            self.admitter()
+                .letter_target(index, new, is_return, &mut plan.added)
+        });
         // Earlier letters may be waiting for the memory that this move helps to free.
         let may_overtake = takes_only_returns || self.store.space.is_full;
         let obstacle = match admitted {

@@ -174,14 +174,23 @@ impl Admitter<'_> {
         &mut self,
         index: QueueIndex,
         new: &Incoming<'_>,
+        is_return: bool,
         planned: &mut Planned,
     ) -> Result<Target, PublishError> {
         let mut target = self.keyed_target(index, new)?;
         self.plan_room(index, new, planned)?;
         let queues = &self.store.state.queues;
+        // A message can return before this queue hears that it has left, and still has the key.
+        let may_be_holder = is_return
+            && queues
+                .at(index)
+                .pending_dead_letters
+                .waiting
+                .in_flight
+                .is_some();
         target.keys.dedup.take_if(|key| {
             let (owner, key) = queues.dedup_entry(index, *key);
-            queues.at(owner).dedup.is_held(key)
+            queues.at(owner).dedup.is_held(key) && !may_be_holder
         });
         // Without a `dedup-key`, release 0.1.2 would take the exemption for a key.
         let may_exempt = self.store.config.cluster_version >= RECEIPTS_VERSION
