@@ -346,6 +346,25 @@ fn letters_in_transit_do_not_fill_their_source() {
 }
 
 #[test]
+fn messages_that_expire_together_leave_in_order() {
+    let ordered = [
+        ("x-ordering-key", Value::text("account")),
+        ("x-message-ttl", Value::I32(200)),
+    ];
+    for settings in [&ordered[..], &[]] {
+        for net in &mut Network::both() {
+            net.queue("delay", &[&dead_to("work")[..], settings].concat());
+            net.queue("work", &[]);
+            // The second round reuses the slots of the first.
+            for _ in 0..2 {
+                fill(net, "delay", 6, |it| it.header("account", "a").ttl(200));
+                assert_eq!(drain(net, "work"), numbers(6));
+            }
+        }
+    }
+}
+
+#[test]
 fn a_redrive_moves_whole_ordering_groups() {
     for net in &mut Network::both() {
         net.queue("parked", &[("x-ordering-key", Value::text("account"))]);

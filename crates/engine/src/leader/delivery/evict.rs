@@ -57,7 +57,10 @@ impl Evictor<'_> {
                 Expired::InPage(_) | Expired::InMixedPage(_) | Expired::Nothing => break,
             }
         }
-        self.store.queue_mut(index).expiry.expired += slots.len() as u64;
+        let queue = self.store.queue_mut(index);
+        // The indexes order equal times by slot, and the head of an ordering group comes last.
+        slots.sort_by_key(|it| (queue.expires_at(*it), queue.entries.at(*it).position));
+        queue.expiry.expired += slots.len() as u64;
         self.store
             .messages()
             .dead_letter_messages(cx, index, &slots, Reason::Expired);
