@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{DeliveryBatch, DeliveryCount, DeliveryItem, Millis, Span};
+use crate::{DeliveryBatch, DeliveryCount, DeliveryItem, KeyKind, Millis, Span};
 
 pub(crate) fn new_batch(
     queue: &Queue,
@@ -23,7 +23,11 @@ pub(crate) fn new_batch(
             it if it.counts_only_failures => DeliveryCount::Failures,
             _ => DeliveryCount::Requeues,
         },
-        keys: match queue.settings().dedup_key {
+        keys: match queue.settings().dedup_key.as_deref() {
+            // This key is the default, for which the sessions have their own marker.
+            Some([only]) if only.kind == KeyKind::IdempotencyKey && only.name.is_empty() => {
+                Vec::new()
+            }
             Some(_) => vec![DeliveryBatch::NEEDS_MARKER],
             None => Vec::new(),
         },
