@@ -69,7 +69,7 @@ def test_a_job_takes_one_message_and_no_unset_value(clients: Clients, name: str,
 
 
 def test_a_request_is_bounded_and_the_command_adds_up_the_parts(
-    clients: Clients, name: str, capfd: pytest.CaptureFixture[str]
+    clients: Clients, name: str
 ) -> None:
     clients.amqp.queue_declare(name)
     channel = clients.amqp.connection.channel()
@@ -80,7 +80,6 @@ def test_a_request_is_bounded_and_the_command_adds_up_the_parts(
     part = clients.broker.api("GET", f"queues/{name}/dead-letters")
     assert len(part["groups"]) == 100
     assert part["next_cursor"]
-    clients.broker.tanda("queue", "dead-letters", name, "--json")
-    whole = json.loads(capfd.readouterr().out)
+    whole = json.loads(clients.broker.tanda("queue", "dead-letters", name, "--json"))
     assert whole == having(examined=2200, ungrouped=1001, next_cursor=None)
     assert whole["groups"][0] == having(reason="common", count=1100, queues=["source"])
