@@ -40,6 +40,31 @@ pub trait Journal {
     /// now.
     fn read_page(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool;
 
+    /// Whether [`Self::read_page`] would return without blocking, with the page or with a failure.
+    /// If so, that holds until the page is read or the engine's step ends. Otherwise the page is
+    /// read in the background, and the node calls
+    /// [`Conditions::on_fetched`](crate::Conditions::on_fetched) when it is worth asking again.
+    fn fetch_page(&mut self, _slot: PageSlot) -> bool {
+        true
+    }
+
+    /// Like [`Self::fetch_page`], for [`Self::read_content`] of this range or of a part of it.
+    fn fetch_content(&mut self, _at: Lsn, _len: u32) -> bool {
+        true
+    }
+
+    /// Hints that a page will be read soon. Nothing waits for it, so the hint may be dropped.
+    fn prefetch_page(&mut self, _slot: PageSlot) {}
+
+    /// Hints that a content will be read or delivered soon.
+    fn prefetch_content(&mut self, _at: Lsn, _len: u32) {}
+
+    /// Whether contents have recently been read in the background. If not, the engine does not
+    /// spend time on finding contents to prefetch.
+    fn wants_prefetch(&self) -> bool {
+        false
+    }
+
     /// Journals deliveries that may be sent before their records are durable, for
     /// [`Replica::replay_delivery_journal`](crate::Replica::replay_delivery_journal). The
     /// implementation must store `record` where it survives a process crash before it releases

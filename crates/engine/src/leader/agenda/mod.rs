@@ -33,6 +33,8 @@ pub(crate) struct Agenda {
     /// until which other messages expire before them.
     pub(super) instant: Vec<(QueueIndex, Millis)>,
     pub(super) paging: PagingAgenda,
+    /// Background reads have completed since the last pass.
+    pub(super) has_fetched: bool,
     pub(super) returns: VecDeque<PendingRequeue>,
     pub(super) emptied: Emptied,
     /// Queues whose next single active consumer can start, because the last lease has ended.

@@ -59,6 +59,11 @@ impl<'a> Conditions<'a> {
         }
     }
 
+    /// Reports that background reads have completed. Call [`crate::Engine::run`] afterwards.
+    pub fn on_fetched(&mut self) {
+        self.store.agenda.has_fetched = true;
+    }
+
     /// Suspends `x-expires` deletion until [`Self::on_serving`], since no client can connect yet.
     pub const fn on_preparing(&mut self) {
         *self.is_preparing = true;

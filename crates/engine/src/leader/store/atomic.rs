@@ -223,6 +223,18 @@ impl Journal for BufferedJournal<'_> {
         self.journal.read_page(slot, into)
     }
 
+    fn fetch_page(&mut self, slot: PageSlot) -> bool {
+        self.journal.fetch_page(slot)
+    }
+
+    fn fetch_content(&mut self, at: Lsn, len: u32) -> bool {
+        is_relative(at) || self.journal.fetch_content(at, len)
+    }
+
+    fn prefetch_page(&mut self, slot: PageSlot) {
+        self.journal.prefetch_page(slot);
+    }
+
     fn journal_deliveries(&mut self, record: &[u8]) {
         self.journal.journal_deliveries(record);
     }
