@@ -50,6 +50,9 @@ pub struct EngineConfig {
     pub page_messages: u32,
     /// Messages per fairness key kept in memory before later ones are paged out.
     pub lane_hot: u32,
+    /// Waiting messages that a queue keeps in memory, besides a few for each fairness key or
+    /// ordering group, before it writes mixed pages.
+    pub queue_hot: u64,
     /// Messages per queue that may wait individually for header or attribute throttles. At this
     /// limit no more are paged in.
     pub throttled_hot: u32,
@@ -96,6 +99,7 @@ impl Default for EngineConfig {
             segment_shift: 26,
             page_messages: 512,
             lane_hot: 8192,
+            queue_hot: 1 << 15,
             throttled_hot: 1 << 20,
             hot_bytes: usize::MAX,
             pageable_hot: 1 << 20,

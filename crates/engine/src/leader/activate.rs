@@ -11,6 +11,7 @@ use crate::leader::paging::recovery::PageRecovery;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::{Holder, Lease};
+use crate::leader::queue::residency::Residency;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
@@ -158,7 +159,12 @@ fn schedule_all(
             schedule_page(queue, page);
         }
         // As before the restart, later messages stay eligible for pages.
-        queue.saves_memory = is_hot(scheduled * size_of::<Entry>());
+        let is_long = Residency {
+            queue,
+            config: engine,
+        }
+        .is_long(scheduled);
+        queue.saves_memory = is_long || is_hot(scheduled * size_of::<Entry>());
         if queue.resume_letter(slot, now, engine.has_groups) {
             continue;
         }

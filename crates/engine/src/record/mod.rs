@@ -22,6 +22,7 @@ pub(crate) mod reader;
 pub(crate) mod relay;
 mod runtime_config;
 pub(crate) mod stored;
+pub(crate) mod summary;
 pub(crate) mod topology;
 pub(crate) mod users;
 

@@ -2,7 +2,7 @@
 
 use super::image::{begin_counted, finish_counted};
 use super::reader::Reader;
-use super::{Kind, begin, put_len, put_positions, put_short};
+use super::{Kind, begin, put_len, put_positions, put_short, summary};
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
 use crate::{Millis, PageSlot, QueueId, ReplayError, SegmentUse};
@@ -89,6 +89,22 @@ pub(crate) fn encode_mixed_pages(queue: QueueId, pages: &[PageRef]) -> Vec<u8> {
         put_page(&mut out, page);
     }
     pages.iter().for_each(|page| put_id_times(&mut out, page));
+    for summary in pages.iter().filter_map(|page| page.summary.as_deref()) {
+        summary::encode(&mut out, summary);
+    }
+    out
+}
+
+/// Returns a `MixedPages` record without pages, which counts each lane's messages in all of them.
+pub(crate) fn encode_mixed_lanes<'a>(
+    queue: QueueId,
+    lanes: impl Iterator<Item = (PagedLane<'a>, u32)>,
+) -> Vec<u8> {
+    let mut out = encode_mixed_pages(queue, &[]);
+    for (lane, count) in lanes {
+        lane.encode(&mut out);
+        out.extend_from_slice(&count.to_be_bytes());
+    }
     out
 }
 
@@ -146,6 +162,11 @@ pub(crate) fn decode_pages(
             page.id_times = (reader.millis()?, reader.millis()?);
         }
     }
+    if kind == Kind::MixedPages && reader.has_more() {
+        for page in &mut pages {
+            page.summary = Some(summary::decode(reader, page)?.into());
+        }
+    }
     Ok(pages)
 }
 
@@ -190,6 +211,7 @@ fn decode_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayError> {
         bytes,
         id_times: PageRef::ANY_TIME,
         segments: segments.into(),
+        summary: None,
         is_odd: false,
     })
 }

@@ -303,6 +303,7 @@ fn pages_round_trip_and_truncated_ones_are_errors() {
         id_times: (Millis(id), Millis(70)),
         bytes: 1_200,
         segments: [(4, needed(2)), (1 << 37, needed(10))].into(),
+        summary: None,
         is_odd: false,
     };
     let lane = PagedLane {

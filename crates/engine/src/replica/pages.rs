@@ -6,6 +6,7 @@ use crate::record::Kind;
 use crate::record::image::Image;
 use crate::record::page::{PageWritten, PagedLane, decode_pages};
 use crate::record::reader::Reader;
+use crate::record::summary::summarize;
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{Flags, NIL, Slot};
 use crate::state::queue::{QueueState, mixed};
@@ -56,16 +57,36 @@ impl PageReplay<'_> {
         Ok(())
     }
 
-    /// Applies a `MixedPages` record. The pages are read to count the messages of each lane.
+    /// Applies a `MixedPages` record. Before format 6 it had no summaries, so its pages are read.
     pub(super) fn mixed_pages(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         let index = self.messages.state.queues.index_or_placeholder(self.queue);
         let mut bytes = Vec::new();
-        for page in decode_pages(Kind::MixedPages, reader)? {
+        for mut page in decode_pages(Kind::MixedPages, reader)? {
             self.check_new(index, page.id)?;
-            let images = self.read_mixed(&page, &mut bytes)?;
+            if page.summary.is_none() {
+                let images = self.read_mixed(&page, &mut bytes)?;
+                page.summary = Some(summarize(&page, &images).into());
+                for image in images {
+                    self.messages
+                        .apply(index, MessageChange::MixedLane(image.lane(), 1));
+                }
+            }
             self.note(index, page.id, PageOrigin::Snapshot(MIXED));
+            self.messages.apply(index, MessageChange::MixedPage(page));
+        }
+        while reader.has_more() {
+            let (lane, count) = (PagedLane::decode(reader)?, reader.u32()?);
+            let keys = &self.messages.state.queues.at(index).state.keys;
+            let held = keys
+                .find(lane.key, lane.priority)
+                .map_or(0, |lane| keys.at(lane).held);
+            if count == 0 || held.checked_add(count).is_none() {
+                return Err(
+                    reader.problem(&format!("a lane cannot have {count} messages in pages"))
+                );
+            }
             self.messages
-                .apply(index, MessageChange::MixedPage(page, &images));
+                .apply(index, MessageChange::MixedLane(lane, count));
         }
         Ok(())
     }

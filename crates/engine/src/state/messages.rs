@@ -57,8 +57,10 @@ pub(crate) enum MessageChange<'a> {
     Image(&'a Image<'a>),
     /// From a snapshot: a page, whose messages stay on disk. Applying it returns its lane.
     Page(PagedLane<'a>, PageRef),
-    /// From a snapshot: a mixed page with its messages, which stay on disk.
-    MixedPage(PageRef, &'a [Image<'a>]),
+    /// From a snapshot: a mixed page, whose messages stay on disk.
+    MixedPage(PageRef),
+    /// From a snapshot: a lane has this many more messages in mixed pages.
+    MixedLane(PagedLane<'a>, u32),
     /// From a snapshot: the weight of a lane.
     Weight(PagedLane<'a>),
     /// From a snapshot: a deduplication key.
@@ -151,7 +153,8 @@ impl MessageChange<'_> {
                 images,
                 slots,
             } => queue.page_in_mixed(page, images, slots),
-            Self::MixedPage(page, images) => queue.restore_mixed_page(page, images, segments),
+            Self::MixedPage(page) => queue.restore_mixed_page(page, segments),
+            Self::MixedLane(lane, count) => queue.restore_mixed_lane(lane, count),
             Self::Counted(change) => queue.count(change),
             Self::Ledger(recorded) => queue.replace_ledger(recorded),
             Self::Relay(record) => queue.change_transit(record),

@@ -2,10 +2,12 @@
 //!
 //! None of it is replicated. Each node derives its own addresses as it appends or replays records.
 
+pub(crate) mod id_filter;
 pub(crate) mod journal;
 pub(crate) mod page;
 pub(crate) mod page_ref;
 pub(crate) mod segments;
+pub(crate) mod summary;
 
 use self::page::PagedMessage;
 use self::page_ref::PageRef;

@@ -5,7 +5,7 @@
 use crate::{Lsn, MessageId, QueueId};
 
 const MAGIC: [u8; 4] = *b"TDPG";
-const HEAD: usize = 24;
+pub(crate) const HEAD: usize = 24;
 const ENTRY: usize = 52;
 
 /// What fits into one block of the page file.

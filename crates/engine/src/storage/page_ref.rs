@@ -1,10 +1,13 @@
 //! In-memory descriptors of pages.
 
+use std::sync::Arc;
+
 use super::page::{PageHead, PageKind, PagedMessage, begin_page, page_bytes, put_paged, read_page};
 use super::segments::SegmentRefs;
+use super::summary::Summary;
 use crate::{MessageId, Millis, PageSlot, QueueId, SegmentUse};
 
-/// A page's location and summary.
+/// A page's location and totals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PageRef {
     pub(crate) kind: PageKind,
@@ -21,6 +24,8 @@ pub(crate) struct PageRef {
     pub(crate) bytes: u64,
     /// Usage of each log segment, in order of first reference.
     pub(crate) segments: Box<[(u64, SegmentUse)]>,
+    /// Of a mixed page. Replay adds it to a page from a snapshot that lacks it.
+    pub(crate) summary: Option<Arc<Summary>>,
     /// The snapshot generation in which the page was last saved or written.
     pub(crate) is_odd: bool,
 }
@@ -68,16 +73,21 @@ impl PageRef {
             bytes,
             id_times,
             segments: segments.into(),
+            summary: None,
             is_odd: false,
         })
     }
 
     pub(crate) fn may_hold(&self, id: MessageId) -> bool {
+        let filter = self.summary.as_ref().and_then(|it| it.ids.as_ref());
         (self.id_times.0..=self.id_times.1).contains(&id.enqueued_at())
+            && filter.is_none_or(|it| it.may_hold(id))
     }
 
-    pub(crate) const fn memory_bytes(&self) -> usize {
-        size_of::<Self>() + self.segments.len() * size_of::<(u64, SegmentUse)>()
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.summary.as_deref().map_or(0, Summary::memory_bytes)
+            + size_of::<Self>()
+            + self.segments.len() * size_of::<(u64, SegmentUse)>()
     }
 
     /// The header that the page must have in `queue`.
@@ -108,6 +118,7 @@ impl PageRef {
             *self
                 == Self {
                     id_times: self.id_times,
+                    summary: self.summary.clone(),
                     slot,
                     is_odd,
                     ..found

@@ -7,10 +7,17 @@ use tanda_engine::{
 
 use super::MemJournal;
 
-/// For odd seeds, a configuration that spills transient messages and writes mixed pages early.
+/// For most seeds, a configuration that writes mixed pages early. Odd seeds are short of memory,
+/// and spill transient messages too.
 pub(crate) fn saving_memory(seed: u64, config: EngineConfig) -> EngineConfig {
-    if seed.is_multiple_of(2) {
+    if seed.is_multiple_of(4) {
         return config;
+    }
+    if seed.is_multiple_of(2) {
+        return EngineConfig {
+            queue_hot: seed / 4 % 4,
+            ..config
+        };
     }
     EngineConfig {
         hot_bytes: 0,

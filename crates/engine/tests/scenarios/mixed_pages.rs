@@ -9,7 +9,7 @@ use tanda_engine::{
 use crate::harness::{Harness, Msg, build};
 use crate::scenarios::broker::{Broker, job, queue, transient};
 
-const HOUR_MS: u64 = 3_600_000;
+pub(super) const HOUR_MS: u64 = 3_600_000;
 
 fn broker(spec: QueueSpec) -> Broker {
     let mut b = Broker::over(Harness::with_config(EngineConfig {
@@ -23,7 +23,7 @@ fn broker(spec: QueueSpec) -> Broker {
     b
 }
 
-fn ordered() -> QueueSpec {
+pub(super) fn ordered() -> QueueSpec {
     let (kind, name) = (KeyKind::Header, "account".to_owned());
     let (key, missing) = (vec![KeyPart { kind, name }], MissingOrderingKey::Reject);
     QueueSpec {
@@ -32,7 +32,7 @@ fn ordered() -> QueueSpec {
     }
 }
 
-fn name(n: usize) -> String {
+pub(super) fn name(n: usize) -> String {
     format!("m{n}")
 }
 
@@ -45,18 +45,22 @@ fn of_account(n: usize, accounts: usize) -> Msg {
 }
 
 /// A delay of one to two hours that does not follow `n`.
-const fn scattered_ms(n: usize) -> u64 {
+pub(super) const fn scattered_ms(n: usize) -> u64 {
     HOUR_MS + (n as u64 * 2_654_435_761) % HOUR_MS
 }
 
 impl Broker {
-    fn fill(&mut self, numbers: core::ops::Range<usize>, message: impl Fn(usize) -> Msg) {
+    pub(super) fn fill(
+        &mut self,
+        numbers: core::ops::Range<usize>,
+        message: impl Fn(usize) -> Msg,
+    ) {
         let messages: Vec<_> = numbers.map(message).collect();
         messages.chunks(200).for_each(|batch| self.send(batch));
     }
 
     /// Acknowledges deliveries until there are no more, and returns their numbers.
-    fn drain(&mut self) -> Vec<usize> {
+    pub(super) fn drain(&mut self) -> Vec<usize> {
         let (worker, mut all) = (self.worker("w", "jobs", Some(200)), Vec::new());
         loop {
             let names = self.order();

@@ -26,6 +26,7 @@ mod late_settlements;
 mod leases;
 mod log_release;
 mod lookups;
+mod many_tenants;
 mod mixed_pages;
 mod monitor;
 mod oldest;

@@ -129,6 +129,9 @@ impl Settings {
             config.engine.hot_bytes = *saving.pick(&[0, 16 << 10, 64 << 10]).unwrap_or(&0);
             config.engine.pageable_hot = saving.below(24);
         }
+        if saving.one_in(2) {
+            config.engine.queue_hot = saving.below(8);
+        }
         if random.one_in(2) {
             config.reclaim = ReclaimThresholds {
                 dead_segments_min: random.below(4),

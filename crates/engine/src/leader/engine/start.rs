@@ -34,7 +34,7 @@ impl Engine {
     ///
     /// # Errors
     /// The log contradicts itself, or holds messages of a queue that it does not describe, or a
-    /// mixed page cannot be read.
+    /// page with spilled messages cannot be read.
     pub fn start(
         mut replica: Replica,
         now: Millis,

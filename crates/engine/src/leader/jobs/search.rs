@@ -108,9 +108,8 @@ impl Search {
         let (mut visits, journal) = (SLICE_SLOTS, &mut *cx.journal);
         let mut reader = PageReader { storage, journal };
         for _ in 0..READS_MAX {
-            let Some(page) = queue.next_page(&mut cursor, &mut visits, |it| {
-                queue.paged.may_hold(it, self.id)
-            }) else {
+            let Some(page) = queue.next_page(&mut cursor, &mut visits, |it| it.may_hold(self.id))
+            else {
                 return if visits == 0 {
                     Stage::Pages(cursor)
                 } else {

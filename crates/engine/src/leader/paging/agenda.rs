@@ -6,6 +6,7 @@ use tanda_model::ids::QueueIndex;
 
 use crate::EngineConfig;
 use crate::leader::queue::Queue;
+use crate::leader::queue::residency::Residency;
 
 #[derive(Debug, Default)]
 pub(crate) struct PagingAgenda {
@@ -15,6 +16,8 @@ pub(crate) struct PagingAgenda {
     pub(super) to_load: VecDeque<QueueIndex>,
     /// Queues by their messages that may move to mixed pages, in units of the smallest page.
     by_size: BTreeSet<(u32, QueueIndex)>,
+    /// Those of them that exceed their own allowance.
+    over: BTreeSet<(u32, QueueIndex)>,
     total: u64,
     /// The total from which the largest queue writes mixed pages.
     total_max: u64,
@@ -35,7 +38,7 @@ impl PagingAgenda {
 
     /// Call after a queue has changed.
     #[inline]
-    pub(crate) fn note(&mut self, index: QueueIndex, queue: &mut Queue) {
+    pub(crate) fn note(&mut self, index: QueueIndex, queue: &mut Queue, config: &EngineConfig) {
         if queue.lanes.has_full() && !queue.fills_pages {
             queue.fills_pages = true;
             self.long_lanes.push(index);
@@ -44,7 +47,7 @@ impl PagingAgenda {
             queue.awaits_page = true;
             self.to_load.push_back(index);
         }
-        let size = match queue.pageable() {
+        let size = match (Residency { queue, config }).counted() {
             0 => 0,
             messages => u32::try_from(messages / self.unit).unwrap_or(u32::MAX),
         };
@@ -53,6 +56,9 @@ impl PagingAgenda {
             if size > 0 {
                 self.by_size.insert((size, index));
                 self.total += u64::from(size);
+                if (Residency { queue, config }).is_over() {
+                    self.over.insert((size, index));
+                }
             }
         }
     }
@@ -62,7 +68,7 @@ impl PagingAgenda {
     #[inline]
     pub(crate) fn take_earned(&mut self, stored: u64) -> u32 {
         let added = stored - core::mem::replace(&mut self.stored, stored);
-        if self.total <= self.total_max {
+        if !self.must_write() {
             return 0;
         }
         u32::try_from(added / self.unit).unwrap_or(u32::MAX)
@@ -72,18 +78,21 @@ impl PagingAgenda {
     pub(crate) fn forget(&mut self, size: u32, index: QueueIndex) {
         if self.by_size.remove(&(size, index)) {
             self.total -= u64::from(size);
+            self.over.remove(&(size, index));
         }
     }
 
     /// The size and index of the queue that must write a mixed page.
     pub(super) fn largest_if_over(&self) -> Option<(u32, QueueIndex)> {
-        self.by_size
-            .last()
-            .copied()
-            .filter(|_| self.total > self.total_max)
+        let largest = self.by_size.last().filter(|_| self.total > self.total_max);
+        self.over.last().or(largest).copied()
+    }
+
+    fn must_write(&self) -> bool {
+        self.total > self.total_max || !self.over.is_empty()
     }
 
     pub(crate) fn has_work(&self) -> bool {
-        !self.long_lanes.is_empty() || !self.to_load.is_empty() || self.total > self.total_max
+        !self.long_lanes.is_empty() || !self.to_load.is_empty() || self.must_write()
     }
 }

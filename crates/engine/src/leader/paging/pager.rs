@@ -334,6 +334,7 @@ impl Pager<'_> {
         }
         let (config, now) = (self.config, cx.now);
         match (Sweep { queue, config, now }).choose()? {
+            Choice::Continue => Some(1),
             Choice::Merge(pages) => {
                 for page in &pages {
                     self.load_mixed(cx, index, *page);

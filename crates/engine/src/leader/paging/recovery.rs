@@ -5,13 +5,14 @@ use tanda_model::ids::QueueIndex;
 
 use super::pager::Pager;
 use crate::leader::context::Cx;
-use crate::leader::queue::placement::Placement;
+use crate::leader::queue::page_census::PageCensus;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::Change;
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::mixed;
+use crate::storage::page_ref::PageRef;
 use crate::{DepartureReason, LEDGER_VERSION, ReplayError};
 
 pub(crate) struct PageRecovery<'a> {
@@ -20,14 +21,29 @@ pub(crate) struct PageRecovery<'a> {
 }
 
 impl PageRecovery<'_> {
-    /// Call before any message of the queue is scheduled. Holds one page in memory at a time.
+    /// Call before any message of the queue is scheduled.
     pub(crate) fn run(mut self, cx: &mut Cx<'_>) -> Result<(), ReplayError> {
+        self.remove_all_spilled(cx)?;
+        let queue = self.pager.state.queues.at_mut(self.index);
+        let id = queue.identity().id;
+        PageCensus::run(queue).ok_or_else(|| ReplayError {
+            problem: format!("the mixed pages of queue {id} do not match its fairness keys"),
+        })
+    }
+
+    /// Reads only the pages that hold spilled messages, one at a time.
+    fn remove_all_spilled(&mut self, cx: &mut Cx<'_>) -> Result<(), ReplayError> {
+        let has_spilled = |page: &&PageRef| {
+            page.summary
+                .as_ref()
+                .is_some_and(|it| it.spilled.messages > 0)
+        };
         let entries = &self.pager.state.queues.at(self.index).entries;
         self.remove_spilled(cx, entries.live_slots(0, entries.slots()).collect());
         let (mut after, mut bytes) = (0, Vec::new());
         loop {
             let queue = self.pager.state.queues.at_mut(self.index);
-            let Some(page) = &queue.mixed.after(after).next().cloned() else {
+            let Some(page) = &queue.mixed.after(after).find(has_spilled).cloned() else {
                 return Ok(());
             };
             after = page.id;
@@ -39,13 +55,8 @@ impl PageRecovery<'_> {
                     page.slot.0
                 ),
             })?;
-            if !images.iter().any(|it| it.is_spilled) {
-                Placement { queue, page }.attach(&images);
-                continue;
-            }
             let slots = self.pager.page_in_mixed(cx, self.index, page, &images);
             let rest = self.remove_spilled(cx, slots);
-            // The new page has a higher id, so the loop comes to it.
             if let Some(page) = self.pager.write_page(cx, self.index, page.kind, &rest) {
                 let written = rest.get(..page.count as usize).unwrap_or_default();
                 self.pager

@@ -42,8 +42,12 @@ impl Bookmarks {
     /// Adds the bookmarks of a page. `messages` must be sorted.
     pub(super) fn insert(&mut self, page: u64, messages: &[ListPosition]) {
         for (first, count) in by_list(messages) {
-            self.0.insert(first, Bookmark { page, count });
+            self.add(page, first, count);
         }
+    }
+
+    pub(super) fn add(&mut self, page: u64, first: ListPosition, count: u32) {
+        self.0.insert(first, Bookmark { page, count });
     }
 
     /// Removes the bookmarks of the page with these sorted messages.
@@ -55,15 +59,27 @@ impl Bookmarks {
 
     /// The position and page of a list's first paged message.
     pub(super) fn first(&self, list: u32) -> Option<(u64, u64)> {
-        let (at, bookmark) = self.0.range(ListPosition::all_of(list)).next()?;
-        Some((at.position, bookmark.page))
+        let (at, bookmark) = self.0.range(ListPosition { list, position: 0 }..).next()?;
+        (at.list == list).then_some((at.position, bookmark.page))
     }
 
     /// Counts a list's messages in the pages that begin before `position`.
     pub(super) fn count_before(&self, list: u32, position: u64) -> u64 {
-        let bookmarks = self.0.range(ListPosition::all_of(list));
-        let before = bookmarks.take_while(|(at, _)| at.position < position);
-        before.map(|(_, it)| u64::from(it.count)).sum()
+        self.count_from(list, 0, position).0
+    }
+
+    /// Counts a list's messages in the pages that begin from `position` up to `end`. Also returns
+    /// where its next page begins.
+    pub(super) fn count_from(&self, list: u32, position: u64, end: u64) -> (u64, u64) {
+        let later = self.0.range(ListPosition { list, position }..);
+        let mut count = 0;
+        for (at, bookmark) in later.take_while(|(at, _)| at.list == list) {
+            if at.position >= end {
+                return (count, at.position);
+            }
+            count += u64::from(bookmark.count);
+        }
+        (count, u64::MAX)
     }
 
     /// Recent pages that hold fewer than `count` messages of a list.

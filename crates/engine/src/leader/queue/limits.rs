@@ -91,10 +91,10 @@ impl Queue {
         }
     }
 
-    /// At the start: counts a body in a mixed page.
-    pub(super) fn add_paged_body(&mut self, len: Option<u32>) {
-        if let Some(len) = len.filter(|_| self.limits_bytes()) {
-            self.body_lens.pending += u64::from(len);
+    /// At the start: counts the bodies in a mixed page.
+    pub(super) fn add_paged_bodies(&mut self, bytes: u64) {
+        if self.limits_bytes() {
+            self.body_lens.pending += bytes;
         }
     }
 

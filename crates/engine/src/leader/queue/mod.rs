@@ -16,7 +16,6 @@ pub(crate) mod extract;
 pub(crate) mod found;
 mod group_tails;
 pub(crate) mod hooks;
-mod id_filter;
 pub(crate) mod incoming;
 mod lane_checks;
 mod lanes;
@@ -27,15 +26,18 @@ pub(crate) mod memory;
 pub(crate) mod oldest;
 pub(crate) mod ordering;
 pub(crate) mod overhead;
+pub(crate) mod page_census;
 mod page_index;
 pub(crate) mod parking;
 pub(crate) mod peek;
 pub(crate) mod picks;
 pub(crate) mod placement;
 pub(crate) mod policy;
+pub(crate) mod residency;
 pub(crate) mod retry;
 mod returned;
 mod rings;
+mod rounds;
 mod size_classes;
 mod stalls;
 pub(crate) mod sweep;
@@ -103,6 +105,8 @@ pub(crate) struct Queue {
     pub(crate) pageable_counted: u32,
     /// Memory is scarce, so new messages must be eligible for pages.
     pub(crate) saves_memory: bool,
+    /// Memory is short; see [`EngineConfig::is_hot`].
+    pub(crate) is_hot: bool,
     /// Unclassified messages and those stopped behind them.
     pub(crate) parking: Lazy<Parking>,
     /// Messages awaiting an `on_failure` decision, with the end of their logged lease.
@@ -183,6 +187,7 @@ impl QueueRole for Queue {
             paged: Lazy::default(),
             pageable_counted: 0,
             saves_memory: false,
+            is_hot: false,
             parking: Lazy::default(),
             deciding: Lazy::default(),
             held_for_redrive: 0,

@@ -96,6 +96,11 @@ impl OrderingGroups {
         self.at(group).waiting.into()
     }
 
+    /// Messages between the head and the tail of one group.
+    pub(super) fn linked(&self, group: u32) -> u32 {
+        self.at(group).linked
+    }
+
     /// `count` groups with waiting messages, among the first `visits`: those whose head has
     /// failed, which busy groups must not hide, and then the fullest.
     pub(crate) fn most_held(&self, entries: &Entries, visits: u32, count: usize) -> Vec<u32> {
@@ -150,25 +155,25 @@ impl OrderingGroups {
         } else {
             self.tails.insert(slot, entries.at(slot));
         }
-        self.count_added(group);
+        self.count_added(group, 1);
         false
     }
 
-    /// At the start: counts a message in a page, and returns its group.
-    pub(super) fn join_paged(&mut self, key: u128) -> u32 {
+    /// At the start: counts messages in a page, and returns their group.
+    pub(super) fn join_paged(&mut self, key: u128, count: u32) -> u32 {
         let group = self.find(key).unwrap_or_else(|| {
             let group = self.add(key);
             self.headless.push(group);
             group
         });
-        self.count_added(group);
+        self.count_added(group, count);
         group
     }
 
-    fn count_added(&mut self, group: u32) {
+    fn count_added(&mut self, group: u32, count: u32) {
         self.held += u64::from(self.at(group).waiting == 0);
-        self.at_mut(group).waiting += 1;
-        self.waiting += 1;
+        self.at_mut(group).waiting += count;
+        self.waiting += u64::from(count);
     }
 
     fn count_removed(&mut self, group: u32) {

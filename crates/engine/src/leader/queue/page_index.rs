@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::delayed::DueKey;
-use super::id_filter::IdFilter;
 use super::sweep::Cursors;
-use crate::MessageId;
 use crate::Millis;
-use crate::record::image::Image;
 use crate::state::queue::mixed::MixedPages;
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
+use crate::storage::summary::Times;
 
 /// Approximate memory per page, in half-full tree nodes.
 const PAGE_BYTES: usize = 200;
@@ -18,8 +16,6 @@ const PAGE_BYTES: usize = 200;
 #[derive(Debug, Default)]
 pub(crate) struct PageIndex {
     pages: BTreeMap<u64, Times>,
-    filters: BTreeMap<u64, IdFilter>,
-    filter_bytes: usize,
     by_due: BTreeSet<(DueKey, u64)>,
     by_expiry: BTreeSet<(Millis, u64)>,
     by_age: BTreeSet<(Millis, u64)>,
@@ -35,62 +31,19 @@ pub(crate) struct PageIndex {
     pub(super) cursors: Cursors,
 }
 
-/// The earliest times among the messages of a page; `NEVER` if there is none.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Times {
-    due: DueKey,
-    expires: Millis,
-    /// Among the messages that expire by the queue's TTL. Bookmarks find those that are ready.
-    enqueued: Millis,
-}
-
-impl Times {
-    pub(super) const NEVER: Self = Self {
-        due: (Millis::NEVER, u64::MAX),
-        expires: Millis::NEVER,
-        enqueued: Millis::NEVER,
-    };
-
-    pub(super) fn add(&mut self, kind: PageKind, image: &Image<'_>) {
-        if let Some(due) = image.due.filter(|_| kind == PageKind::Delayed) {
-            self.due = self.due.min((due, image.position));
-        }
-        match image.expires {
-            Some(it) => {
-                self.expires = self.expires.min(it.ends_at);
-                self.enqueued = self.enqueued.min(it.ttl_from);
-            }
-            None if kind == PageKind::Ready => {}
-            None => self.enqueued = self.enqueued.min(image.id.enqueued_at()),
-        }
-    }
-}
-
 impl PageIndex {
-    pub(super) fn insert(&mut self, page: &PageRef, times: Times) {
-        self.list(page.id, times);
+    pub(super) fn insert(&mut self, page: &PageRef) {
+        self.list(
+            page.id,
+            page.summary.as_ref().map_or(Times::NEVER, |it| it.times),
+        );
         if page.kind == PageKind::Delayed {
             self.delayed += u64::from(page.count);
             self.delayed_pages.insert((page.first, page.id));
         }
     }
 
-    pub(super) fn add_ids(&mut self, page: &PageRef, ids: impl Iterator<Item = MessageId>) {
-        if let Some(filter) = IdFilter::of(page, ids) {
-            self.filter_bytes += filter.memory_bytes();
-            self.filters.insert(page.id, filter);
-        }
-    }
-
-    pub(crate) fn may_hold(&self, page: &PageRef, id: MessageId) -> bool {
-        page.may_hold(id) && self.filters.get(&page.id).is_none_or(|it| it.may_hold(id))
-    }
-
     pub(super) fn remove(&mut self, page: &PageRef) {
-        self.filter_bytes -= self
-            .filters
-            .remove(&page.id)
-            .map_or(0, |it| it.memory_bytes());
         self.unlist(page.id);
         self.unreadable.take_if(|(id, _)| *id == page.id);
         if self.delayed_pages.remove(&(page.first, page.id)) {
@@ -154,7 +107,7 @@ impl PageIndex {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.pages.len() * PAGE_BYTES + self.filter_bytes
+        self.pages.len() * PAGE_BYTES + self.cursors.memory_bytes()
     }
 
     pub(super) fn assert_invariants(&self, pages: &MixedPages) {

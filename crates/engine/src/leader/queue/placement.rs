@@ -5,10 +5,8 @@ use super::Queue;
 use super::bookmarks::{ListPosition, by_list};
 use super::expiry::ExpiryLocation;
 use super::found::Found;
-use super::page_index::Times;
 use super::returned::{ReturnedIndex, lane_of, list_number};
 use crate::Millis;
-use crate::record::image::Image;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
@@ -22,22 +20,16 @@ pub(crate) struct Placement<'a> {
 impl Placement<'_> {
     /// Call before the messages of the page leave memory.
     pub(crate) fn on_written(mut self, slots: &[Slot]) {
-        let mut times = Times::NEVER;
-        for &slot in slots {
-            let (image, lane) = (
-                self.queue.state.image(slot),
-                self.queue.entries.at(slot).lane,
-            );
-            times.add(self.page.kind, &image);
-            if let Some(windows) = self.queue.windows.allocated_mut() {
-                windows.on_paged_out(Found::in_mixed_page(self.page, lane, &image));
+        let Queue { state, windows, .. } = &mut *self.queue;
+        if let Some(windows) = windows.allocated_mut() {
+            for &slot in slots {
+                let lane = state.entries.at(slot).lane;
+                windows.on_paged_out(Found::in_mixed_page(self.page, lane, &state.image(slot)));
             }
         }
         let listed = self.listed(slots);
-        self.index(times, &listed);
+        self.index(&listed);
         let queue = self.queue;
-        let ids = slots.iter().map(|it| queue.state.entries.at(*it).id);
-        queue.paged.add_ids(self.page, ids);
         for &slot in slots {
             queue.unlist_expiry(slot);
             let entry = queue.state.entries.at(slot);
@@ -79,39 +71,6 @@ impl Placement<'_> {
             }
         }
         queue.paged.last_loaded = self.page.count;
-    }
-
-    /// At the start: counts the messages of the page, before any in memory are scheduled.
-    pub(crate) fn attach(mut self, images: &[Image<'_>]) {
-        let (mut times, mut listed) = (Times::NEVER, Vec::new());
-        let queue = &mut *self.queue;
-        queue
-            .paged
-            .add_ids(self.page, images.iter().map(|it| it.id));
-        for image in images {
-            let Some(lane) = queue.keys.find(image.key, image.priority) else {
-                continue;
-            };
-            times.add(self.page.kind, image);
-            queue.add_paged_body(image.body_len);
-            let list = match (self.page.kind, image.group) {
-                (PageKind::Lane | PageKind::Ready, _) => {
-                    queue.lanes.open(lane, queue.state.keys.at(lane));
-                    queue.lanes.count_paged(lane, 1);
-                    Some(list_number(lane, image.expires.is_some()))
-                }
-                (kind, group) => {
-                    queue.lanes.add_pending(lane, &queue.state.keys);
-                    group
-                        .filter(|_| kind == PageKind::Behind)
-                        .map(|it| queue.groups.join_paged(it))
-                }
-            };
-            let position = image.position;
-            listed.extend(list.map(|list| ListPosition { list, position }));
-        }
-        listed.sort_unstable();
-        self.index(times, &listed);
     }
 
     fn place(&mut self, slot: Slot, now: Millis) {
@@ -159,9 +118,9 @@ impl Placement<'_> {
         listed
     }
 
-    fn index(&mut self, times: Times, listed: &[ListPosition]) {
+    fn index(&mut self, listed: &[ListPosition]) {
         let queue = &mut *self.queue;
-        queue.paged.insert(self.page, times);
+        queue.paged.insert(self.page);
         match self.page.kind {
             PageKind::Delayed => {}
             PageKind::Behind => queue.groups.tails.bookmarks.insert(self.page.id, listed),

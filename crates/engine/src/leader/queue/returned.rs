@@ -86,19 +86,26 @@ impl Returned {
         count(&self.queue_ttl) + count(&self.own_expiry)
     }
 
-    /// The messages of a list from `from` on, except the list's first.
-    pub(super) fn later_from(&self, from: ListPosition) -> impl Iterator<Item = (u64, Slot)> {
+    /// The messages of a list from `from` on.
+    pub(super) fn all_from(&self, from: ListPosition) -> impl Iterator<Item = (u64, Slot)> {
         let list = match from.list & 1 {
             0 => &self.queue_ttl,
             _ => &self.own_expiry,
         };
-        let second = list
-            .slots
-            .keys()
-            .next()
-            .map_or(0, |first| first.saturating_add(1));
-        let later = list.slots.range(second.max(from.position)..);
-        later.map(|(position, slot)| (*position, *slot))
+        let slots = list.slots.range(from.position..);
+        slots.map(|(position, slot)| (*position, *slot))
+    }
+
+    /// Like [`Self::all_from`], except the list's first message.
+    pub(super) fn later_from(&self, from: ListPosition) -> impl Iterator<Item = (u64, Slot)> {
+        let first = self
+            .all_from(ListPosition {
+                position: 0,
+                ..from
+            })
+            .next();
+        self.all_from(from)
+            .skip_while(move |message| Some(*message) == first)
     }
 
     const fn list_of(&mut self, entry: &Entry) -> (u32, &mut List) {
@@ -178,6 +185,10 @@ impl ReturnedIndex {
     /// The lists from `from` on that have messages to page.
     pub(super) fn lists_to_page(&self, from: u32) -> impl Iterator<Item = u32> {
         self.to_page.range(from..).copied()
+    }
+
+    pub(super) fn pageable_lists(&self) -> u64 {
+        self.to_page.len() as u64
     }
 
     pub(super) const fn pageable(&self) -> u64 {

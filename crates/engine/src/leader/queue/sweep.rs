@@ -1,12 +1,16 @@
 //! Chooses the messages of a queue's next mixed page.
 //!
-//! A cursor sweeps over the waiting messages in the order in which they are needed, by due time or
-//! by list and position, and starts again at the end. The pages of one sweep thus form a sorted
-//! run, and the queue needs only about one page of each run at a time.
+//! A cursor sweeps over the delayed messages by due time, and starts again at the end. The pages of
+//! one sweep thus form a sorted run, and the queue needs about one page of each run at a time.
+//!
+//! [`Rounds`] chooses ready and ordered messages. If memory is too short for a few messages of each
+//! list, the cursor sweeps over those too, by list and position, which needs the fewest bookmarks.
 
 use super::Queue;
 use super::bookmarks::{Bookmarks, ListPosition};
+use super::residency::Residency;
 use super::returned::{is_pageable, lane_of};
+use super::rounds::{Plan, Rounds};
 use crate::state::queue::entries::{Flags, Slot};
 use crate::storage::page::PageKind;
 use crate::{EngineConfig, Millis};
@@ -31,6 +35,21 @@ pub(super) struct Cursors {
     behind: Key,
     /// The position up to which new messages have paid for merges.
     merged_until: u64,
+    ready_plan: Plan,
+    behind_plan: Plan,
+}
+
+impl Cursors {
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.ready_plan.memory_bytes() + self.behind_plan.memory_bytes()
+    }
+
+    fn plan(&mut self, kind: PageKind) -> &mut Plan {
+        match kind == PageKind::Behind {
+            true => &mut self.behind_plan,
+            false => &mut self.ready_plan,
+        }
+    }
 }
 
 /// What to do next for a queue that has too many messages in memory.
@@ -39,6 +58,8 @@ pub(crate) enum Choice {
     Write(PageKind, Vec<Slot>),
     /// Load these pages, so that their messages are written together.
     Merge(Vec<u64>),
+    /// The choice needs another step.
+    Continue,
 }
 
 pub(crate) struct Sweep<'a> {
@@ -49,7 +70,7 @@ pub(crate) struct Sweep<'a> {
 
 impl Queue {
     /// The messages in memory that may move to mixed pages, by kind.
-    fn pageable_by_kind(&self) -> [(u64, PageKind); 3] {
+    pub(super) fn pageable_by_kind(&self) -> [(u64, PageKind); 3] {
         // A redrive takes the delayed messages of a dead-letter queue from memory.
         let delayed = self.delayed.pageable() * u64::from(!self.is_dead_letter());
         [
@@ -73,11 +94,34 @@ impl Queue {
 impl Sweep<'_> {
     /// `None` if too few messages can be paged now.
     pub(crate) fn choose(&mut self) -> Option<Choice> {
-        let (pageable, kind) = self
-            .queue
-            .pageable_by_kind()
-            .into_iter()
-            .max_by_key(|it| it.0)?;
+        let (config, now) = (self.config, self.now);
+        let residency = Residency {
+            queue: self.queue,
+            config,
+        };
+        let by_kind = self.queue.pageable_by_kind().into_iter();
+        if self.queue.is_hot && !residency.is_over() {
+            let (pageable, kind) = by_kind.max_by_key(|(messages, _)| *messages)?;
+            return self.sweep(kind, pageable);
+        }
+        let kind = residency.largest_surplus();
+        if kind == PageKind::Delayed {
+            return self.sweep(kind, self.queue.delayed.pageable());
+        }
+        let mut plan = core::mem::take(self.queue.paged.cursors.plan(kind));
+        let queue = &*self.queue;
+        let choice = Rounds {
+            queue,
+            config,
+            now,
+            kind,
+        }
+        .choose(&mut plan);
+        *self.queue.paged.cursors.plan(kind) = plan;
+        choice
+    }
+
+    fn sweep(&mut self, kind: PageKind, pageable: u64) -> Option<Choice> {
         let (least, most) = (
             self.config.page_messages_min(),
             self.config.page_messages.max(1),
@@ -127,35 +171,23 @@ impl Sweep<'_> {
                     let later = set.flat_map(move |set| set.later_from(from));
                     later.map(move |(position, slot)| ((list.into(), position), slot))
                 });
-                self.take(messages, |_, slot| {
-                    let entry = queue.entries.at(slot);
-                    is_pageable(entry) && !queue.throttled.is_woken(entry.lane, slot)
-                })
+                self.take(kind, messages)
             }
             PageKind::Delayed => {
                 let before = (Millis(from.0), from.1.saturating_sub(1));
                 let messages = queue.delayed.after(Some(before.max((self.now, u64::MAX))));
                 let messages = messages.map(|((due, position), slot)| ((due.0, position), slot));
-                // The state does not know the due time of a short internal delay.
-                self.take(messages, |(due, _), slot| {
-                    is_pageable(queue.entries.at(slot)) && queue.due(slot) == Some(Millis(due))
-                })
+                self.take(kind, messages)
             }
             PageKind::Behind => {
                 let messages = queue.groups.tails.from(start);
                 let messages = messages.map(|(at, slot)| ((at.list.into(), at.position), slot));
-                self.take(messages, |_, slot| {
-                    !queue.entries.at(slot).flags.has(Flags::TRANSIENT)
-                })
+                self.take(kind, messages)
             }
         }
     }
 
-    fn take(
-        &self,
-        messages: impl Iterator<Item = (Key, Slot)>,
-        may_page: impl Fn(Key, Slot) -> bool,
-    ) -> Found {
+    fn take(&self, kind: PageKind, messages: impl Iterator<Item = (Key, Slot)>) -> Found {
         let (queue, most) = (&*self.queue, self.config.page_messages.max(1) as usize);
         let mut found = Found::default();
         for (visits, (key, slot)) in messages.enumerate() {
@@ -163,12 +195,14 @@ impl Sweep<'_> {
                 found.next = Some(key);
                 break;
             }
-            let key_of_lane = queue.keys.at(queue.entries.at(slot).lane);
-            // A page names a lane by its key, which leaves out the size class.
-            if may_page(key, slot)
-                && key_of_lane.size_class == 0
-                && key_of_lane.name.len() <= KEY_BYTES_MAX
-                && queue.expires_at(slot).is_none_or(|at| at > self.now)
+            // The state does not know the due time of a short internal delay.
+            let is_logged = kind != PageKind::Delayed || queue.due(slot) == Some(Millis(key.0));
+            if is_logged
+                && (Eligibility {
+                    queue,
+                    now: self.now,
+                })
+                .allows(kind, slot)
             {
                 found.messages.push((key, slot));
             }
@@ -208,6 +242,31 @@ impl Sweep<'_> {
             .collect();
         self.queue.paged.cursors.merged_until = merged_until;
         Some(pages)
+    }
+}
+
+/// Says which waiting messages a mixed page can hold.
+pub(super) struct Eligibility<'a> {
+    pub(super) queue: &'a Queue,
+    pub(super) now: Millis,
+}
+
+impl Eligibility<'_> {
+    pub(super) fn allows(&self, kind: PageKind, slot: Slot) -> bool {
+        let (queue, entry) = (self.queue, self.queue.entries.at(slot));
+        let key = queue.keys.at(entry.lane);
+        let fits_kind = match kind {
+            PageKind::Lane | PageKind::Ready => {
+                is_pageable(entry) && !queue.throttled.is_woken(entry.lane, slot)
+            }
+            PageKind::Delayed => is_pageable(entry),
+            PageKind::Behind => !entry.flags.has(Flags::TRANSIENT),
+        };
+        // A page names a lane by its key, which leaves out the size class.
+        fits_kind
+            && key.size_class == 0
+            && key.name.len() <= KEY_BYTES_MAX
+            && queue.expires_at(slot).is_none_or(|at| at > self.now)
     }
 }
 

@@ -34,6 +34,7 @@ use crate::leader::queue::activity::Activity;
 use crate::leader::queue::incoming::Intake;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::queue::overhead::Overheads;
+use crate::leader::queue::residency::Residency;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::quota::Quotas;
 use crate::leader::store::recorder::Recorder;
@@ -279,7 +280,7 @@ impl QueueStore {
         queue.sweep();
         queue.follow_leases(self.metrics.now);
         let may_reorder = queue.awaits_empty && queue.messages() == 0;
-        self.agenda.paging.note(index, queue);
+        self.agenda.paging.note(index, queue, &self.config);
         if queue.hooks.is_some() {
             self.list_for_scripts(index);
         }
@@ -397,7 +398,10 @@ impl QueueStore {
         let before = core::mem::replace(&mut queue.memory_counted, memory);
         self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
         self.pressure.usage.recount(index, queue, before);
-        queue.saves_memory = self.config.is_hot(memory, self.queue_bytes);
+        let config = &self.config;
+        queue.is_hot = config.is_hot(memory, self.queue_bytes);
+        queue.saves_memory =
+            queue.is_hot || Residency { queue, config }.is_long(queue.entries.len() as usize);
     }
 
     #[inline]

@@ -288,23 +288,27 @@ impl QueueState {
     pub(in crate::state) fn restore_mixed_page(
         &mut self,
         mut page: PageRef,
-        images: &[Image<'_>],
         segments: &mut SegmentRefs,
     ) {
         for (segment, needed) in &page.segments {
             segments.add_many(*segment, *needed);
         }
-        for image in images {
-            self.keys.hold(image.lane(), 0, 1);
-            if image.is_spilled {
-                self.spilled.add(image.content.len());
-            }
+        if let Some(summary) = page.summary.as_ref().filter(|it| it.spilled.messages > 0) {
+            self.spilled.total.messages += summary.spilled.messages;
+            self.spilled.total.bytes += summary.spilled.bytes;
         }
         self.count(LedgerChange::Arrived(page.count.into()));
         self.bytes += page.bytes;
         self.next_position = self.next_position.max(page.last.saturating_add(1));
         page.is_odd = self.generation.is_odd();
         self.mixed.insert(page);
+    }
+
+    pub(in crate::state) fn restore_mixed_lane(&mut self, key: PagedLane<'_>, count: u32) {
+        let lane = self.keys.hold(key, 0, count);
+        let key = self.keys.at_mut(lane);
+        key.mark(self.generation.is_odd());
+        key.mixed += count;
     }
 
     pub(in crate::state) fn set_weight(&mut self, key: PagedLane<'_>) {
@@ -335,7 +339,12 @@ impl QueueState {
                 key_weight,
                 ..*image
             });
-            self.keys.release(lane);
+            self.preserve_mixed_lanes(lane..lane + 1);
+            // A snapshot may lack the counts of a queue that was deleted while it was taken.
+            if let Some(rest) = self.keys.at(lane).mixed.checked_sub(1) {
+                self.keys.at_mut(lane).mixed = rest;
+                self.keys.release(lane);
+            }
             if image.is_spilled {
                 self.spilled.subtract(image.content.len());
             }

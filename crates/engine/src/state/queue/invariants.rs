@@ -57,8 +57,12 @@ pub(in crate::state) fn assert_all(queue: &QueueState) {
     let (mut lanes, mut in_mixed_pages) = (0, 0);
     for (lane, key) in (0..).map_while(|lane| Some((lane, queue.keys.get(lane)?))) {
         let elsewhere = held.get(&lane).copied().unwrap_or(0);
-        assert!(key.held >= elsewhere, "{name}: messages of lane {lane}");
-        in_mixed_pages += u64::from(key.held - elsewhere);
+        assert_eq!(
+            key.held,
+            elsewhere + key.mixed,
+            "{name}: messages of lane {lane}"
+        );
+        in_mixed_pages += u64::from(key.mixed);
         lanes += usize::from(key.held > 0);
     }
     assert_eq!(lanes, queue.keys.len(), "{name}: lanes");

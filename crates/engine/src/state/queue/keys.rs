@@ -19,6 +19,10 @@ pub(crate) struct FairnessKey {
     pub(crate) weight: u32,
     /// The lane's messages, in memory and in pages; 0 in a free lane.
     pub(crate) held: u32,
+    /// Those of them in mixed pages.
+    pub(crate) mixed: u32,
+    /// The snapshot generation in which `mixed` was last saved or changed.
+    is_odd: bool,
     pub(crate) priority: u8,
     /// Local: the leader moves oversized messages into lanes of their own size class.
     pub(crate) size_class: u8,
@@ -39,6 +43,11 @@ impl FairnessKey {
             priority: self.priority,
             weight: self.weight,
         }
+    }
+
+    /// Marks `mixed` as part of the snapshot. Returns whether the snapshot still needs it.
+    pub(super) const fn mark(&mut self, is_odd: bool) -> bool {
+        core::mem::replace(&mut self.is_odd, is_odd) != is_odd && self.mixed > 0
     }
 
     fn matches(&self, name: &str, priority: u8, size_class: u8) -> bool {
@@ -225,6 +234,8 @@ impl FairnessKeys {
             name: key.key.into(),
             weight: key.weight.max(1),
             held: 0,
+            mixed: 0,
+            is_odd: false,
             priority: key.priority,
             size_class,
             pages: None,

@@ -125,6 +125,10 @@ impl QueueState {
         let mut lane = NIL;
         for slot in slots {
             lane = self.evict(*slot).lane;
+            if page.kind != PageKind::Lane {
+                self.preserve_mixed_lanes(lane..lane + 1);
+                self.keys.at_mut(lane).mixed += 1;
+            }
         }
         if let Some(tracker) = self.copies.tracker_mut() {
             tracker.on_paged_out(slots, lane, &page);

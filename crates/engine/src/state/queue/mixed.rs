@@ -7,6 +7,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::entries::Flags;
 use crate::record::image::{Image, ImageContent};
 use crate::record::reader::Reader;
+use crate::record::summary::{list_parts, summarize};
 use crate::storage::Storage;
 use crate::storage::page::{PageHead, PageKind, PagedMessage, begin_page, page_body};
 use crate::storage::page_ref::{NewPage, PageRef};
@@ -87,7 +88,7 @@ impl MixedPages {
 }
 
 /// Ids only grow, which leaves the nodes of the tree half full.
-const fn tree_bytes(page: &PageRef) -> usize {
+fn tree_bytes(page: &PageRef) -> usize {
     page.memory_bytes() + size_of::<PageRef>() + 2 * size_of::<u64>()
 }
 
@@ -98,7 +99,7 @@ pub(crate) fn encode<'a>(
     bytes_max: usize,
     log: &SegmentRefs,
 ) -> Option<NewPage> {
-    let (mut bytes, mut messages) = (Vec::new(), Vec::new());
+    let (mut bytes, mut taken) = (Vec::new(), Vec::with_capacity(images.size_hint().0));
     begin_page(&mut bytes, head);
     for image in images {
         let len = bytes.len();
@@ -107,9 +108,11 @@ pub(crate) fn encode<'a>(
             bytes.truncate(len);
             break;
         }
-        messages.push(PagedMessage::from(&image));
+        taken.push(image);
     }
-    let page = PageRef::of(head.kind, &messages, head.id, log)?;
+    let messages: Vec<_> = taken.iter().map(PagedMessage::from).collect();
+    let mut page = PageRef::of(head.kind, &messages, head.id, log)?;
+    page.summary = Some(summarize(&page, &taken).into());
     let mut counted = Vec::new();
     begin_page(&mut counted, page.head(head.queue));
     bytes.get_mut(..counted.len())?.copy_from_slice(&counted);
@@ -136,7 +139,7 @@ pub(crate) fn decode<'a>(
     images.collect()
 }
 
-/// Like [`decode`], and also compares the messages with the summary in `page`.
+/// Like [`decode`], and also compares the messages with what `page` says of them.
 pub(crate) fn decode_checked<'a>(
     queue: QueueId,
     page: &PageRef,
@@ -145,7 +148,9 @@ pub(crate) fn decode_checked<'a>(
 ) -> Option<Vec<Image<'a>>> {
     let images = decode(queue, page, bytes)?;
     let messages: Vec<_> = images.iter().map(PagedMessage::from).collect();
-    page.describes(&messages, log).then_some(images)
+    let summary = page.summary.as_deref();
+    let has_lists = summary.is_none_or(|it| it.lists == list_parts(page.kind, &images));
+    (has_lists && page.describes(&messages, log)).then_some(images)
 }
 
 /// Reads a mixed page into `bytes` and returns its messages. A failure is counted in `storage`.

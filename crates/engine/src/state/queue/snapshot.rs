@@ -4,6 +4,7 @@
 //! marks all existing entries as not yet copied. A change copies such an entry first, and a walk
 //! copies the rest. New messages get the new bit, because their records follow in the log.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -15,7 +16,7 @@ use crate::Millis;
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
-use crate::record::page::{encode_mixed_pages, encode_pages, encode_weights};
+use crate::record::page::{encode_mixed_lanes, encode_mixed_pages, encode_pages, encode_weights};
 use crate::storage::page_ref::PageRef;
 
 /// The engine's current snapshot generation, shared by all queues.
@@ -50,6 +51,8 @@ impl Generation {
 const RECORD_BYTES: usize = 256 << 10;
 /// The most pages or lanes in one record.
 const RECORD_PAGES: usize = 1024;
+/// The summary of a mixed page is about as large as this many message images.
+const SUMMARY_COST: usize = 16;
 
 /// Saved message images awaiting collection by the snapshot.
 #[derive(Debug, Default)]
@@ -165,6 +168,20 @@ impl QueueState {
         }
     }
 
+    /// Like [`Self::preserve`], for the number of messages that lanes have in mixed pages.
+    pub(super) fn preserve_mixed_lanes(&mut self, lanes: Range<u32>) {
+        let is_odd = self.generation.is_odd();
+        let needed: Vec<_> = lanes
+            .filter(|lane| self.keys.at_mut(*lane).mark(is_odd))
+            .collect();
+        if !needed.is_empty() {
+            let keys = needed.iter().map(|lane| self.keys.at(*lane));
+            let counts = keys.map(|key| (key.describe(), key.mixed));
+            let record = encode_mixed_lanes(self.identity.id, counts);
+            self.copies.images.full.push(record);
+        }
+    }
+
     fn add_pages(&mut self, lane: u32, pages: &[&PageRef]) {
         let lane = self.keys.at(lane).describe();
         let mut record = Vec::new();
@@ -199,16 +216,17 @@ impl QueueState {
             QueueStage::Pages(cursor) => {
                 if !self.snapshot_pages(cursor, left) {
                     *stage = match self.mixed.was_used() {
-                        true => QueueStage::MixedPages(0),
+                        true => QueueStage::MixedLanes(0),
                         false => QueueStage::DedupKeys(0),
                     };
                 }
             }
+            QueueStage::MixedLanes(from) => *stage = self.snapshot_mixed_lanes(*from, left),
             QueueStage::MixedPages(after) => {
-                let most = budget.min(RECORD_PAGES);
+                let most = budget.min(RECORD_PAGES).div_ceil(SUMMARY_COST);
                 match self.mixed.mark(after, self.generation.is_odd(), most) {
                     Some(pages) => {
-                        *left = left.saturating_sub(most);
+                        *left = left.saturating_sub(most * SUMMARY_COST);
                         out.push(encode_mixed_pages(self.identity.id, &pages));
                     }
                     None => *stage = QueueStage::Weights(0),
@@ -242,6 +260,19 @@ impl QueueState {
         }
         out.append(&mut self.copies.images.full);
         false
+    }
+
+    fn snapshot_mixed_lanes(&mut self, from: u32, left: &mut usize) -> QueueStage {
+        let lanes = (from..).take(RECORD_PAGES.min(*left + 1));
+        let Some(last) = lanes
+            .take_while(|lane| self.keys.get(*lane).is_some())
+            .last()
+        else {
+            return QueueStage::MixedPages(0);
+        };
+        self.preserve_mixed_lanes(from..last + 1);
+        *left = left.saturating_sub((last - from) as usize);
+        QueueStage::MixedLanes(last + 1)
     }
 
     /// Returns whether there may be more pages.
@@ -282,6 +313,8 @@ impl QueueState {
 pub(in crate::state) enum QueueStage {
     Slots(Slot),
     Pages(PageCursor),
+    /// The lanes from this one on, with their numbers of messages in mixed pages.
+    MixedLanes(u32),
     /// The mixed pages after this id.
     MixedPages(u64),
     /// The lanes from this one on. A mixed page has the weights from the time that it was written.

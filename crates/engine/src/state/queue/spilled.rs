@@ -34,7 +34,7 @@ impl Spilled {
     }
 
     pub(super) fn subtract(&mut self, len: u32) {
-        self.total.messages -= 1;
-        self.total.bytes -= u64::from(len);
+        self.total.messages = self.total.messages.saturating_sub(1);
+        self.total.bytes = self.total.bytes.saturating_sub(len.into());
     }
 }

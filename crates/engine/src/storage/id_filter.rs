@@ -12,13 +12,13 @@ const PROBES: u32 = 4;
 /// A page needs no filter if it holds one in this many of the messages that it spans.
 const SPREAD_MAX: u64 = 128;
 
-/// A Bloom filter of the message ids in one page.
-#[derive(Debug)]
-pub(super) struct IdFilter(Box<[u8]>);
+/// A Bloom filter of the message ids in one page. Snapshots store its bits.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct IdFilter(Box<[u8]>);
 
 impl IdFilter {
     /// `None` if the page does not need one.
-    pub(super) fn of(page: &PageRef, ids: impl Iterator<Item = MessageId>) -> Option<Self> {
+    pub(crate) fn of(page: &PageRef, ids: impl Iterator<Item = MessageId>) -> Option<Self> {
         if page.last - page.first < u64::from(page.count) * SPREAD_MAX {
             return None;
         }
@@ -34,12 +34,16 @@ impl IdFilter {
         Some(Self(bytes.into()))
     }
 
-    pub(super) fn may_hold(&self, id: MessageId) -> bool {
+    pub(crate) fn may_hold(&self, id: MessageId) -> bool {
         probes(id, self.0.len()).all(|(at, mask)| self.0.get(at).is_some_and(|it| it & mask != 0))
     }
 
-    pub(super) const fn memory_bytes(&self) -> usize {
-        2 * size_of::<(u64, Self)>() + self.0.len()
+    pub(crate) fn from_bits(bits: &[u8]) -> Option<Self> {
+        (!bits.is_empty()).then(|| Self(bits.into()))
+    }
+
+    pub(crate) fn bits(&self) -> &[u8] {
+        &self.0
     }
 }
 
