@@ -53,8 +53,8 @@ pub struct EngineConfig {
     /// Waiting messages that a queue keeps in memory, besides a few for each fairness key or
     /// ordering group, before it writes mixed pages.
     pub queue_hot: u64,
-    /// Messages per queue that may wait individually for header or attribute throttles. At this
-    /// limit no more are paged in.
+    /// Messages per queue that header or attribute throttles may wake ahead of their delivery.
+    /// Their wait lists, with the messages that cannot be paged, are limited to four times this.
     pub throttled_hot: u32,
     /// Memory of all queues above which transient messages spill to the log and new messages
     /// become eligible for mixed pages. One queue reaches that point at a quarter of it.

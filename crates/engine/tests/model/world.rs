@@ -227,6 +227,7 @@ fn config(setup: &Setup) -> EngineConfig {
         lane_hot: setup.lane_hot,
         hot_bytes: if setup.lane_hot == 1 { 0 } else { usize::MAX },
         pageable_hot: if setup.lane_hot <= 2 { 1 } else { u64::MAX },
+        throttled_hot: setup.lane_hot,
         segment_shift: SEGMENT_SHIFT,
         ..EngineConfig::default()
     }

@@ -49,6 +49,7 @@ mod several_queues;
 mod slices;
 mod statistics;
 mod storage_full;
+mod throttle_backlog;
 mod throttle_keys;
 mod throttle_restarts;
 mod throttle_stats;

@@ -15,15 +15,10 @@ fn to(name: &str, to: &str) -> Msg {
 
 /// Pages hold four messages, starting at a lane's ninth.
 fn paged() -> Broker {
-    paged_with(1 << 20)
-}
-
-fn paged_with(throttled_hot: u32) -> Broker {
     let config = EngineConfig {
         segment_shift: 12,
         page_messages: 4,
         lane_hot: 8,
-        throttled_hot,
         ..EngineConfig::default()
     };
     let mut b = Broker::over(Harness::with_config(config));
@@ -163,43 +158,6 @@ fn a_long_lane_that_waits_stays_in_its_pages() {
     assert_eq!((counts.throttled, counts.ready), (39, 0));
     let pages = b.h.journal.pages.iter().flatten().count();
     assert!(pages >= 6, "{pages}");
-    for name in names.iter().skip(1) {
-        b.advance(1_000);
-        assert_eq!(b.order(), [name.as_str()]);
-    }
-}
-
-#[test]
-fn individually_throttled_messages_are_paged_in_up_to_a_limit() {
-    let mut b = paged_with(10);
-    b.throttled("w", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
-    let names: Vec<_> = (0..40).map(|n| format!("m{n}")).collect();
-    let all: Vec<_> = names.iter().map(|name| to(name, "x")).collect();
-    b.send(&all);
-    b.send(&[to("other", "y")]);
-    assert_eq!(b.order(), ["m0"]);
-    let pages = b.h.journal.pages.iter().flatten().count();
-    assert!(pages >= 4, "{pages}");
-    let mut order = Vec::new();
-    for _ in 0..45 {
-        b.advance(1_000);
-        order.extend(b.order());
-    }
-    let last = order.iter().position(|name| name == "other").unwrap();
-    assert!(last < 39, "it does not wait for all others");
-    order.remove(last);
-    assert_eq!(order, names[1..]);
-}
-
-#[test]
-fn without_a_bound_a_page_holds_nothing_up() {
-    let mut b = paged();
-    b.throttled("w", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
-    let names: Vec<_> = (0..40).map(|n| format!("m{n}")).collect();
-    let mut all: Vec<_> = names.iter().map(|name| to(name, "x")).collect();
-    all.push(to("other", "y"));
-    b.send(&all);
-    assert_eq!(b.order(), ["m0", "other"]);
     for name in names.iter().skip(1) {
         b.advance(1_000);
         assert_eq!(b.order(), [name.as_str()]);

@@ -62,6 +62,8 @@ pub(crate) struct ThrottleDraw {
     pub(crate) window_ms: u64,
     /// Each fairness key has a bucket of its own.
     pub(crate) by_key: bool,
+    /// Each value of [`GROUP_HEADER`] has one too, so messages wait individually.
+    pub(crate) by_header: bool,
 }
 
 impl ThrottleDraw {
@@ -71,6 +73,7 @@ impl ThrottleDraw {
             deliveries: random.between(1, 6),
             window_ms: *random.pick(&[20, 200, 1_000, 5_000, 20_000]).unwrap_or(&1),
             by_key: random.one_in(2),
+            by_header: false,
         }
     }
 

@@ -128,6 +128,7 @@ impl Settings {
         if saving.one_in(2) {
             config.engine.hot_bytes = *saving.pick(&[0, 16 << 10, 64 << 10]).unwrap_or(&0);
             config.engine.pageable_hot = saving.below(24);
+            config.engine.throttled_hot = *saving.pick(&[1, 4, 64]).unwrap_or(&1);
         }
         if saving.one_in(2) {
             config.engine.queue_hot = saving.below(8);

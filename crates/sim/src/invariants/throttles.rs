@@ -7,7 +7,7 @@
 use tanda_wire::fila::delivery::DeliveryMessage;
 
 use crate::failure::{Check, ensure};
-use crate::history::{History, main_of};
+use crate::history::{GROUP_HEADER, History, main_of};
 
 pub(crate) const NAME: &str = "throttles hold in every window";
 
@@ -25,7 +25,12 @@ pub(crate) fn on_delivery(history: &mut History, message: &DeliveryMessage<'_>) 
     } else {
         ""
     };
-    let bucket = (throttle.name.clone(), key.to_owned());
+    let key = match message.headers.find(GROUP_HEADER) {
+        _ if !throttle.by_header => key.to_owned(),
+        Some(group) => format!("{key} {group:?}"),
+        None => String::new(),
+    };
+    let bucket = (throttle.name.clone(), key.clone());
     let leased_at = message.meta.leased_at_ms;
     let leases = history.throttled.entry(bucket).or_default();
     // Deliveries arrive out of lease order.

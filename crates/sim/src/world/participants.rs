@@ -33,13 +33,17 @@ pub(super) fn queues(seed: u64) -> BTreeMap<String, QueueFacts> {
 /// Adds throttles to some queues, sometimes a shared one.
 fn throttle(seed: u64, queues: &mut BTreeMap<String, QueueFacts>) {
     let mut random = Random::stream(seed, "throttles");
+    let by_header = Random::stream(seed, "throttle keys").one_in(2);
     let shared = random
         .one_in(3)
         .then(|| ThrottleDraw::draw(&mut random, "shared".to_owned()));
     for (name, facts) in queues {
         if random.one_in(4) {
             let own = ThrottleDraw::draw(&mut random, format!("of {name}"));
-            facts.throttle = Some(shared.clone().unwrap_or(own));
+            facts.throttle = Some(ThrottleDraw {
+                by_header,
+                ..shared.clone().unwrap_or(own)
+            });
         }
     }
 }

@@ -35,6 +35,8 @@ pub(crate) struct Agenda {
     pub(super) paging: PagingAgenda,
     /// Background reads have completed since the last pass.
     pub(super) has_fetched: bool,
+    /// Queues whose wait lists need a page or can go on.
+    pub(super) wait_lists: VecDeque<QueueIndex>,
     pub(super) returns: VecDeque<PendingRequeue>,
     pub(super) emptied: Emptied,
     /// Queues whose next single active consumer can start, because the last lease has ended.
@@ -67,6 +69,10 @@ impl Agenda {
         if queue.can_deliver() && !queue.runnable {
             queue.runnable = true;
             self.runnable.push_back(index);
+        }
+        if queue.throttled.has_work() && !queue.throttled.is_scheduled {
+            queue.throttled.is_scheduled = true;
+            self.wait_lists.push_back(index);
         }
         let Some(next) = queue.next_deadline() else {
             return;
@@ -101,6 +107,7 @@ impl Agenda {
             || !self.runnable.is_empty()
             || !self.instant.is_empty()
             || self.paging.has_work()
+            || !self.wait_lists.is_empty()
             || !self.handovers.is_empty()
             || !self.scripts.is_empty()
             || !self.dead_letters.is_empty()

@@ -8,7 +8,7 @@ use crate::leader::paging::READS_MAX;
 use crate::leader::queue::expiry::Expired;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::queue::picks::{LaneWalk, Taken};
-use crate::leader::queue::wait_lists::WaitListCursor;
+use crate::leader::queue::wait_lists::{Head, ListKey};
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::x_death::death::Reason;
@@ -116,15 +116,23 @@ impl Evictor<'_> {
     ) -> TakeResult {
         loop {
             let queue = self.store.queue_mut(index);
-            let (mut fresh, mut all) = (WaitListCursor::default(), u32::MAX);
+            let (mut fresh, mut all) = (ListKey::default(), u32::MAX);
             let (wait_lists, visits) = match next {
                 Next::Oldest => (&mut fresh, &mut all),
                 Next::Any(walk) => (&mut walk.wait_lists, &mut walk.visits),
             };
             if queue.throttled.in_wait_lists > 0
-                && let Some(slot) = queue.take_from_wait_lists(wait_lists, limit, visits)
+                && let Some(head) = queue.take_from_wait_lists(wait_lists, limit, visits)
             {
-                return TakeResult::Message(slot);
+                match head {
+                    Head::Message(slot) => return TakeResult::Message(slot),
+                    Head::InPage(_) if *reads == 0 => return TakeResult::OutOfReads,
+                    Head::InPage(page) => {
+                        *reads -= 1;
+                        self.store.pager().load_mixed(cx, index, page);
+                        continue;
+                    }
+                }
             }
             let taken = match next {
                 Next::Oldest => queue.lanes.take_oldest(&queue.state.entries, limit),

@@ -5,6 +5,7 @@ use super::Scheduler;
 use crate::Millis;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::paging::READS_MAX;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
@@ -18,6 +19,8 @@ const MIGRATE_QUEUES: u32 = 64;
 const WAKE_MESSAGES: u64 = 4096;
 /// The part of that budget charged for a queue's turn.
 const TURN_COST: u64 = WAKE_MESSAGES / 16;
+/// Maximum messages that withdrawn throttles release per pass.
+const DRAIN_MESSAGES: usize = 4096;
 /// Maximum buckets visited per pass.
 const WAKE_BUCKETS: usize = 1024;
 
@@ -32,6 +35,7 @@ pub(crate) struct ThrottleWaker<'a> {
 impl ThrottleWaker<'_> {
     /// Runs one bounded pass of throttle timers and wake-ups.
     pub(crate) fn run_throttles(&mut self, cx: &mut Cx<'_>) {
+        self.serve_wait_lists(cx);
         if !self.throttles.has_work(cx.now) {
             return;
         }
@@ -65,6 +69,29 @@ impl ThrottleWaker<'_> {
             .log_released(&mut cx.writer(&mut self.store.record));
     }
 
+    /// Loads pages for the wait lists of one queue, and lets the lists go on.
+    fn serve_wait_lists(&mut self, cx: &mut Cx<'_>) {
+        let Some(index) = self.store.agenda.wait_lists.pop_front() else {
+            return;
+        };
+        let Some(queue) = self.store.state.queues.get_mut(index) else {
+            return;
+        };
+        queue.throttled.is_scheduled = false;
+        let pages = queue.throttled.lists.wanted().take(READS_MAX as usize);
+        for page in pages.collect::<Vec<_>>() {
+            self.store.pager().load_mixed(cx, index, page);
+        }
+        let throttled = &mut self.store.queue_mut(index).throttled;
+        for bucket in core::iter::from_fn(|| throttled.to_wake.pop_first()).take(WAKE_BUCKETS) {
+            self.throttles.follow(bucket, cx.now);
+        }
+        if throttled.withdrawn().next().is_some() && !self.throttles.draining.contains(&index) {
+            self.throttles.draining.push(index);
+        }
+        self.store.touch(index);
+    }
+
     /// Updates one slice of buckets after their limits changed.
     fn recheck_buckets(&mut self, now: Millis) {
         let Some((throttle, from)) = self.throttles.recheck.pop_front() else {
@@ -93,14 +120,15 @@ impl ThrottleWaker<'_> {
             return;
         };
         let mut waiters = Vec::new();
-        let done = queue.drain_throttled(WAKE_MESSAGES, &mut waiters);
+        let has_more = queue.drain_throttled(DRAIN_MESSAGES, &mut waiters);
         for (bucket, priority) in waiters {
             let it = self.throttles.buckets.at_mut(bucket);
             it.waiters.retain(|unit| *unit != (index, priority));
             self.throttles.follow(bucket, now);
         }
-        if !done {
-            self.throttles.draining.push(index);
+        if has_more {
+            // Other queues go first, since a backlog may take many passes.
+            self.throttles.draining.insert(0, index);
         }
         self.store.touch(index);
     }
@@ -114,6 +142,7 @@ impl ThrottleWaker<'_> {
         let (throttle, waiters) = (it.throttle, it.waiters.len());
         let hold = BucketRef { throttle, bucket };
         let available = self.throttles.available(bucket, now);
+        let woken_max = self.store.config.throttled_hot as usize;
         let mut more = false;
         for _ in 0..waiters {
             if available == 0 || *left == 0 {
@@ -126,8 +155,8 @@ impl ThrottleWaker<'_> {
             let Some(queue) = self.store.state.queues.get_mut(index) else {
                 continue;
             };
-            let woken = queue.wake(hold, priority, available.min(*left));
-            *left = left.saturating_sub(woken.moved.max(1));
+            let woken = queue.wake(hold, priority, available.min(*left), woken_max);
+            *left = left.saturating_sub(woken.steps.max(1));
             more |= woken.more;
             if queue.throttled.unlist(hold, priority) {
                 queue.throttled.relist(hold, priority);

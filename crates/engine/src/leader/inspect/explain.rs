@@ -10,7 +10,7 @@ use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::Found;
 use crate::leader::queue::parking::NextTry;
-use crate::leader::throttle::wanted::BucketFinder;
+use crate::leader::throttle::wanted::{BucketFinder, Subject};
 use crate::state::queue::entries::{Location, Slot};
 use crate::{FrameLimit, MessageStatus, Millis, QueueExplanation, QueueMemory, Restriction};
 
@@ -99,7 +99,7 @@ impl Inspector<'_> {
         let entry = queue.entries.at(slot);
         match entry.location {
             Location::Ready | Location::Throttled => self
-                .throttled_status(cx, index, entry.lane, Some(slot), entry.failures)
+                .throttled_status(cx, index, Subject::in_memory(queue, slot), entry.failures)
                 .unwrap_or_else(|| self.ready_status(index, slot)),
             Location::Behind => self.behind_status(cx, index, entry.group),
             Location::Delayed => delayed_status(queue, slot),
@@ -144,7 +144,7 @@ impl Inspector<'_> {
         if let Some(due_at) = it.due.filter(|_| it.location == Location::Delayed) {
             return MessageStatus::Delayed { due_at, attempts };
         }
-        if let Some(throttled) = self.throttled_status(cx, index, it.lane, None, attempts) {
+        if let Some(throttled) = self.throttled_status(cx, index, it.into(), attempts) {
             return throttled;
         }
         let position = it.message.position;
@@ -220,8 +220,7 @@ impl Inspector<'_> {
         &self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        lane: u32,
-        slot: Option<Slot>,
+        message: Subject,
         attempts: u32,
     ) -> Option<MessageStatus> {
         let queue = self.queues.at(index);
@@ -232,7 +231,7 @@ impl Inspector<'_> {
             queue,
             throttles: self.throttles,
         };
-        let bucket = finder.waits_for(cx, lane, slot)?;
+        let bucket = finder.waits_for(cx, message)?;
         Some(MessageStatus::Throttled {
             throttle: self.throttles.of_bucket(bucket)?.declared_name().to_owned(),
             bucket: Box::new(self.bucket_stats(cx.now, bucket)),

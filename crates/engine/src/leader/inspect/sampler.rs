@@ -234,7 +234,7 @@ impl<'a> Sampler<'a> {
 
     fn oldest_at(&mut self, queue: &Queue) -> Option<Millis> {
         let in_lanes = self.oldest_in_lanes(queue);
-        let heads = queue.wait_list_heads().take(LANES_MAX as usize);
+        let heads = queue.wait_list_heads(LANES_MAX as usize);
         let times = heads.map(|slot| queue.entries.at(slot).id.enqueued_at());
         times.inspect(|_| self.spent += 1).chain(in_lanes).min()
     }

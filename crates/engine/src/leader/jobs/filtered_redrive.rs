@@ -181,7 +181,7 @@ impl Redriving {
         if !Matcher(filter).matches_metadata(
             queue,
             found.lane,
-            state_of(queue, found.lane, found.location),
+            state_of(queue, found.lane, found.location_in(queue)),
         ) {
             return Err(Stay::Filtered);
         }

@@ -119,7 +119,10 @@ impl MessageActions<'_> {
                 Action::Cancel { force } => self.cancel(cx, &mut job.taker, &found, force),
                 Action::Release => self.release(cx, &mut job.taker, &found),
             };
-            let state = || state_of(self.store.queue(self.index), found.lane, found.location);
+            let state = || {
+                let queue = self.store.queue(self.index);
+                state_of(queue, found.lane, found.location_in(queue))
+            };
             return Some(match acted {
                 Ok(message) => Ok(Some(message)),
                 Err(NotTaken::Loaded) => continue,

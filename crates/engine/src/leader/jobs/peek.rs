@@ -96,7 +96,7 @@ impl Peeking {
         found: &Found,
     ) -> Option<Peeked> {
         let (queue, filter) = (queues.at(index), &self.request.filter);
-        let state = state_of(queue, found.lane, found.location);
+        let state = state_of(queue, found.lane, found.location_in(queue));
         if !Matcher(filter).matches_metadata(queue, found.lane, state) {
             return None;
         }
@@ -126,7 +126,7 @@ pub(super) fn describe(
     payload_bytes_max: usize,
 ) -> Peeked {
     let queue = queues.at(index);
-    let state = state_of(queue, found.lane, found.location);
+    let state = state_of(queue, found.lane, found.location_in(queue));
     let (key, message) = (queue.keys.at(found.lane), &found.message);
     let payload = content.and_then(|it| it.payload().ok());
     Peeked {

@@ -114,12 +114,11 @@ impl Removing {
         if !matcher.matches_metadata(
             queue,
             found.lane,
-            state_of(queue, found.lane, found.location),
+            state_of(queue, found.lane, found.location_in(queue)),
         ) {
             return Ok(false);
         }
-        // Taking a throttled message reads its headers, which must count against the slice.
-        if matcher.needs_content() || found.location == Location::Throttled {
+        if matcher.needs_content() {
             let bytes = self
                 .scan
                 .read(cx, queue, found)

@@ -145,7 +145,7 @@ impl Scan {
                 Matcher(filter).matches_metadata(
                     queue,
                     it.lane,
-                    state_of(queue, it.lane, it.location),
+                    state_of(queue, it.lane, it.location_in(queue)),
                 )
             });
             if let Some(window) = queue.windows.of(self.owner) {

@@ -7,10 +7,8 @@ use crate::leader::paging::READS_MAX;
 use crate::leader::paging::pager::LoadedPage;
 use crate::leader::queue::extract::{Extracted, Extractor};
 use crate::leader::queue::found::Found;
-use crate::leader::queue::throttled::BucketRef;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
-use crate::leader::throttle::wanted::BucketFinder;
 use crate::state::queue::entries::{Location, Slot};
 use crate::throttle::registry::Throttles;
 
@@ -64,16 +62,7 @@ impl Taker {
         let is_local =
             waiter.is_some_and(|it| it.is_tried() && !it.is_in_doubt && it.kind.reason().is_some());
         let queue = store.queue_mut(self.index);
-        let extracted = if found.location == Location::Throttled {
-            let wanted = BucketFinder { queue, throttles }.all(cx, found.lane, Some(slot));
-            let buckets = wanted.iter().filter_map(|it| {
-                Some(BucketRef {
-                    throttle: it.throttle,
-                    bucket: it.bucket?,
-                })
-            });
-            Extractor::take_throttled(queue, slot, buckets)
-        } else if matches!(found.location, Location::Parked | Location::Stopped)
+        let extracted = if matches!(found.location, Location::Parked | Location::Stopped)
             || found.location == Location::DeadLettering
                 && is_local
                 && queue

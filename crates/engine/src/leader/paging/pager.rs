@@ -9,6 +9,7 @@ use crate::leader::queue::found::Found;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::queue::placement::Placement;
 use crate::leader::queue::sweep::{Choice, Sweep};
+use crate::leader::queue::wait_pages::WaitPages;
 use crate::record::image::Image;
 use crate::record::page::{PageWritten, encode_page_loaded};
 use crate::state::messages::MessageChange;
@@ -108,6 +109,7 @@ impl Pager<'_> {
             &mut bytes,
         ) else {
             queue.paged.retry_at(id, cx.now.after_ms(RETRY_MS));
+            WaitPages(queue).on_unreadable(id);
             return None;
         };
         let slots = self.page_in_mixed(cx, index, &page, &images);
@@ -333,7 +335,9 @@ impl Pager<'_> {
             return None;
         }
         let (config, now) = (self.config, cx.now);
-        match (Sweep { queue, config, now }).choose()? {
+        let waiting = WaitPages(queue).choose(config, now);
+        let waiting = waiting.map(|slots| Choice::Write(PageKind::Ready, slots));
+        match waiting.or_else(|| Sweep { queue, config, now }.choose())? {
             Choice::Continue => Some(1),
             Choice::Merge(pages) => {
                 for page in &pages {

@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use super::Queue;
 use super::delayed::DueKey;
 use super::oldest::Subset;
-use super::throttled::BucketRef;
 use crate::record::lifetime::{Lifetime, TTL_START_VERSION};
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{EngineConfig, MessageId, Millis};
@@ -33,9 +32,6 @@ pub(crate) struct Expiry {
     by_age: Index,
     /// Set while the messages that preceded a new TTL are being listed.
     indexing: Option<Indexing>,
-    /// Messages below this position preceded the TTL. Those in a throttle's wait list cannot be
-    /// taken from its middle, and expire when they leave it.
-    ttl_from: u64,
     /// When the oldest ready message reaches the queue's TTL; `Millis(0)` if a page must be read to
     /// find out.
     oldest: Option<Millis>,
@@ -57,8 +53,6 @@ pub(crate) enum ExpiryLocation {
     Known,
     /// Delayed until this time.
     Delayed(Millis),
-    /// In a wait list of this bucket.
-    InWaitList(BucketRef),
 }
 
 /// The result of looking for an expired message.
@@ -87,16 +81,12 @@ impl Expiry {
             index: BTreeMap::new(),
             by_age: BTreeMap::new(),
             indexing: None,
-            ttl_from: 0,
             oldest: None,
         }
     }
 
     /// Sets the queue's TTL. If the queue has messages, [`Self::start_indexing`] must follow.
-    pub(super) fn set_ttl(&mut self, ttl_ms: Option<u64>, next_position: u64) {
-        if self.ttl_ms.is_none() {
-            self.ttl_from = next_position;
-        }
+    pub(super) fn set_ttl(&mut self, ttl_ms: Option<u64>) {
         if ttl_ms.is_none() {
             (self.by_age, self.indexing, self.oldest) = (Index::new(), None, None);
         }
@@ -230,11 +220,11 @@ impl Queue {
                 Some(last.map_or(Indexing::SlotsFrom(0), |_| Indexing::DelayedAfter(last)))
             }
             Some(Indexing::SlotsFrom(from)) => {
-                use Location::{Behind, Parked, Ready, Stopped};
+                use Location::{Behind, Parked, Ready, Stopped, Throttled};
                 let budget = budget / 4;
                 for slot in self.entries.live_slots(from, budget).collect::<Vec<_>>() {
                     let entry = self.entries.at(slot);
-                    if matches!(entry.location, Behind | Parked | Stopped)
+                    if matches!(entry.location, Behind | Parked | Stopped | Throttled)
                         || entry.location == Ready && entry.flags.has(Flags::EXPIRES)
                     {
                         self.list_expiry(slot, ExpiryLocation::Known);
@@ -353,9 +343,7 @@ impl Queue {
         match (entry.location, expiry_location) {
             (Location::Ready, _) => self.lanes.take_slot(&self.state.entries, slot),
             (Location::Delayed, ExpiryLocation::Delayed(due)) => self.take_delayed(due, slot),
-            (Location::Throttled, ExpiryLocation::InWaitList(hold)) => {
-                self.take_from_wait_list(hold, slot)
-            }
+            (Location::Throttled, _) => self.take_from_wait_list(slot),
             (Location::Behind, _) => {
                 let group = entry.group;
                 self.groups
@@ -365,7 +353,6 @@ impl Queue {
             (Location::Parked | Location::Stopped, _) => true,
             (
                 Location::Delayed
-                | Location::Throttled
                 | Location::Free
                 | Location::New
                 | Location::Leased
@@ -403,9 +390,8 @@ impl Queue {
             let listed = match entry.location {
                 _ if !is_own && self.expiry.indexing.is_some() => false,
                 Location::Ready => lifetime.is_some(),
-                Location::Throttled => is_own || entry.position >= self.expiry.ttl_from,
                 Location::Delayed => due.get(&slot).is_none_or(|due| at < *due),
-                Location::Parked | Location::Stopped => true,
+                Location::Parked | Location::Stopped | Location::Throttled => true,
                 // A message too far back was dropped from the index.
                 Location::Behind => self.groups.waiting() <= WALK_MAX as u64,
                 Location::Free

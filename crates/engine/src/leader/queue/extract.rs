@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use super::Queue;
 use super::lanes::Lanes;
 use super::long_lane::PagedPart;
-use super::throttled::BucketRef;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Location, NIL, Slot};
 
@@ -39,12 +38,12 @@ impl Extractor {
             }
             Location::Ready => return Extracted::Later,
             Location::Delayed => due.is_some_and(|due| queue.take_delayed(due, slot)),
+            Location::Throttled => queue.take_from_wait_list(slot),
             Location::Behind => queue
                 .groups
                 .take_waiting(entries, entry.group, slot, WALK_MAX),
             Location::Free
             | Location::New
-            | Location::Throttled
             | Location::Leased
             | Location::Parked
             | Location::Stopped
@@ -56,37 +55,6 @@ impl Extractor {
             true => Extracted::Taken,
             false => Extracted::InUse,
         }
-    }
-
-    /// Takes a message from the wait list of one of `buckets`.
-    pub(crate) fn take_throttled(
-        queue: &mut Queue,
-        slot: Slot,
-        buckets: impl Iterator<Item = BucketRef>,
-    ) -> Extracted {
-        let entry = *queue.entries.at(slot);
-        for hold in buckets {
-            let Some(&list) = queue.throttled.by_lane.get(&(hold.bucket, entry.lane)) else {
-                continue;
-            };
-            // Unlinking those ahead keeps their order, and spares the next attempt the walk.
-            let (list, mut left) = (queue.throttled.wait_list_mut(list), WALK_MAX);
-            while list.fifo.head != NIL
-                && let head = queue.state.entries.at(list.fifo.head)
-                && head.position <= entry.position
-            {
-                if left == 0 {
-                    return Extracted::Later;
-                }
-                left -= 1;
-                list.returned.insert(head.position, list.fifo.head);
-                list.fifo.head = head.next;
-            }
-            if queue.take_from_wait_list(hold, slot) {
-                return Extracted::Taken;
-            }
-        }
-        Extracted::InUse
     }
 
     /// Moves a message from its lane's front or back to the lane's unlinked messages. Returns false

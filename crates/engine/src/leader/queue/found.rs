@@ -59,6 +59,14 @@ impl Found {
         }
     }
 
+    /// Like `location`, but tells the pages of wait lists from other pages of ready messages.
+    pub(crate) fn location_in(&self, queue: &Queue) -> Location {
+        match self.mixed_page {
+            Some(page) if queue.throttled.lists.has_page(page) => Location::Throttled,
+            Some(_) | None => self.location,
+        }
+    }
+
     /// Appends the content, with its attributes, to `into`.
     pub(crate) fn read(&self, cx: &mut Cx<'_>, queue: &Queue, into: &mut Vec<u8>) -> ContentRead {
         match self.slot {

@@ -46,6 +46,8 @@ pub(crate) mod tenants;
 pub(crate) mod throttled;
 pub(crate) mod turns;
 pub(crate) mod wait_lists;
+pub(crate) mod wait_pages;
+mod waking;
 pub(crate) mod windows;
 
 use core::ops::Deref;
@@ -353,7 +355,7 @@ impl Queue {
     pub(super) fn set_lane_rules(&mut self) {
         let ttl_ms = self.settings().message_ttl_ms;
         self.dead_letters = DeadLetterRules::of(self.settings());
-        self.expiry.set_ttl(ttl_ms, self.state.next_position());
+        self.expiry.set_ttl(ttl_ms);
         let drops_head = self.overflow() == Some(Overflow::DropHead);
         let oldest = [
             (self.is_dead_letter() || drops_head).then_some(Subset::All),

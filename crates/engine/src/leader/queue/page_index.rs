@@ -64,6 +64,14 @@ impl PageIndex {
         self.unreadable = Some((page, at));
     }
 
+    /// Loads a page when a message from this time reaches the queue's TTL.
+    pub(super) fn add_enqueued(&mut self, page: u64, enqueued: Millis) {
+        if let Some(&times) = self.pages.get(&page).filter(|it| enqueued < it.enqueued) {
+            self.unlist(page);
+            self.list(page, Times { enqueued, ..times });
+        }
+    }
+
     pub(crate) fn unreadable_until(&self) -> Option<Millis> {
         self.unreadable.map(|(_, at)| at)
     }

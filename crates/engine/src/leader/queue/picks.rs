@@ -3,7 +3,7 @@
 use super::lanes::Lanes;
 use super::long_lane::Fifo;
 use super::oldest::Subset;
-use super::wait_lists::WaitListCursor;
+use super::wait_lists::ListKey;
 use crate::FrameLimit;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, NIL, Slot};
@@ -16,7 +16,7 @@ pub(crate) struct LaneWalk {
     /// Remaining budget of lanes and wait lists to visit.
     pub(crate) visits: u32,
     /// Progress through the throttle wait lists.
-    pub(crate) wait_lists: WaitListCursor,
+    pub(crate) wait_lists: ListKey,
 }
 
 /// The result of taking a message from the lanes.

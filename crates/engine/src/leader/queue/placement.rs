@@ -6,6 +6,7 @@ use super::bookmarks::{ListPosition, by_list};
 use super::expiry::ExpiryLocation;
 use super::found::Found;
 use super::returned::{ReturnedIndex, lane_of, list_number};
+use super::wait_pages::WaitPages;
 use crate::Millis;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::storage::page::PageKind;
@@ -27,6 +28,10 @@ impl Placement<'_> {
                 windows.on_paged_out(Found::in_mixed_page(self.page, lane, &state.image(slot)));
             }
         }
+        if WaitPages(self.queue).are_waiting(slots) {
+            self.queue.paged.insert(self.page);
+            return WaitPages(self.queue).on_written(self.page.id, slots);
+        }
         let listed = self.listed(slots);
         self.index(&listed);
         let queue = self.queue;
@@ -47,6 +52,9 @@ impl Placement<'_> {
     /// Call after the messages of the page have entered memory.
     pub(crate) fn on_loaded(mut self, slots: &[Slot], now: Millis) {
         self.queue.paged.remove(self.page);
+        if self.queue.throttled.lists.has_page(self.page.id) {
+            return WaitPages(self.queue).on_loaded(self.page.id, slots);
+        }
         for &slot in slots {
             self.place(slot, now);
         }

@@ -47,8 +47,24 @@ impl Residency<'_> {
         largest.map_or(PageKind::Ready, |(_, kind)| kind)
     }
 
+    /// Whether the wait lists of throttles have a large part of the messages to page.
+    pub(super) fn prefers_wait_lists(self) -> bool {
+        match self.queue.is_hot && !self.is_over() {
+            true => self.queue.throttled.lists.surplus() * 4 >= self.queue.pageable(),
+            false => self.throttled_surplus() * 4 >= self.total_surplus(),
+        }
+    }
+
     fn total_surplus(self) -> u64 {
-        self.surplus().map(|(messages, _)| messages).sum()
+        self.surplus().map(|(messages, _)| messages).sum::<u64>() + self.throttled_surplus()
+    }
+
+    /// Short wait lists would need a bookmark for every few messages.
+    fn throttled_surplus(self) -> u64 {
+        let lists = &self.queue.throttled.lists;
+        lists
+            .surplus()
+            .saturating_sub(lists.len() as u64 * u64::from(self.config.page_messages / 32))
     }
 
     /// Each list keeps its next chunk, and the incomplete one at its end.

@@ -84,6 +84,7 @@ impl Queue {
     #[inline]
     pub(crate) fn pageable(&self) -> u64 {
         let all: u64 = self.pageable_by_kind().iter().map(|it| it.0).sum();
+        let all = all + self.throttled.lists.surplus();
         if all == 0 || self.consumers.is_empty() {
             return all;
         }

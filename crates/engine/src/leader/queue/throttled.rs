@@ -3,13 +3,13 @@
 //! The throttle's key decides what waits: the whole queue (no key), a lane (the fairness key), or a
 //! single message. A single message leaves its lane for a wait list per bucket and lane; a bucket's
 //! wait lists take weighted turns like lanes. When a bucket has capacity, as many messages as fit
-//! are *woken*: returned to their lanes at their positions.
+//! are *woken*: returned to their lanes at their positions. A list whose messages could not be
+//! delivered is *suspended*: it takes no turns, so that its backlog stays in its pages.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use tanda_base::collections::Chunks;
-
-use super::long_lane::Fifo;
+use super::bookmarks::ListPosition;
+use super::wait_lists::{ListKey, WaitLists};
 use crate::Millis;
 use crate::state::queue::entries::{NIL, Slot};
 use crate::throttle::registry::Scope;
@@ -26,12 +26,15 @@ pub(crate) struct BucketRef {
 pub(crate) struct Throttled {
     /// Throttles that apply to the queue or still have waiting messages.
     pub(crate) active: Vec<Active>,
-    wait_lists: Chunks<WaitList>,
-    free_wait_lists: Vec<u32>,
-    /// Wait lists by bucket and lane.
-    pub(super) by_lane: BTreeMap<(u32, u32), u32>,
-    /// Woken messages not yet picked, by lane.
-    pub(super) woken: BTreeMap<(u32, Slot), BucketRef>,
+    pub(crate) lists: WaitLists,
+    /// The lists of the woken messages that reserve capacity, by lane and slot.
+    pub(super) reserved: BTreeMap<(u32, Slot), u32>,
+    /// The same for the other woken messages.
+    pub(super) unreserved: BTreeMap<(u32, Slot), u32>,
+    /// Buckets with a list that can go on, although their capacity has not changed.
+    pub(crate) to_wake: BTreeSet<u32>,
+    /// Whether the queue is in the agenda for its wait lists.
+    pub(crate) is_scheduled: bool,
     /// Messages waiting individually.
     pub(crate) in_wait_lists: u64,
     /// Number of buckets that block the whole queue.
@@ -61,23 +64,12 @@ pub(super) struct Wait {
     pub(super) lanes: Vec<u32>,
     /// The wait list whose turn it is.
     pub(super) current: u32,
-    pub(super) wait_lists: u32,
+    /// Lists of other buckets that are suspended until this one has capacity; may be stale.
+    pub(super) suspended: Vec<u32>,
     /// Messages in the wait lists.
     pub(super) in_wait_lists: u64,
-    pub(super) woken: u64,
-}
-
-/// One lane's waiting messages, by position.
-#[derive(Debug)]
-pub(super) struct WaitList {
-    pub(super) throttle: u32,
-    pub(super) lane: u32,
-    pub(super) fifo: Fifo,
-    /// Messages that arrived out of position order.
-    pub(super) returned: BTreeMap<u64, Slot>,
-    pub(super) deficit: i64,
-    pub(super) prev: u32,
-    pub(super) next: u32,
+    /// Woken messages that reserve capacity.
+    pub(super) reserved: u64,
 }
 
 impl Default for Wait {
@@ -87,24 +79,23 @@ impl Default for Wait {
             closed: false,
             lanes: Vec::new(),
             current: NIL,
-            wait_lists: 0,
+            suspended: Vec::new(),
             in_wait_lists: 0,
-            woken: 0,
+            reserved: 0,
         }
     }
 }
 
 impl Wait {
     pub(super) const fn is_empty(&self) -> bool {
-        !self.listed
-            && !self.closed
-            && self.lanes.is_empty()
-            && self.wait_lists == 0
-            && self.woken == 0
+        !self.listed && !self.waits() && self.reserved == 0
     }
 
     pub(super) const fn waits(&self) -> bool {
-        self.closed || !self.lanes.is_empty() || self.wait_lists > 0
+        self.closed
+            || !self.lanes.is_empty()
+            || !self.suspended.is_empty()
+            || self.in_wait_lists > 0
     }
 }
 
@@ -125,6 +116,11 @@ impl Throttled {
     /// Whether a throttle applies or still has waiting messages.
     pub(crate) const fn is_any(&self) -> bool {
         !self.active.is_empty()
+    }
+
+    #[inline]
+    pub(crate) fn has_work(&self) -> bool {
+        self.is_any() && (!self.to_wake.is_empty() || self.lists.wanted().next().is_some())
     }
 
     pub(crate) fn declare(&mut self, throttle: u32, scope: Scope) {
@@ -174,38 +170,110 @@ impl Throttled {
         }
     }
 
-    /// Whether delivering from this lane now, with `room` capacity, would overtake a message
-    /// waiting for the bucket.
-    pub(crate) fn has_others(&self, hold: BucketRef, lane: u32, priority: u8, room: u64) -> bool {
-        let waiting = self.wait(hold, priority);
-        waiting.is_some_and(|it| it.in_wait_lists.saturating_add(it.woken) >= room)
-            || self.by_lane.contains_key(&(hold.bucket, lane))
+    /// Whether the messages that wait for the bucket at a priority need all of `room`.
+    pub(crate) fn is_claimed(&self, hold: BucketRef, priority: u8, room: u64) -> bool {
+        let wait = self.wait(hold, priority);
+        wait.is_some_and(|it| it.in_wait_lists.saturating_add(it.reserved) >= room)
     }
 
-    /// Whether the message was woken and not yet picked.
+    /// Whether a message of the lane before `position` waits for the bucket.
+    pub(crate) fn has_earlier(&self, hold: BucketRef, lane: u32, position: u64) -> bool {
+        let list = self.lists.find(ListKey::of(hold, lane));
+        list.and_then(|it| self.lists.first(it))
+            .is_some_and(|(first, _)| first < position)
+    }
+
+    /// Whether a list of a higher priority takes turns at the bucket.
+    pub(crate) fn is_outranked(&self, hold: BucketRef, priority: u8) -> bool {
+        let active = self.active.iter().filter(|it| it.throttle == hold.throttle);
+        let range = (hold.bucket, priority)..=(hold.bucket, u8::MAX);
+        let mut waits = active.flat_map(|it| it.waits.range(range.clone()));
+        waits.any(|((_, other), wait)| *other > priority && wait.current != NIL)
+    }
+
+    /// A bucket of a withdrawn throttle that still has a list for the lane.
+    pub(crate) fn withdrawn_bucket(&self, lane: u32) -> Option<BucketRef> {
+        self.withdrawn().find_map(|throttle| {
+            let (key, _) = self
+                .lists
+                .from(ListKey {
+                    throttle,
+                    lane,
+                    bucket: 0,
+                })
+                .next()?;
+            (key.throttle == throttle && key.lane == lane).then(|| key.hold())
+        })
+    }
+
+    pub(crate) fn withdrawn(&self) -> impl Iterator<Item = u32> {
+        self.active
+            .iter()
+            .filter(|it| it.subscribers == 0)
+            .map(|it| it.throttle)
+    }
+
+    /// The list of a message that was woken and not yet picked.
+    pub(crate) fn woken_from(&self, lane: u32, slot: Slot) -> Option<u32> {
+        let key = &(lane, slot);
+        self.reserved
+            .get(key)
+            .or_else(|| self.unreserved.get(key))
+            .copied()
+    }
+
     pub(crate) fn is_woken(&self, lane: u32, slot: Slot) -> bool {
-        !self.woken.is_empty() && self.woken.contains_key(&(lane, slot))
+        self.woken_from(lane, slot).is_some()
+    }
+
+    pub(super) fn woken(&self) -> usize {
+        self.reserved.len() + self.unreserved.len()
     }
 
     pub(crate) fn has_woken(&self) -> bool {
-        !self.woken.is_empty()
+        self.woken() > 0
+    }
+
+    /// Tracks a message that is about to return from `list` to its lane.
+    pub(super) fn add_woken(&mut self, list: u32, slot: Slot, reserves: bool) {
+        let it = self.lists.at_mut(list);
+        let key = (it.key.lane, slot);
+        it.woken += 1;
+        if reserves {
+            self.reserved.insert(key, list);
+            self.change_wait(list, |wait| wait.reserved += 1);
+        } else {
+            it.unreserved += 1;
+            self.unreserved.insert(key, list);
+        }
     }
 
     /// Untracks a woken message that left its lane and returns its bucket, which may wake another.
-    pub(crate) fn unwake(&mut self, lane: u32, priority: u8, slot: Slot) -> Option<BucketRef> {
-        let hold = self.woken.remove(&(lane, slot))?;
-        if let Some(it) = self.wait_mut(hold, priority) {
-            it.woken = it.woken.saturating_sub(1);
+    pub(crate) fn unwake(&mut self, lane: u32, slot: Slot) -> Option<BucketRef> {
+        let list = self.woken_from(lane, slot)?;
+        let it = self.lists.at_mut(list);
+        let hold = it.key.hold();
+        it.woken -= 1;
+        if self.unreserved.remove(&(lane, slot)).is_some() {
+            it.unreserved -= 1;
+        } else {
+            self.reserved.remove(&(lane, slot));
+            self.change_wait(list, |wait| wait.reserved -= 1);
         }
-        self.drop_empty(hold, priority);
+        self.resume(list);
+        self.lists.close_if_unused(list);
         Some(hold)
     }
 
-    /// Untracks the woken messages of a lane that is being blocked.
-    pub(crate) fn unwake_lane(&mut self, lane: u32, priority: u8, out: &mut Vec<BucketRef>) {
-        while let Some((key, _)) = self.woken.range((lane, 0)..=(lane, NIL)).next() {
-            let slot = key.1;
-            out.extend(self.unwake(lane, priority, slot));
+    /// Ends the reservations of a lane that is being blocked, and adds their buckets to `out`.
+    pub(crate) fn unreserve_lane(&mut self, lane: u32, out: &mut Vec<BucketRef>) {
+        while let Some((&key, &list)) = self.reserved.range((lane, 0)..=(lane, NIL)).next() {
+            self.reserved.remove(&key);
+            self.unreserved.insert(key, list);
+            self.change_wait(list, |wait| wait.reserved -= 1);
+            let it = self.lists.at_mut(list);
+            it.unreserved += 1;
+            out.push(it.key.hold());
         }
     }
 
@@ -266,91 +334,122 @@ impl Throttled {
     }
 
     pub(super) fn is_unused(&self) -> bool {
-        !self.is_any() && self.closed == 0 && self.held.is_empty() && self.woken.is_empty()
+        !self.is_any() && self.closed == 0 && self.held.is_empty() && !self.has_woken()
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let waits = self.active.iter().map(|it| it.waits.len()).sum::<usize>();
-        self.wait_lists.capacity() * (size_of::<WaitList>() + size_of::<u32>())
-            + self.by_lane.len() * (size_of::<((u32, u32), u32)>() + 8)
+        self.lists.memory_bytes()
             + waits * (size_of::<((u32, u8), Wait)>() + 8)
-            + self.woken.len() * (size_of::<((u32, Slot), BucketRef)>() + 8)
+            + self.woken() * (size_of::<((u32, Slot), u32)>() + 8)
             + self.held.len() * size_of::<(Millis, u32)>()
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "wait list indices stay valid until removed"
-    )]
-    pub(super) fn wait_list(&self, wait_list: u32) -> &WaitList {
-        &self.wait_lists[wait_list as usize]
-    }
-
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "wait list indices stay valid until removed"
-    )]
-    pub(super) fn wait_list_mut(&mut self, wait_list: u32) -> &mut WaitList {
-        &mut self.wait_lists[wait_list as usize]
-    }
-
-    /// Finds or creates the wait list of a bucket and lane. A new one joins the end of the round.
-    pub(super) fn wait_list_of(&mut self, hold: BucketRef, lane: u32, priority: u8) -> u32 {
-        if let Some(wait_list) = self.by_lane.get(&(hold.bucket, lane)) {
-            return *wait_list;
-        }
-        let fresh = WaitList {
-            throttle: hold.throttle,
-            lane,
-            fifo: Fifo::EMPTY,
-            returned: BTreeMap::new(),
-            deficit: 0,
-            prev: NIL,
-            next: NIL,
-        };
-        let wait_list = if let Some(wait_list) = self.free_wait_lists.pop() {
-            *self.wait_list_mut(wait_list) = fresh;
-            wait_list
-        } else {
-            self.wait_lists.push(fresh);
-            u32::try_from(self.wait_lists.len() - 1).unwrap_or(NIL)
-        };
-        self.by_lane.insert((hold.bucket, lane), wait_list);
-        let Some(wait) = self.wait_mut(hold, priority) else {
-            return wait_list;
-        };
-        wait.wait_lists += 1;
-        let current = wait.current;
-        if current == NIL {
-            wait.current = wait_list;
-            let it = self.wait_list_mut(wait_list);
-            (it.prev, it.next) = (wait_list, wait_list);
-            return wait_list;
-        }
-        let last = self.wait_list(current).prev;
-        let it = self.wait_list_mut(wait_list);
-        (it.prev, it.next) = (last, current);
-        self.wait_list_mut(last).next = wait_list;
-        self.wait_list_mut(current).prev = wait_list;
-        wait_list
-    }
-
-    pub(super) fn remove_wait_list(&mut self, hold: BucketRef, priority: u8, wait_list: u32) {
-        let it = self.wait_list(wait_list);
-        let (lane, prev, next) = (it.lane, it.prev, it.next);
-        self.by_lane.remove(&(hold.bucket, lane));
-        self.wait_list_mut(prev).next = next;
-        self.wait_list_mut(next).prev = prev;
-        self.free_wait_lists.push(wait_list);
+    /// Changes the wait that a list belongs to, unless the list is detached.
+    pub(super) fn change_wait(&mut self, list: u32, change: impl FnOnce(&mut Wait)) {
+        let it = self.lists.at(list);
+        let (hold, priority) = (it.key.hold(), it.priority);
         if let Some(wait) = self.wait_mut(hold, priority) {
-            wait.wait_lists -= 1;
-            if wait.current == wait_list {
-                wait.current = if wait.wait_lists == 0 { NIL } else { next };
+            change(wait);
+            if wait.is_empty() {
+                self.drop_empty(hold, priority);
             }
         }
-        if self.free_wait_lists.len() == self.wait_lists.len() {
-            self.wait_lists = Chunks::new();
-            self.free_wait_lists = Vec::new();
+    }
+
+    /// Counts a new message of a list. A list that it may let go on joins the end of the round.
+    pub(super) fn count_added(&mut self, list: u32, signature: Option<u64>) {
+        let it = self.lists.at_mut(list);
+        let joins = it.len == 0 || it.signature != signature;
+        it.signature = signature.filter(|_| it.len == 0 || it.signature == signature);
+        it.len += 1;
+        let joins = joins && it.next == NIL;
+        self.in_wait_lists += 1;
+        self.change_wait(list, |wait| wait.in_wait_lists += 1);
+        if joins {
+            self.link(list);
         }
+    }
+
+    /// Takes a message in memory from anywhere in its list.
+    pub(super) fn take(&mut self, at: ListPosition) {
+        self.lists.remove(at);
+        let it = self.lists.at_mut(at.list);
+        it.len -= 1;
+        if it.len == 0 {
+            it.deficit = 0;
+            self.suspend(at.list);
+        }
+        self.in_wait_lists -= 1;
+        self.change_wait(at.list, |wait| wait.in_wait_lists -= 1);
+        self.lists.want_first(at.list);
+        self.lists.close_if_unused(at.list);
+    }
+
+    /// A message with this signature has found the bucket `full`. If all the messages of its former
+    /// list need the same buckets, they stay there instead of following it one by one.
+    pub(crate) fn suspend_for(&mut self, list: u32, full: BucketRef, signature: u64) {
+        if let Some(it) = self.lists.get(list)
+            && it.signature == Some(signature)
+            && it.key.hold() != full
+            && let Some(wait) = self.wait_mut(full, it.priority)
+        {
+            if wait.suspended.last() != Some(&list) {
+                wait.suspended.push(list);
+            }
+            self.suspend(list);
+        }
+    }
+
+    /// Takes a list off its bucket's ring.
+    pub(super) fn suspend(&mut self, list: u32) {
+        let it = self.lists.at_mut(list);
+        let (prev, next) = (it.prev, it.next);
+        if next == NIL {
+            return;
+        }
+        self.lists.at_mut(prev).next = next;
+        self.lists.at_mut(next).prev = prev;
+        let it = self.lists.at_mut(list);
+        (it.prev, it.next) = (NIL, NIL);
+        self.change_wait(list, |wait| {
+            if wait.current == list {
+                wait.current = if next == list { NIL } else { next };
+            }
+        });
+    }
+
+    /// Gives a suspended list the turn that it has missed.
+    pub(super) fn resume(&mut self, list: u32) {
+        if self
+            .lists
+            .get(list)
+            .is_some_and(|it| it.len > 0 && it.next == NIL)
+        {
+            self.link(list);
+            self.change_wait(list, |wait| wait.current = list);
+        }
+    }
+
+    pub(super) fn wake_again(&mut self, list: u32) {
+        self.to_wake
+            .extend(self.lists.get(list).map(|it| it.key.bucket));
+    }
+
+    fn link(&mut self, list: u32) {
+        let mut next = list;
+        self.change_wait(list, |wait| match wait.current {
+            NIL => wait.current = list,
+            current => next = current,
+        });
+        let prev = if next == list {
+            list
+        } else {
+            self.lists.at(next).prev
+        };
+        let it = self.lists.at_mut(list);
+        (it.prev, it.next) = (prev, next);
+        self.lists.at_mut(prev).next = list;
+        self.lists.at_mut(next).prev = list;
     }
 }

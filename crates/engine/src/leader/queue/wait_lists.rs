@@ -1,341 +1,365 @@
-//! Blocks and wakes the messages, lanes and queues that wait for throttles.
+//! The messages that wait for a throttle individually, in one list per bucket and lane.
+//!
+//! A list is ordered by position. Its later messages may be in mixed pages, which are stored as
+//! pages of ready messages: only this leader knows their lists.
 
-use super::Queue;
-use super::expiry::ExpiryLocation;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::bookmarks::ListPosition;
 use super::throttled::BucketRef;
-use crate::Millis;
-use crate::state::queue::entries::{Location, NIL, Slot};
+use crate::state::queue::entries::{NIL, Slot};
 
-/// Progress of a scan of the wait lists.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct WaitListCursor {
-    from: (u32, u32),
+/// A list keeps this fraction of its messages when it writes a page. A shorter list writes none.
+const KEPT_PART: u32 = 4;
+
+/// Approximate memory, with the share of tree nodes and spare capacity.
+const LIST_BYTES: usize = size_of::<WaitList>() + 64;
+const MESSAGE_BYTES: usize = 32;
+const PAGE_BYTES: usize = 64;
+const RUN_BYTES: usize = 32;
+
+/// The wait lists of one queue. Trees free their memory gradually, so no step frees all of it.
+#[derive(Debug, Default)]
+pub(crate) struct WaitLists {
+    lists: BTreeMap<u32, Box<WaitList>>,
+    by_key: BTreeMap<ListKey, u32>,
+    last_id: u32,
+    /// The messages in memory that a page can hold, and the others.
+    pageable: BTreeMap<ListPosition, Slot>,
+    pinned: BTreeMap<ListPosition, Slot>,
+    /// The lists with a surplus, by its logarithm.
+    by_surplus: BTreeSet<(u32, u32)>,
+    surplus: u64,
+    pages: BTreeMap<u64, Box<[Run]>>,
+    runs: usize,
+    /// The pages that hold the first message of a list.
+    wanted: BTreeSet<u64>,
+    unreadable: BTreeSet<u64>,
 }
 
-/// The result of waking.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Woken {
-    /// Messages returned to their lanes.
-    pub(crate) moved: u64,
-    /// Whether more could be woken.
-    pub(crate) more: bool,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ListKey {
+    pub(super) throttle: u32,
+    pub(super) lane: u32,
+    pub(super) bucket: u32,
 }
 
-impl Queue {
-    /// Adds a message, already out of its lane, to a bucket's wait list. Returns true if
-    /// the queue must register with the bucket.
-    pub(crate) fn add_to_wait_list(&mut self, hold: BucketRef, slot: Slot) -> bool {
-        self.state.entries.set_location(slot, Location::Throttled);
-        self.state.entries.set_next(slot, NIL);
-        let entry = self.state.entries.at(slot);
-        let (lane, position) = (entry.lane, entry.position);
-        let priority = self.keys.priority(lane);
-        let wait_list = self.throttled.wait_list_of(hold, lane, priority);
-        let expires = self.expires_at(slot).is_some();
-        self.list_expiry(slot, ExpiryLocation::InWaitList(hold));
-        let it = self.throttled.wait_list_mut(wait_list);
-        if !expires && (it.fifo.head == NIL || position > it.fifo.tail_position) {
-            it.fifo.push(&mut self.state.entries, slot, position);
-        } else {
-            it.returned.insert(position, slot);
+/// A list exists while it has waiting or woken messages.
+#[derive(Debug, Default)]
+pub(super) struct WaitList {
+    pub(super) key: ListKey,
+    pub(super) priority: u8,
+    /// Waiting messages, including paged ones.
+    pub(super) len: u32,
+    /// Messages that have returned to the lane and are still there.
+    pub(super) woken: u32,
+    /// Those of them that reserve no capacity, because their lane could not deliver.
+    pub(super) unreserved: u32,
+    /// A hash of all the buckets of each message, if the messages agree in it.
+    pub(super) signature: Option<u64>,
+    pub(super) deficit: i64,
+    /// Neighbours on the bucket's ring; `NIL` while the list takes no turns.
+    pub(super) prev: u32,
+    pub(super) next: u32,
+    pageable: u32,
+    /// The list's first position in each of its pages, and the page's id. Sorted.
+    bookmarks: VecDeque<(u64, u64)>,
+}
+
+/// Consecutive messages of a page that belong to one list.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Run {
+    pub(super) list: u32,
+    pub(super) count: u32,
+}
+
+/// Where the first message of a list is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Head {
+    Message(Slot),
+    InPage(u64),
+}
+
+impl ListKey {
+    pub(super) const fn of(BucketRef { throttle, bucket }: BucketRef, lane: u32) -> Self {
+        Self {
+            throttle,
+            lane,
+            bucket,
         }
-        self.throttled.in_wait_lists += 1;
-        if let Some(wait) = self.throttled.wait_mut(hold, priority) {
-            wait.in_wait_lists += 1;
-        }
-        self.throttled.list(hold, priority)
     }
 
-    /// Blocks a lane on a bucket. Returns true if the queue must register with the bucket.
-    pub(crate) fn block_lane(&mut self, hold: BucketRef, lane: u32) -> bool {
-        self.lanes.block(lane);
-        let priority = self.keys.priority(lane);
-        if let Some(wait) = self.throttled.wait_mut(hold, priority)
-            && !wait.lanes.contains(&lane)
-        {
-            wait.lanes.push(lane);
+    pub(super) const fn hold(self) -> BucketRef {
+        let Self {
+            throttle, bucket, ..
+        } = self;
+        BucketRef { throttle, bucket }
+    }
+}
+
+impl WaitList {
+    /// The messages that may move to a page.
+    const fn surplus(&self) -> u32 {
+        match self.pageable / KEPT_PART {
+            0 => 0,
+            kept => self.pageable - kept,
         }
-        self.throttled.list(hold, priority)
+    }
+}
+
+impl WaitLists {
+    pub(super) fn len(&self) -> usize {
+        self.lists.len()
     }
 
-    /// Handles a bucket regaining capacity. Unblocks the waiting lanes and queue, and
-    /// returns waiting messages to their lanes until `room` are woken.
-    pub(crate) fn wake(&mut self, hold: BucketRef, priority: u8, room: u64) -> Woken {
-        let Some(wait) = self.throttled.wait_mut(hold, priority) else {
-            return Woken::default();
-        };
-        let opens = core::mem::take(&mut wait.closed);
-        let lanes = core::mem::take(&mut wait.lanes);
-        let most = room.saturating_sub(wait.woken).min(wait.in_wait_lists);
-        self.throttled.closed -= u32::from(opens);
-        for lane in lanes {
-            self.lanes.unblock(lane);
-        }
-        let (mut woken, mut moved) = (0, 0);
-        while woken < most
-            && moved < room
-            && let Some(slot) = self.next_waiting(hold, priority)
-        {
-            moved += 1;
-            let lane = self.entries.at(slot).lane;
-            // Messages in a blocked or oversized lane do not use up capacity that others could
-            // take.
-            if !self.lanes.at(lane).blocked && !self.lanes.has_size_class(lane) {
-                woken += 1;
-                self.throttled.woken.insert((lane, slot), hold);
-                if let Some(wait) = self.throttled.wait_mut(hold, priority) {
-                    wait.woken += 1;
-                }
+    pub(super) fn get(&self, list: u32) -> Option<&WaitList> {
+        self.lists.get(&list).map(Box::as_ref)
+    }
+
+    #[expect(clippy::expect_used, reason = "a list outlives its messages")]
+    pub(super) fn at(&self, list: u32) -> &WaitList {
+        self.get(list).expect("the wait list exists")
+    }
+
+    #[expect(clippy::expect_used, reason = "a list outlives its messages")]
+    pub(super) fn at_mut(&mut self, list: u32) -> &mut WaitList {
+        self.lists.get_mut(&list).expect("the wait list exists")
+    }
+
+    pub(super) fn find(&self, key: ListKey) -> Option<u32> {
+        self.by_key.get(&key).copied()
+    }
+
+    /// The lists from `key` on.
+    pub(super) fn from(&self, key: ListKey) -> impl Iterator<Item = (ListKey, u32)> {
+        self.by_key.range(key..).map(|(key, list)| (*key, *list))
+    }
+
+    /// Finds or creates a list.
+    pub(super) fn open(&mut self, key: ListKey, priority: u8) -> u32 {
+        *self.by_key.entry(key).or_insert_with(|| {
+            self.last_id = (self.last_id + 1) % NIL;
+            while self.lists.contains_key(&self.last_id) {
+                self.last_id = (self.last_id + 1) % NIL;
             }
-            self.rejoin_lane(slot);
-        }
-        Woken {
-            moved,
-            more: woken < most && moved == room,
-        }
-    }
-
-    /// Makes a message taken from a wait list ready again.
-    pub(crate) fn rejoin_lane(&mut self, slot: Slot) {
-        self.state.entries.set_location(slot, Location::Ready);
-        self.state.entries.set_next(slot, NIL);
-        self.lanes.push_returned(&self.state.entries, slot);
-        self.list_ready(slot);
-    }
-
-    /// Takes the next waiting message, by turn and position.
-    fn next_waiting(&mut self, hold: BucketRef, priority: u8) -> Option<Slot> {
-        let wait_list = self.throttled.wait(hold, priority)?.current;
-        if wait_list == NIL {
-            return None;
-        }
-        let quantum = self.lanes.quantum();
-        let it = self.throttled.wait_list_mut(wait_list);
-        let weight = self.state.weight_of(it.lane).max(1);
-        if it.deficit <= 0 {
-            it.deficit = i64::from(weight).saturating_mul(quantum);
-        }
-        it.deficit -= 1;
-        let (turn_over, next) = (it.deficit <= 0, it.next);
-        let slot = self.pop_wait_list(hold, priority, wait_list);
-        if turn_over
-            && let Some(wait) = self.throttled.wait_mut(hold, priority)
-            && wait.current == wait_list
-        {
-            wait.current = next;
-        }
-        slot
-    }
-
-    /// Takes the first message of a wait list.
-    fn pop_wait_list(&mut self, hold: BucketRef, priority: u8, wait_list: u32) -> Option<Slot> {
-        let it = self.throttled.wait_list_mut(wait_list);
-        let head = it.fifo.head;
-        let first = it.returned.first_key_value();
-        let returned = first.filter(|(position, _)| {
-            head == NIL || **position < self.state.entries.at(head).position
-        });
-        let slot = if let Some((position, slot)) = returned.map(|(a, b)| (*a, *b)) {
-            it.returned.remove(&position);
-            slot
-        } else if head == NIL {
-            return None;
-        } else {
-            it.fifo.head = self.state.entries.at(head).next;
-            head
-        };
-        self.on_left_wait_list(hold, priority, wait_list);
-        Some(slot)
-    }
-
-    /// Uncounts a message taken from a wait list, and removes the list if it is empty.
-    fn on_left_wait_list(&mut self, hold: BucketRef, priority: u8, wait_list: u32) {
-        let it = self.throttled.wait_list(wait_list);
-        let is_empty = it.fifo.head == NIL && it.returned.is_empty();
-        self.throttled.in_wait_lists -= 1;
-        if let Some(wait) = self.throttled.wait_mut(hold, priority) {
-            wait.in_wait_lists -= 1;
-        }
-        if is_empty {
-            self.throttled.remove_wait_list(hold, priority, wait_list);
-        }
-    }
-
-    /// Takes an expiring message from anywhere in its wait list.
-    pub(super) fn take_from_wait_list(&mut self, hold: BucketRef, slot: Slot) -> bool {
-        let entry = self.entries.at(slot);
-        let (lane, position) = (entry.lane, entry.position);
-        let wait_list = self.throttled.by_lane.get(&(hold.bucket, lane)).copied();
-        let Some(wait_list) = wait_list else {
-            return false;
-        };
-        let found = self
-            .throttled
-            .wait_list_mut(wait_list)
-            .returned
-            .remove(&position);
-        if found.is_some() {
-            self.on_left_wait_list(hold, self.keys.priority(lane), wait_list);
-        }
-        found.is_some()
-    }
-
-    /// Takes any waiting message with a position below `limit`, visiting each wait list
-    /// once within the budget.
-    pub(crate) fn take_from_wait_lists(
-        &mut self,
-        cursor: &mut WaitListCursor,
-        limit: u64,
-        visits: &mut u32,
-    ) -> Option<Slot> {
-        while *visits > 0 {
-            *visits -= 1;
-            let next = self.throttled.by_lane.range(cursor.from..).next();
-            let ((bucket, lane), wait_list) = next.map(|(key, wait_list)| (*key, *wait_list))?;
-            let it = self.throttled.wait_list(wait_list);
-            let hold = BucketRef {
-                throttle: it.throttle,
-                bucket,
+            let list = WaitList {
+                key,
+                priority,
+                prev: NIL,
+                next: NIL,
+                ..WaitList::default()
             };
-            let returned = it.returned.first_key_value().map(|(position, _)| *position);
-            let head = (it.fifo.head != NIL).then(|| self.entries.at(it.fifo.head).position);
-            if [returned, head].into_iter().flatten().any(|it| it < limit) {
-                return self.pop_wait_list(hold, self.keys.priority(lane), wait_list);
-            }
-            cursor.from = (bucket, lane.saturating_add(1));
-        }
-        None
-    }
-
-    /// Releases at most `budget` messages waiting for throttles that no longer apply.
-    /// Buckets to deregister from are added to `out`. Returns true when done.
-    pub(crate) fn drain_throttled(&mut self, budget: u64, out: &mut Vec<(u32, u8)>) -> bool {
-        let mut left = budget;
-        while let Some(at) = self
-            .throttled
-            .active
-            .iter()
-            .position(|it| it.subscribers == 0)
-        {
-            let Some(it) = self.throttled.active.get_mut(at) else {
-                break;
-            };
-            let throttle = it.throttle;
-            let Some((bucket, priority)) = it.waits.keys().next().copied() else {
-                self.throttled.active.remove(at);
-                continue;
-            };
-            let hold = BucketRef { throttle, bucket };
-            if left == 0 {
-                return false;
-            }
-            left -= 1;
-            let before = self.throttled.in_wait_lists;
-            let parked = self
-                .throttled
-                .wait(hold, priority)
-                .map_or(0, |it| it.in_wait_lists);
-            while left > 0
-                && let Some(slot) = self.next_waiting(hold, priority)
-            {
-                self.rejoin_lane(slot);
-                left -= 1;
-            }
-            if before - self.throttled.in_wait_lists < parked {
-                return false;
-            }
-            self.wake(hold, priority, 0);
-            let it = self.throttled.active.get_mut(at);
-            let wait = it.and_then(|it| it.waits.remove(&(bucket, priority)));
-            if wait.is_some_and(|it| it.listed) {
-                out.push((bucket, priority));
-            }
-        }
-        let throttled = &mut *self.throttled;
-        throttled.woken.retain(|_, hold| {
-            let mut active = throttled.active.iter();
-            active.any(|it| it.throttle == hold.throttle)
-        });
-        true
-    }
-
-    /// Number of messages waiting for a bucket at a priority.
-    pub(crate) fn waiting_for(&self, hold: BucketRef, priority: u8) -> u64 {
-        let Some(wait) = self.throttled.wait(hold, priority) else {
-            return 0;
-        };
-        if wait.closed {
-            return self.lanes.ready();
-        }
-        let lanes = wait.lanes.iter().map(|lane| self.lanes.blocked_in(*lane));
-        wait.in_wait_lists + lanes.sum::<u64>()
-    }
-
-    /// The first messages of the wait lists: up to two of each, of which one is its oldest.
-    pub(crate) fn wait_list_heads(&self) -> impl Iterator<Item = Slot> {
-        self.throttled.by_lane.values().flat_map(|wait_list| {
-            let it = self.throttled.wait_list(*wait_list);
-            let head = Some(it.fifo.head).filter(|head| *head != NIL);
-            head.into_iter().chain(it.returned.values().next().copied())
+            self.lists.insert(self.last_id, Box::new(list));
+            self.last_id
         })
     }
 
-    /// Unblocks lanes that were waiting for bucket memory.
-    pub(crate) fn end_holds(&mut self, now: Millis) {
-        while let Some((_, lane)) = self.throttled.held.pop_front_if(|(at, _)| *at <= now) {
-            self.lanes.unblock(lane);
+    /// Separates a list that has only woken messages from its withdrawn throttle.
+    pub(super) fn detach(&mut self, list: u32) {
+        let key = self.at(list).key;
+        self.by_key.remove(&key);
+        self.at_mut(list).key.throttle = NIL;
+    }
+
+    pub(super) fn close_if_unused(&mut self, list: u32) {
+        if let WaitList {
+            len: 0,
+            woken: 0,
+            key,
+            ..
+        } = *self.at(list)
+        {
+            self.by_key.remove(&key);
+            self.lists.remove(&list);
         }
     }
 
-    pub(crate) fn assert_throttled(&self) {
-        let it = &self.throttled;
-        let name = &self.identity().name;
-        let slots = self.entries.live_slots(0, self.entries.slots());
-        let parked = slots.filter(|slot| self.entries.at(*slot).location == Location::Throttled);
-        assert_eq!(
-            parked.count() as u64,
-            it.in_wait_lists,
-            "{name}: parked messages"
-        );
-        let waits = || it.active.iter().flat_map(|it| it.waits.values());
-        let sum = waits().map(|it| it.in_wait_lists).sum::<u64>();
-        assert_eq!(
-            sum, it.in_wait_lists,
-            "{name}: messages that wait for buckets"
-        );
-        let closed = waits().filter(|it| it.closed).count();
-        assert_eq!(
-            closed, it.closed as usize,
-            "{name}: buckets that block the queue"
-        );
-        let wait_lists = waits().map(|it| it.wait_lists as usize).sum::<usize>();
-        assert_eq!(wait_lists, it.by_lane.len(), "{name}: lines");
-        for wait in waits() {
-            assert!(
-                wait.listed || !wait.waits(),
-                "{name}: a waiter is not registered with its bucket"
-            );
+    /// The position and place of a list's first waiting message.
+    pub(super) fn first(&self, list: u32) -> Option<(u64, Head)> {
+        let in_memory = [&self.pageable, &self.pinned]
+            .into_iter()
+            .filter_map(|messages| {
+                let (at, slot) = messages.range(ListPosition::all_of(list)).next()?;
+                Some((at.position, Head::Message(*slot)))
+            });
+        let paged = self.get(list)?.bookmarks.front();
+        in_memory
+            .chain(paged.map(|(position, page)| (*position, Head::InPage(*page))))
+            .min()
+    }
+
+    /// Adds a message that is new or was paged. The caller counts a new one.
+    pub(super) fn insert(&mut self, at: ListPosition, slot: Slot, is_pageable: bool) {
+        if is_pageable {
+            self.pageable.insert(at, slot);
+            self.count_pageable(at.list, 1);
+        } else {
+            self.pinned.insert(at, slot);
         }
-        let woken = waits().map(|it| it.woken).sum::<u64>();
-        let known = it.woken.values().filter(|hold| {
-            let mut active = it.active.iter();
-            active.any(|it| it.throttle == hold.throttle)
-        });
-        assert!(woken <= known.count() as u64, "{name}: woken messages");
-        for (lane, slot) in it.woken.keys() {
-            let entry = self.entries.at(*slot);
+    }
+
+    pub(super) fn remove(&mut self, at: ListPosition) {
+        if self.pageable.remove(&at).is_some() {
+            self.count_pageable(at.list, -1);
+        } else {
+            self.pinned.remove(&at);
+        }
+    }
+
+    fn count_pageable(&mut self, list: u32, change: i32) {
+        let it = self.at_mut(list);
+        let before = it.surplus();
+        it.pageable = it.pageable.saturating_add_signed(change);
+        let after = it.surplus();
+        self.surplus = self.surplus + u64::from(after) - u64::from(before);
+        let [before, after] = [before, after].map(|it| Some((it.checked_ilog2()?, list)));
+        if before != after {
+            if let Some(before) = before {
+                self.by_surplus.remove(&before);
+            }
+            self.by_surplus.extend(after);
+        }
+    }
+
+    /// The messages in memory that may move to pages.
+    pub(crate) const fn surplus(&self) -> u64 {
+        self.surplus
+    }
+
+    /// The lists, and the messages that they keep in memory although a page could hold them.
+    pub(crate) fn kept(&self) -> u64 {
+        (self.lists.len() + self.pageable.len()) as u64 - self.surplus
+    }
+
+    /// The surplus of the longest lists, each from its end. Long runs need the fewest bookmarks.
+    pub(super) fn to_page(&self) -> impl Iterator<Item = Slot> {
+        self.by_surplus.iter().rev().flat_map(|&(_, list)| {
+            let messages = self.pageable.range(ListPosition::all_of(list)).rev();
+            messages
+                .take(self.at(list).surplus() as usize)
+                .map(|(_, slot)| *slot)
+        })
+    }
+
+    /// Replaces messages by their page. They are in the order of [`Self::to_page`].
+    pub(super) fn add_page(&mut self, page: u64, messages: &[ListPosition]) {
+        let mut runs = Vec::new();
+        for run in messages.chunk_by(|a, b| a.list == b.list) {
+            let Some(&ListPosition { list, position }) = run.last() else {
+                continue;
+            };
+            run.iter().for_each(|at| self.remove(*at));
+            let bookmarks = &mut self.at_mut(list).bookmarks;
+            bookmarks.insert(
+                bookmarks.partition_point(|it| it.0 < position),
+                (position, page),
+            );
+            let count = u32::try_from(run.len()).unwrap_or(u32::MAX);
+            runs.push(Run { list, count });
+        }
+        self.runs += runs.len();
+        self.pages.insert(page, runs.into());
+    }
+
+    /// Forgets a page, whose messages have these positions, and returns them with their lists.
+    pub(super) fn remove_page(
+        &mut self,
+        page: u64,
+        mut positions: impl Iterator<Item = u64>,
+    ) -> Vec<ListPosition> {
+        let mut messages = Vec::new();
+        for Run { list, count } in self.pages.remove(&page).unwrap_or_default() {
+            let run = positions.by_ref().take(count as usize);
+            messages.extend(run.map(|position| ListPosition { list, position }));
+            let bookmarks = &mut self.at_mut(list).bookmarks;
+            if let Some(first) = messages.last()
+                && let Ok(at) = bookmarks.binary_search(&(first.position, page))
+            {
+                bookmarks.remove(at);
+            }
+            self.runs -= 1;
+        }
+        self.wanted.remove(&page);
+        self.unreadable.remove(&page);
+        messages
+    }
+
+    pub(crate) fn has_page(&self, page: u64) -> bool {
+        self.pages.contains_key(&page)
+    }
+
+    pub(super) fn lists_in(&self, page: u64) -> Vec<u32> {
+        self.pages
+            .get(&page)
+            .into_iter()
+            .flatten()
+            .map(|run| run.list)
+            .collect()
+    }
+
+    /// Requests the page with a list's first message, so that it is in memory before its turn.
+    pub(super) fn want_first(&mut self, list: u32) {
+        if !self.pages.is_empty()
+            && let Some((_, Head::InPage(page))) = self.first(list)
+            && !self.is_unreadable(page)
+        {
+            self.wanted.insert(page);
+        }
+    }
+
+    pub(crate) fn wanted(&self) -> impl Iterator<Item = u64> {
+        self.wanted.iter().copied()
+    }
+
+    /// The queue's timer retries such a page.
+    pub(super) fn set_unreadable(&mut self, page: u64) {
+        self.wanted.remove(&page);
+        self.unreadable.insert(page);
+    }
+
+    pub(super) fn is_unreadable(&self, page: u64) -> bool {
+        self.unreadable.contains(&page)
+    }
+
+    pub(super) fn has_unreadable(&self) -> bool {
+        !self.unreadable.is_empty()
+    }
+
+    pub(crate) fn in_memory(&self) -> usize {
+        self.pageable.len() + self.pinned.len()
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.lists.len() * LIST_BYTES
+            + self.in_memory() * MESSAGE_BYTES
+            + self.pages.len() * PAGE_BYTES
+            + self.runs * RUN_BYTES
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        let mut paged = BTreeMap::<u32, Vec<u32>>::new();
+        for run in self.pages.values().flatten() {
+            paged.entry(run.list).or_default().push(run.count);
+        }
+        for (&list, it) in &self.lists {
+            let runs = paged.remove(&list).unwrap_or_default();
+            assert_eq!(runs.len(), it.bookmarks.len(), "bookmarks of {it:?}");
+            let [pageable, pinned] = [&self.pageable, &self.pinned]
+                .map(|messages| messages.range(ListPosition::all_of(list)).count());
             assert_eq!(
-                (entry.lane, entry.location),
-                (*lane, Location::Ready),
-                "{name}: {} is woken",
-                entry.id
+                pageable, it.pageable as usize,
+                "pageable messages of {it:?}"
             );
+            let len = pageable + pinned + runs.iter().sum::<u32>() as usize;
+            assert_eq!(len, it.len as usize, "messages of {it:?}");
+            assert!(it.len + it.woken > 0, "{it:?} is unused");
+            if let Some((_, Head::InPage(page))) = self.first(list) {
+                let is_due = self.wanted.contains(&page) || self.is_unreadable(page);
+                assert!(is_due, "the first page of {it:?} is never loaded");
+            }
         }
-        for (lane, _) in self.lanes.blocked() {
-            let waits = self.lanes.at(lane).held
-                || waits().any(|it| it.lanes.contains(&lane))
-                || it.held.iter().any(|(_, held)| *held == lane);
-            assert!(waits, "{name}: lane {lane} is blocked without a waker");
-        }
+        assert!(paged.is_empty(), "pages of removed wait lists: {paged:?}");
+        let surplus = self.lists.values().map(|it| u64::from(it.surplus()));
+        assert_eq!(surplus.sum::<u64>(), self.surplus, "surplus of wait lists");
     }
 }

@@ -6,7 +6,7 @@
 use tanda_model::ids::QueueIndex;
 
 use super::namespace;
-use super::wanted::{BucketFinder, Scratch, Wanted};
+use super::wanted::{BucketFinder, Scratch, Subject, Wanted};
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
@@ -36,6 +36,11 @@ pub(crate) const CONTENT_READS_MAX: u32 = 64;
 
 /// Retry delay for a lane waiting for memory or an unreadable content.
 const RETRY_MS: u64 = 1_000;
+
+/// The limit of wait lists and of their unpaged messages, as a multiple of `throttled_hot`.
+const KEPT_PER_HOT: u64 = 4;
+/// That limit leaves room for the messages of a few turns, since pages are written afterwards.
+const KEPT_MIN: u64 = 4096;
 
 /// A throttle is small if it has fewer than 1/`SMALL_SHARE` of the bucket limit.
 const SMALL_SHARE: usize = 1024;
@@ -111,18 +116,33 @@ impl<'a> ThrottleGate<'a> {
         if self.block_lane(cx.now, index, lane, scratch) {
             return Admission::Again;
         }
+        if let Some(hold) = self.releasing_bucket(index, lane) {
+            // The release unblocks the lane. The bucket has capacity, and would do so at once.
+            self.queues.at_mut(index).block_lane(hold, lane);
+            self.unwake_lane(cx.now, index, lane, scratch);
+            return Admission::Again;
+        }
         let queue = self.queues.at_mut(index);
         let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
         match queue.lanes.head_of(&queue.state.entries, lane) {
             Taken::Message(_) if !by_message => Admission::Go,
             Taken::Message(slot) => self.admit_message(cx, index, lane, slot, scratch),
-            Taken::InPage(_) if by_message && self.wait_lists_are_full(index) => {
-                self.hold_lane(cx.now, index, lane, scratch);
-                Admission::Again
-            }
             Taken::InPage(lane) => Admission::InPage(lane),
             Taken::Nothing => Admission::Nothing,
         }
+    }
+
+    /// A bucket of a withdrawn throttle that has yet to release the lane's next message.
+    fn releasing_bucket(&self, index: QueueIndex, lane: u32) -> Option<BucketRef> {
+        let queue = self.queues.at(index);
+        let hold = queue.throttled.withdrawn_bucket(lane)?;
+        let Taken::Message(slot) = queue.lanes.head_of(&queue.entries, lane) else {
+            return None;
+        };
+        queue
+            .throttled
+            .has_earlier(hold, lane, queue.entries.at(slot).position)
+            .then_some(hold)
     }
 
     /// Charges the admitted message and returns its permit; 0 if no throttle applies.
@@ -258,9 +278,8 @@ impl<'a> ThrottleGate<'a> {
         scratch: &mut Scratch,
     ) {
         let queue = self.queues.at_mut(index);
-        let priority = queue.keys.priority(lane);
         let mut woken = core::mem::take(&mut scratch.holds);
-        queue.throttled.unwake_lane(lane, priority, &mut woken);
+        queue.throttled.unreserve_lane(lane, &mut woken);
         for hold in woken.drain(..) {
             self.throttles.follow(hold.bucket, now);
         }
@@ -294,8 +313,14 @@ impl<'a> ThrottleGate<'a> {
         is_over(1) && scratch.wanted.iter().any(must_wait)
     }
 
+    /// Whether there are too many wait lists, or their pages cannot be written.
     fn wait_lists_are_full(&self, index: QueueIndex) -> bool {
-        self.queues.at(index).throttled.in_wait_lists >= u64::from(self.config.throttled_hot)
+        let queue = self.queues.at(index);
+        let lists = &queue.throttled.lists;
+        let unwritten =
+            lists.surplus().saturating_sub(self.config.pageable_hot) * u64::from(queue.is_hot);
+        lists.kept() + unwritten
+            >= (KEPT_PER_HOT * u64::from(self.config.throttled_hot)).max(KEPT_MIN)
     }
 
     /// Blocks a lane until memory may be available.
@@ -317,7 +342,8 @@ impl<'a> ThrottleGate<'a> {
         scratch: &mut Scratch,
     ) -> Admission {
         let first = scratch.wanted.len();
-        match self.finder(index).read_headers(cx, slot, scratch) {
+        let message = Subject::in_memory(self.queues.at(index), slot);
+        match self.finder(index).read_headers(cx, message, scratch) {
             Some(ContentRead::Cached) => {}
             Some(ContentRead::FromDisk) => scratch.reads = scratch.reads.saturating_sub(1),
             Some(ContentRead::Unavailable) => {
@@ -332,7 +358,7 @@ impl<'a> ThrottleGate<'a> {
             Some(ContentRead::Damaged) => return Admission::Go,
             None => return Admission::Nothing,
         }
-        self.finder(index).want_message(slot, scratch);
+        self.finder(index).want_message(message, scratch);
         if self.lacks_memory(scratch) {
             self.hold_lane(cx.now, index, lane, scratch);
             return Admission::Again;
@@ -340,25 +366,39 @@ impl<'a> ThrottleGate<'a> {
         self.add_first_missing(cx.now, first, scratch);
         let queue = self.queues.at(index);
         let priority = queue.keys.priority(lane);
-        let woken = queue.throttled.is_woken(lane, slot);
+        let (throttled, position) = (&queue.throttled, queue.entries.at(slot).position);
+        let woken_from = throttled.woken_from(lane, slot);
         let wanted = scratch.wanted.get(first..).unwrap_or_default();
         let full = wanted.iter().find_map(|it| {
             let bucket = it.bucket?;
             let throttle = it.throttle;
             let hold = BucketRef { throttle, bucket };
             let available = self.throttles.available(bucket, cx.now);
-
             let waits = available == 0
-                || !woken && queue.throttled.has_others(hold, lane, priority, available);
-            waits.then_some(hold)
+                || woken_from.is_none() && throttled.is_claimed(hold, priority, available)
+                || throttled.has_earlier(hold, lane, position)
+                || throttled.is_outranked(hold, priority);
+            waits.then_some((hold, available))
         });
-        let Some(hold) = full else {
+        let Some((hold, available)) = full else {
             return Admission::Go;
         };
+        // Only messages that come from pages add to the memory.
+        if woken_from.is_none() && queue.paged() > 0 && self.wait_lists_are_full(index) {
+            self.hold_lane(cx.now, index, lane, scratch);
+            return Admission::Again;
+        }
         let queue = self.queues.at_mut(index);
         queue.lanes.take_first(&queue.state.entries, lane);
         self.unwake(cx.now, index, slot);
-        let is_new = self.queues.at_mut(index).add_to_wait_list(hold, slot);
+        let (queue, signature) = (
+            self.queues.at_mut(index),
+            scratch.signature(first, &self.config.hasher()),
+        );
+        let is_new = queue.add_to_wait_list(hold, slot, signature);
+        if let (Some(list), Some(signature), 0) = (woken_from, signature, available) {
+            queue.throttled.suspend_for(list, hold, signature);
+        }
         self.register_waiter(cx.now, index, priority, hold, is_new);
         Admission::Again
     }
@@ -370,8 +410,7 @@ impl<'a> ThrottleGate<'a> {
             return;
         }
         let lane = queue.entries.at(slot).lane;
-        let priority = queue.keys.priority(lane);
-        if let Some(hold) = queue.throttled.unwake(lane, priority, slot) {
+        if let Some(hold) = queue.throttled.unwake(lane, slot) {
             self.throttles.follow(hold.bucket, now);
         }
     }

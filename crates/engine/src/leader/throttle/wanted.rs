@@ -1,13 +1,15 @@
 //! Determines the buckets a message needs: by queue, by lane and by its own properties.
 
+use core::hash::{BuildHasher, Hash, Hasher};
 use core::ops::Range;
 
 use tanda_model::content::fila::Pairs;
 
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::found::Found;
 use crate::leader::queue::throttled::BucketRef;
-use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::throttle::buckets::{BucketKey, Buckets};
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::{Scope, Throttles};
@@ -48,6 +50,48 @@ pub(crate) struct Wanted {
     pub(crate) bucket: Option<u32>,
 }
 
+/// The message whose buckets are wanted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Subject {
+    lane: u32,
+    flags: Flags,
+    at: Lsn,
+    len: u32,
+    /// `None` for a message in a page.
+    slot: Option<Slot>,
+}
+
+impl Subject {
+    pub(crate) fn in_memory(queue: &Queue, slot: Slot) -> Self {
+        let Entry {
+            lane,
+            flags,
+            at,
+            len,
+            ..
+        } = *queue.entries.at(slot);
+        Self {
+            lane,
+            flags,
+            at,
+            len,
+            slot: Some(slot),
+        }
+    }
+}
+
+impl From<&Found> for Subject {
+    fn from(found: &Found) -> Self {
+        Self {
+            lane: found.lane,
+            flags: Flags::from_bits(found.message.flags),
+            at: found.message.at,
+            len: found.message.len,
+            slot: found.slot,
+        }
+    }
+}
+
 /// Finds the buckets that apply to the messages of one queue.
 pub(crate) struct BucketFinder<'a> {
     pub(crate) queue: &'a Queue,
@@ -55,10 +99,9 @@ pub(crate) struct BucketFinder<'a> {
 }
 
 impl BucketFinder<'_> {
-    /// Of a message's exhausted buckets, the last to regain capacity. For a paged message only lane
-    /// and queue throttles are considered.
-    pub(crate) fn waits_for(&self, cx: &mut Cx<'_>, lane: u32, slot: Option<Slot>) -> Option<u32> {
-        let wanted = self.all(cx, lane, slot);
+    /// Of a message's exhausted buckets, the last to regain capacity.
+    pub(crate) fn waits_for(&self, cx: &mut Cx<'_>, message: Subject) -> Option<u32> {
+        let wanted = self.all(cx, message);
         let next = |it: &Wanted| {
             let bucket = it.bucket?;
             let next = self.throttles.next_available(bucket, cx.now);
@@ -68,18 +111,18 @@ impl BucketFinder<'_> {
         latest.map(|(_, bucket)| bucket)
     }
 
-    pub(crate) fn all(&self, cx: &mut Cx<'_>, lane: u32, slot: Option<Slot>) -> Vec<Wanted> {
+    fn all(&self, cx: &mut Cx<'_>, message: Subject) -> Vec<Wanted> {
         let mut scratch = Scratch {
             reads: 1,
             ..Scratch::default()
         };
         self.want_queue(&mut scratch);
-        self.want_lane(lane, &mut scratch);
-        if let Some(slot) = slot {
-            let read = self.read_headers(cx, slot, &mut scratch);
-            if read.is_some_and(ContentRead::is_read) {
-                self.want_message(slot, &mut scratch);
-            }
+        self.want_lane(message.lane, &mut scratch);
+        if self
+            .read_headers(cx, message, &mut scratch)
+            .is_some_and(ContentRead::is_read)
+        {
+            self.want_message(message, &mut scratch);
         }
         scratch.wanted
     }
@@ -121,26 +164,28 @@ impl BucketFinder<'_> {
     pub(crate) fn read_headers(
         &self,
         cx: &mut Cx<'_>,
-        slot: Slot,
+        message: Subject,
         scratch: &mut Scratch,
     ) -> Option<ContentRead> {
         let queue = self.queue;
-        let entry = queue.entries.at(slot);
-        let form = entry.flags.form();
+        let form = message.flags.form();
         let asks = |needs: fn(&crate::KeyPart) -> bool| {
             let applying = queue.throttled.applying();
             let mut keys = applying.filter_map(|(throttle, _)| self.throttles.at(throttle));
             keys.any(|it| it.key.iter().any(needs))
         };
         let attributes =
-            entry.flags.has(Flags::ATTRIBUTES) && asks(|it| it.kind == KeyKind::Attribute);
+            message.flags.has(Flags::ATTRIBUTES) && asks(|it| it.kind == KeyKind::Attribute);
         scratch.content.clear();
         scratch.attributes.clear();
         if !attributes && !asks(|it| it.header_name().is_some()) {
             return Some(ContentRead::Cached);
         }
-        if entry.flags.has(Flags::TRANSIENT) {
-            let body = queue.transient.of(entry).unwrap_or_default();
+        if let Some(slot) = message.slot.filter(|_| message.flags.has(Flags::TRANSIENT)) {
+            let body = queue
+                .transient
+                .of(queue.entries.at(slot))
+                .unwrap_or_default();
             scratch.content.extend_from_slice(body);
             scratch.split_attributes(form);
             return Some(ContentRead::Cached);
@@ -148,35 +193,34 @@ impl BucketFinder<'_> {
         if scratch.reads == 0 {
             return None;
         }
-        let first = entry.len.min(HEADER_BYTES);
+        let first = message.len.min(HEADER_BYTES);
         let mut read = cx
             .journal
-            .read_content(entry.at, first, &mut scratch.content);
+            .read_content(message.at, first, &mut scratch.content);
         let behind = Content::new(form, &scratch.content).attributes_at();
-        let cut = first < entry.len && behind.is_none();
+        let cut = first < message.len && behind.is_none();
         if cut && read.is_read() {
             scratch.content.clear();
-            let all = (entry.at, entry.len);
+            let all = (message.at, message.len);
             read = cx.journal.read_content(all.0, all.1, &mut scratch.content);
         }
         if !attributes || !read.is_read() {
             return Some(read);
         }
-        if scratch.content.len() == entry.len as usize {
+        if scratch.content.len() == message.len as usize {
             scratch.split_attributes(form);
         } else if let Some(behind) = behind.and_then(|at| u32::try_from(at).ok()) {
-            let at = Lsn(entry.at.0 + u64::from(behind));
-            let left = entry.len.saturating_sub(behind);
+            let at = Lsn(message.at.0 + u64::from(behind));
+            let left = message.len.saturating_sub(behind);
             read = cx.journal.read_content(at, left, &mut scratch.attributes);
         }
         Some(read)
     }
 
     /// Adds the buckets keyed by the message's headers or attributes.
-    pub(crate) fn want_message(&self, slot: Slot, scratch: &mut Scratch) {
+    pub(crate) fn want_message(&self, message: Subject, scratch: &mut Scratch) {
         let queue = self.queue;
-        let entry = queue.entries.at(slot);
-        let (lane, form) = (queue.keys.at(entry.lane), entry.flags.form());
+        let (lane, form) = (queue.keys.at(message.lane), message.flags.form());
         let content = core::mem::take(&mut scratch.content);
         let attributes = core::mem::take(&mut scratch.attributes);
         let applying = queue.throttled.applying();
@@ -220,6 +264,16 @@ impl BucketFinder<'_> {
 }
 
 impl Scratch {
+    /// A hash of the message's buckets from `first` on, if there are several.
+    pub(super) fn signature(&self, first: usize, hasher: &impl BuildHasher) -> Option<u64> {
+        let wanted = self.wanted.get(first..).filter(|it| it.len() > 1)?;
+        let mut hasher = hasher.build_hasher();
+        for key in wanted.iter().map(|it| it.key(&self.bytes)) {
+            (key.throttle, key.shared, key.values).hash(&mut hasher);
+        }
+        Some(hasher.finish())
+    }
+
     /// Copies the attributes out of a complete content.
     fn split_attributes(&mut self, form: Form) {
         let behind = Content::new(form, &self.content).attributes_at();

@@ -220,14 +220,17 @@ fn only_force_cancels_a_leased_message_and_that_frees_its_slot_and_group() {
 
 #[test]
 fn a_message_leaves_the_middle_of_a_throttles_wait_list() {
-    let mut b = with_backlog(BACKLOGS[0], 1 << 30);
-    let throttle = by_header(per("api", 1, 1_000), "odd");
-    b.throttled("w", "jobs", None, &[throttle]);
-    assert_eq!(b.order(), ["0", "1"]);
-    assert_eq!(b.act("4", CANCEL), Ok(Some(State::Throttled)));
-    assert_eq!(b.remove_matching(&odd(), false), (29, 1));
-    b.advance(3_500);
-    assert_eq!(b.order(), ["2", "6", "8"]);
+    for hot_bytes in [0, 1 << 30] {
+        let mut b = with_backlog(BACKLOGS[0], hot_bytes);
+        let throttle = by_header(per("api", 1, 1_000), "odd");
+        b.throttled("w", "jobs", None, &[throttle]);
+        assert_eq!(b.order(), ["0", "1"]);
+        assert_eq!(b.act("4", CANCEL), Ok(Some(State::Throttled)));
+        assert_eq!(b.remove_matching(&odd(), false), (29, 1));
+        b.advance(3_500);
+        assert_eq!(b.order(), ["2", "6", "8"]);
+        assert_eq!(b.act("40", CANCEL), Ok(Some(State::Throttled)));
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use tanda_wire::fila::property_key::{KeyPart, KeyPartKind, PropertyKey};
 
 use super::settle::{Kind, Settle, write_settle};
 use super::{Cx, Peer};
-use crate::history::{Held, Holder, Need, Right, ThrottleDraw, main_of};
+use crate::history::{GROUP_HEADER, Held, Holder, Need, Right, ThrottleDraw, main_of};
 use crate::invariants::authority::Cutoff;
 use crate::random::Random;
 use tanda_engine::Millis;
@@ -326,6 +326,14 @@ fn declaration(throttle: &ThrottleDraw) -> ThrottleDeclaration<'_> {
         kind: KeyPartKind::FairnessKey as u8,
         name: "",
     };
+    let by_header = KeyPart {
+        kind: KeyPartKind::Header as u8,
+        name: GROUP_HEADER,
+    };
+    let parts = [
+        throttle.by_key.then_some(by_key),
+        throttle.by_header.then_some(by_header),
+    ];
     ThrottleDeclaration {
         name: &throttle.name,
         limits: vec![ThrottleLimit {
@@ -333,7 +341,7 @@ fn declaration(throttle: &ThrottleDraw) -> ThrottleDeclaration<'_> {
             window_ms: throttle.window_ms,
         }],
         key: PropertyKey {
-            parts: throttle.by_key.then_some(by_key).into_iter().collect(),
+            parts: parts.into_iter().flatten().collect(),
         },
         when_key_missing: 0,
     }
