@@ -27,6 +27,7 @@ use crate::{Millis, ReplyTo};
 
 /// The work of one slice. Skipping an object costs 1, and so does a simple pattern.
 const SLICE_WORK: usize = 4096;
+const LANES_PER_WORK: usize = 4;
 
 /// A walk pauses while this many queues still release the messages of a withdrawn throttle.
 const DRAINING_MAX: usize = 256;
@@ -213,7 +214,9 @@ impl Reconfigurer<'_> {
         if self.store.placement(index).is_frozen() {
             return 1;
         }
-        let mut work = OBJECT_WORK;
+        // New settings may need an index of the lanes.
+        let lanes = self.store.queue(index).keys.len();
+        let mut work = OBJECT_WORK + lanes / LANES_PER_WORK;
         let matched = self.find_policies(index, &mut work);
         self.set_policies(cx, index, matched, None);
         if !self.store.queue(index).is_dead_letter() {

@@ -81,7 +81,8 @@ impl Evictor<'_> {
         reads: &mut u32,
     ) -> Option<Slot> {
         self.store.pager().load_for_groups(cx, index, reads);
-        if self.store.queue(index).groups.wants_page() {
+        let queue = self.store.queue(index);
+        if queue.groups.wants_page() || queue.delayed.is_indexing() {
             return None;
         }
         loop {

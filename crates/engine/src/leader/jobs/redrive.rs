@@ -14,6 +14,7 @@ use crate::leader::context::Cx;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
+use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::limits::body_bytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
@@ -99,6 +100,8 @@ pub(crate) struct Redrive {
     pub(crate) held_for_redrive: ChunkedDeque<Slot>,
     /// Moving is done; the skipped ones are being restored.
     pub(crate) is_over: bool,
+    /// The last delayed dead letter that was visited.
+    delayed_cursor: Option<DueKey>,
 }
 
 impl Redrive {
@@ -110,12 +113,15 @@ impl Redrive {
             done: Redriven::default(),
             held_for_redrive: ChunkedDeque::new(),
             is_over: false,
+            delayed_cursor: None,
         }
     }
 }
 
 /// Messages moved in one slice.
 const SLICE: usize = 1024;
+/// Delayed dead letters visited in one slice, including those that are newer than the request.
+const SLICE_VISITS: u32 = 4096;
 
 /// What the script said about one dead letter.
 struct Rerun<'a> {
@@ -147,7 +153,7 @@ impl Redriver<'_> {
             return self.end_redrive(from, work);
         }
         let (mut candidates, mut finished) = (Candidates::default(), work.left == 0);
-        let mut reads = READS_MAX;
+        let (mut reads, mut visits) = (READS_MAX, SLICE_VISITS);
         for _ in 0..SLICE {
             if candidates.len() >= work.left || candidates.is_full() {
                 break;
@@ -159,7 +165,7 @@ impl Redriver<'_> {
                 finished = true;
                 break;
             }
-            let (slot, due) = match self.take_dead_letter(cx, from, work.limit, &mut reads) {
+            let (slot, due) = match self.take_dead_letter(cx, from, work, &mut reads, &mut visits) {
                 TakeResult::Message(taken) => taken,
                 TakeResult::OutOfReads => break,
                 TakeResult::Nothing => {
@@ -221,22 +227,27 @@ impl Redriver<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         from: QueueIndex,
-        limit: u64,
+        work: &mut Redrive,
         reads: &mut u32,
+        visits: &mut u32,
     ) -> TakeResult<(Slot, Option<Millis>)> {
         match Evictor::new(self.store, self.throttles).take_ready(
             cx,
             from,
-            limit,
+            work.limit,
             &mut Next::Oldest,
             reads,
         ) {
             TakeResult::Message(slot) => TakeResult::Message((slot, None)),
             TakeResult::OutOfReads => TakeResult::OutOfReads,
-            TakeResult::Nothing => match self.store.queue_mut(from).take_first_delayed(limit) {
-                Some((due, slot)) => TakeResult::Message((slot, Some(due))),
-                None => TakeResult::Nothing,
-            },
+            TakeResult::Nothing => {
+                let (queue, cursor) = (self.store.queue_mut(from), &mut work.delayed_cursor);
+                match queue.take_delayed_after(cursor, work.limit, visits) {
+                    Some(slot) => TakeResult::Message((slot, cursor.map(|(due, _)| due))),
+                    None if *visits == 0 => TakeResult::OutOfReads,
+                    None => TakeResult::Nothing,
+                }
+            }
         }
     }
 

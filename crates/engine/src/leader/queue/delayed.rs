@@ -10,6 +10,9 @@ use crate::state::queue::entries::{Entries, Slot};
 /// Approximate bytes of one element of a tree, with its share of a half-full node.
 const ELEMENT_BYTES: usize = 40;
 
+/// Messages that one step adds to the index by position.
+const SLICE_MESSAGES: usize = 1024;
+
 /// A due time and a position: the order in which delayed messages become ready.
 pub(crate) type DueKey = (Millis, u64);
 
@@ -19,15 +22,36 @@ pub(crate) struct Delayed {
     by_due: BTreeMap<DueKey, Slot>,
     /// Only for queues that drop their oldest messages on overflow.
     by_position: Option<BTreeMap<u64, (Millis, Slot)>>,
+    /// Set while `by_position` lacks some of the messages after this one.
+    indexed_until: Option<DueKey>,
     pageable: u64,
 }
 
 impl Delayed {
-    /// Builds or drops the index used by [`Self::oldest`].
+    /// Drops the index used by [`Self::oldest`], or begins to build it.
     pub(super) fn track_oldest(&mut self, is_tracked: bool) {
         if is_tracked != self.by_position.is_some() {
-            self.by_position = is_tracked.then(|| self.positions().collect());
+            self.by_position = is_tracked.then(BTreeMap::new);
+            // Positions begin at 1.
+            self.indexed_until = is_tracked.then_some((Millis(0), 0));
+            self.index_slice();
         }
+    }
+
+    pub(super) fn index_slice(&mut self) {
+        if let (Some(index), Some(after)) = (&mut self.by_position, self.indexed_until) {
+            let mut rest = self.by_due.range((Excluded(after), Unbounded));
+            for (&(due, position), &slot) in rest.by_ref().take(SLICE_MESSAGES) {
+                index.insert(position, (due, slot));
+                self.indexed_until = Some((due, position));
+            }
+            self.indexed_until = rest.next().and(self.indexed_until);
+        }
+    }
+
+    /// Whether the oldest message is not known yet.
+    pub(crate) const fn is_indexing(&self) -> bool {
+        self.indexed_until.is_some()
     }
 
     pub(super) fn insert(&mut self, entries: &Entries, due: Millis, slot: Slot) {
@@ -98,7 +122,9 @@ impl Delayed {
             self.pageable,
             "delayed messages to page"
         );
-        if let Some(index) = &self.by_position {
+        if let Some(index) = &self.by_position
+            && !self.is_indexing()
+        {
             let expected: BTreeMap<_, _> = self.positions().collect();
             assert_eq!(*index, expected, "delayed messages by position");
         }

@@ -203,8 +203,13 @@ impl Queue {
         [own, aged].map(|it| it.filter(|(at, _)| *at != Millis::NEVER))
     }
 
-    /// Lists at most `budget` of the messages that preceded a new TTL. Returns true when done.
+    /// Lists at most `budget` of the messages that preceded a new TTL or length limit. Returns true
+    /// when done.
     pub(crate) fn index_backlog(&mut self, budget: u32) -> bool {
+        if self.delayed.is_indexing() {
+            self.delayed.index_slice();
+            return false;
+        }
         self.expiry.indexing = match self.expiry.indexing {
             None => None,
             Some(Indexing::DelayedAfter(after)) => {

@@ -28,7 +28,7 @@ impl Lanes {
             it.assert_counts(keys.at(lane), lane);
             it.assert_order(entries, keys.at(lane), lane);
             let set = it.returned.as_ref();
-            let in_mixed_pages = set.map_or(0, |it| it.len() - it.count_before(u64::MAX));
+            let in_mixed_pages = set.map_or(0, |it| it.len() - it.count_before(u64::MAX, u64::MAX));
             let bookmarked = self.returned.paged_before(lane, u64::MAX);
             assert_eq!(
                 in_mixed_pages as u64, bookmarked,

@@ -174,15 +174,12 @@ impl Lanes {
 
     fn follow(&mut self, entries: &Entries, rules: LaneRules) {
         self.lane_hot = rules.lane_hot;
-        self.oldest = Oldest::default();
-        for subset in rules.oldest.into_iter().flatten() {
-            self.note_all(entries, subset);
-        }
+        self.keep_indexes(entries, rules.oldest);
     }
 
     /// Approximate memory of all lanes, excluding the entries of their messages.
     pub(crate) fn memory_bytes(&self, keys: &FairnessKeys) -> usize {
-        keys.len() * size_of::<Lane>() + self.returned.memory_bytes()
+        keys.len() * size_of::<Lane>() + self.returned.memory_bytes() + self.oldest.memory_bytes()
     }
 
     /// Adds a message to its lane's ordered set. The caller updates the counts.
@@ -199,9 +196,10 @@ impl Lanes {
     }
 
     /// Counts the messages outside of a lane's FIFO before `position`. A mixed page counts whole.
-    pub(super) fn returned_before(&self, lane: u32, position: u64) -> u64 {
+    /// The count may stop at `most`.
+    pub(super) fn returned_before(&self, lane: u32, position: u64, most: u64) -> u64 {
         let set = self.at(lane).returned.as_ref();
-        set.map_or(0, |set| set.count_before(position) as u64)
+        set.map_or(0, |set| set.count_before(position, most) as u64)
             + self.returned.paged_before(lane, position)
     }
 
@@ -295,6 +293,7 @@ impl Lanes {
         if keys.len() == 1 {
             self.lanes = Chunks::new();
             self.full = Vec::new();
+            self.oldest.clear();
         }
     }
 

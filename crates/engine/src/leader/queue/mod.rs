@@ -23,6 +23,7 @@ pub(crate) mod leases;
 pub(crate) mod limits;
 mod long_lane;
 pub(crate) mod memory;
+mod min_tree;
 pub(crate) mod oldest;
 pub(crate) mod ordering;
 pub(crate) mod overhead;

@@ -1,10 +1,8 @@
 //! Finds a queue's oldest ready message, for drop-head, redrives, expiry and peeks.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-
 use super::Queue;
 use super::lanes::{Lane, Lanes};
+use super::min_tree::MinTree;
 use super::picks::Taken;
 use crate::state::queue::entries::{Entries, Slot};
 
@@ -18,29 +16,38 @@ pub(crate) enum Subset {
 
 const BOTH: [Subset; 2] = [Subset::All, Subset::QueueTtl];
 
-/// A min-heap of lanes by the position of their first message.
-type LaneHeap = BinaryHeap<Reverse<(u64, u32)>>;
+/// Building an index visits at most this many lanes. A queue that uses a later lane maintains both
+/// indexes from then on, because a request or a policy may need one at any time.
+const UNINDEXED_LANES_MAX: u32 = 16 * 1024;
 
-/// One heap per subset that the queue needs.
-///
-/// A lane is pushed when it gets a new first message. When that message is removed, the entry goes
-/// stale and is corrected on reaching the top. Every lane on a ring, or blocked, thus has an entry
-/// at or below its first position.
+/// The first position of each waiting lane, for the subsets that are indexed.
 #[derive(Debug, Default)]
 pub(crate) struct Oldest {
-    all: Option<LaneHeap>,
-    queue_ttl: Option<LaneHeap>,
+    all: Option<Box<MinTree>>,
+    queue_ttl: Option<Box<MinTree>>,
 }
 
 impl Oldest {
-    const fn heap(&self, subset: Subset) -> Option<&LaneHeap> {
-        match subset {
-            Subset::All => self.all.as_ref(),
-            Subset::QueueTtl => self.queue_ttl.as_ref(),
+    /// Call when no lane is left.
+    pub(super) fn clear(&mut self) {
+        for index in [&mut self.all, &mut self.queue_ttl].into_iter().flatten() {
+            **index = MinTree::default();
         }
     }
 
-    const fn heap_mut(&mut self, subset: Subset) -> &mut Option<LaneHeap> {
+    pub(super) fn memory_bytes(&self) -> usize {
+        let bytes = |subset| self.index(subset).map_or(0, MinTree::memory_bytes);
+        bytes(Subset::All) + bytes(Subset::QueueTtl)
+    }
+
+    fn index(&self, subset: Subset) -> Option<&MinTree> {
+        match subset {
+            Subset::All => self.all.as_deref(),
+            Subset::QueueTtl => self.queue_ttl.as_deref(),
+        }
+    }
+
+    const fn index_mut(&mut self, subset: Subset) -> &mut Option<Box<MinTree>> {
         match subset {
             Subset::All => &mut self.all,
             Subset::QueueTtl => &mut self.queue_ttl,
@@ -49,59 +56,64 @@ impl Oldest {
 }
 
 impl Queue {
-    /// The lane of the oldest ready message, and its slot unless paged. The heap is built on first
+    /// The lane of the oldest ready message, and its slot unless paged. The index is built on first
     /// use and kept until the configuration changes.
     pub(crate) fn oldest_ready(&mut self) -> Option<(u32, Option<Slot>)> {
-        if self.lanes.oldest.all.is_none() {
-            self.lanes.note_all(&self.state.entries, Subset::All);
-        }
+        self.lanes.build_index(&self.state.entries, Subset::All);
         self.lanes.peek_oldest(&self.state.entries, Subset::All)
     }
 }
 
 impl Lanes {
-    /// Pushes a lane's first position onto the heaps.
+    /// Call when a lane's first message may have changed.
+    #[inline]
     pub(super) fn note_first(&mut self, entries: &Entries, lane: u32) {
         for subset in BOTH {
-            self.note(entries, lane, subset);
-        }
-    }
-
-    /// Pushes the lane if the message just added at `position` is its first.
-    #[inline]
-    pub(super) fn note_if_first(&mut self, entries: &Entries, lane: u32, position: u64) {
-        for subset in BOTH {
-            if self.oldest.heap(subset).is_some()
-                && (self.first_in_subset(entries, lane, subset)).is_some_and(|it| it.0 == position)
-            {
+            if self.oldest.index(subset).is_some() || lane >= UNINDEXED_LANES_MAX {
                 self.note(entries, lane, subset);
             }
         }
     }
 
     fn note(&mut self, entries: &Entries, lane: u32, subset: Subset) {
-        let Some(len) = self.oldest.heap(subset).map(LaneHeap::len) else {
-            return;
-        };
-        if len > 2 * self.lanes.len() + 1024 {
-            return self.note_all(entries, subset);
-        }
-        let first = self.first_in_subset(entries, lane, subset);
-        if let (Some(heap), Some((position, _))) = (self.oldest.heap_mut(subset), first) {
-            heap.push(Reverse((position, lane)));
+        let first = self.first_waiting(entries, lane, subset);
+        self.build_index(entries, subset)
+            .set(lane, first.map(|it| it.0));
+    }
+
+    /// Builds the indexes that the queue's settings need, and drops those that are cheap to build.
+    pub(super) fn keep_indexes(&mut self, entries: &Entries, needed: [Option<Subset>; 2]) {
+        for subset in BOTH {
+            if needed.contains(&Some(subset)) {
+                self.build_index(entries, subset);
+            } else if self.lane(UNINDEXED_LANES_MAX).is_none() {
+                *self.oldest.index_mut(subset) = None;
+            }
         }
     }
 
-    /// Rebuilds a heap with one entry per lane.
-    pub(super) fn note_all(&mut self, entries: &Entries, subset: Subset) {
-        let turns = (0..)
-            .zip(self.lanes.iter())
-            .filter(|(_, it)| it.has_first());
-        let heap = turns.filter_map(|(lane, _)| {
-            let (position, _) = self.first_in_subset(entries, lane, subset)?;
-            Some(Reverse((position, lane)))
+    fn build_index(&mut self, entries: &Entries, subset: Subset) -> &mut MinTree {
+        let index = self.oldest.index_mut(subset).take().unwrap_or_else(|| {
+            let mut index = Box::<MinTree>::default();
+            for (lane, _) in self.some(0, UNINDEXED_LANES_MAX).0 {
+                index.set(
+                    lane,
+                    self.first_waiting(entries, lane, subset).map(|it| it.0),
+                );
+            }
+            index
         });
-        *self.oldest.heap_mut(subset) = Some(heap.collect());
+        self.oldest.index_mut(subset).insert(index)
+    }
+
+    fn first_waiting(
+        &self,
+        entries: &Entries,
+        lane: u32,
+        subset: Subset,
+    ) -> Option<(u64, Option<Slot>)> {
+        self.lane(lane).filter(|it| it.is_waiting())?;
+        self.first_in_subset(entries, lane, subset)
     }
 
     /// Takes the oldest ready message if its position is below `limit`. Skips stalled lanes.
@@ -121,22 +133,19 @@ impl Lanes {
         subset: Subset,
     ) -> Option<(u32, Option<Slot>)> {
         loop {
-            let Reverse((noted, lane)) = self.oldest.heap(subset)?.peek().copied()?;
-            let first = self.lane(lane).filter(|it| it.is_waiting());
-            let first = first.and_then(|_| self.first_in_subset(entries, lane, subset));
+            let (noted, lane) = self.oldest.index(subset)?.min()?;
+            let first = self.first_waiting(entries, lane, subset);
             if let Some((position, slot)) = first
                 && position == noted
             {
                 return Some((lane, slot));
             }
-            self.oldest.heap_mut(subset).as_mut()?.pop();
-            if first.is_some() {
-                self.note(entries, lane, subset);
-            }
+            // The lane has stalled.
+            self.note(entries, lane, subset);
         }
     }
 
-    /// Like [`Self::peek_oldest`], among the first `lanes_max` lanes. It needs no heap, whose
+    /// Like [`Self::peek_oldest`], among the first `lanes_max` lanes. It needs no index, whose
     /// upkeep would slow down every publish.
     pub(crate) fn scan_for_oldest(
         &self,
@@ -148,23 +157,19 @@ impl Lanes {
         firsts.min().map(|((_, slot), lane)| (lane, slot))
     }
 
-    /// Panics if a lane is missing from a heap.
+    /// Panics if an index is outdated, so that a search would be wrong or visit many lanes.
     pub(super) fn assert_oldest(&self, entries: &Entries) {
-        for subset in BOTH {
-            let Some(heap) = self.oldest.heap(subset) else {
-                continue;
-            };
-            let heap: std::collections::BTreeSet<_> = heap.iter().map(|it| it.0).collect();
-            let lanes = (0..).zip(self.lanes.iter());
-            for (lane, _) in lanes.filter(|(_, it)| it.is_waiting()) {
-                let Some((first, _)) = self.first_in_subset(entries, lane, subset) else {
-                    continue;
-                };
-                let mut below = heap.range(..=(first, lane));
-                assert!(
-                    below.any(|(_, other)| *other == lane),
-                    "lane {lane} has no heap entry at or below {first} for {subset:?}"
-                );
+        for (lane, _) in (0..)
+            .zip(self.lanes.iter())
+            .filter(|(_, it)| !it.is_stalled())
+        {
+            for subset in BOTH {
+                let index = self.oldest.index(subset);
+                if index.is_some() || lane >= UNINDEXED_LANES_MAX {
+                    let first = self.first_waiting(entries, lane, subset).map(|it| it.0);
+                    let noted = index.and_then(|it| it.get(lane));
+                    assert_eq!(noted, first, "first position of lane {lane} in {subset:?}");
+                }
             }
         }
     }

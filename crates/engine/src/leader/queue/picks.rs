@@ -33,7 +33,7 @@ impl Lanes {
     pub(crate) fn push(&mut self, entries: &mut Entries, slot: Slot) {
         entries.set_next(slot, NIL);
         let entry = entries.at(slot);
-        let (lane, position) = (entry.lane, entry.position);
+        let lane = entry.lane;
         let is_transient = entry.flags.has(Flags::TRANSIENT);
         let hot = self.lane_hot;
         let it = self.at_mut(lane);
@@ -45,19 +45,19 @@ impl Lanes {
         } else {
             self.push_long(entries, slot);
         }
-        self.count_ready(entries, lane, position);
+        self.count_ready(entries, lane);
     }
 
     /// Reinserts a message at an arbitrary position of its lane.
     pub(crate) fn push_returned(&mut self, entries: &Entries, slot: Slot) {
         let entry = entries.at(slot);
-        let (lane, position) = (entry.lane, entry.position);
+        let lane = entry.lane;
         self.insert_returned(slot, entry);
-        self.count_ready(entries, lane, position);
+        self.count_ready(entries, lane);
     }
 
-    /// Counts a message added at `position` and schedules its lane.
-    fn count_ready(&mut self, entries: &Entries, lane: u32, position: u64) {
+    /// Counts an added message and schedules its lane.
+    fn count_ready(&mut self, entries: &Entries, lane: u32) {
         self.ready += 1;
         let it = self.at_mut(lane);
         it.ready += 1;
@@ -68,10 +68,8 @@ impl Lanes {
         }
         if !blocked && !self.at(lane).is_on_ring() && self.may_join(entries, lane) {
             self.join_ring(lane);
-            self.note_first(entries, lane);
-        } else {
-            self.note_if_first(entries, lane, position);
         }
+        self.note_first(entries, lane);
     }
 
     /// Whether an unscheduled lane can deliver. A stall ends if the first message is in memory.
@@ -153,6 +151,7 @@ impl Lanes {
             return false;
         }
         self.count_taken(lane);
+        self.note_first(entries, lane);
         true
     }
 
@@ -289,7 +288,7 @@ impl Lanes {
     /// Counts the messages ahead of `position` in a lane, up to `most`.
     pub(crate) fn ahead(&self, queue: &QueueState, lane: u32, position: u64, most: u64) -> u64 {
         let (entries, it) = (&queue.entries, self.at(lane));
-        let mut ahead = self.returned_before(lane, position);
+        let mut ahead = self.returned_before(lane, position, most);
         let mut count = |mut walk: Slot| {
             while walk != NIL && entries.at(walk).position < position && ahead < most {
                 ahead += 1;

@@ -80,9 +80,9 @@ impl Returned {
         }
     }
 
-    /// Counts the messages in memory before `position`.
-    pub(super) fn count_before(&self, position: u64) -> usize {
-        let count = |list: &List| list.slots.range(..position).count();
+    /// Counts the messages in memory before `position`, up to `most` of each list.
+    pub(super) fn count_before(&self, position: u64, most: u64) -> usize {
+        let count = |list: &List| list.slots.range(..position).zip(0..most).count();
         count(&self.queue_ttl) + count(&self.own_expiry)
     }
 

@@ -117,12 +117,6 @@ impl Queue {
         self.delayed.remove(&self.state.entries, due, slot)
     }
 
-    /// Takes the delayed message that is due first and has a position below `limit`.
-    pub(crate) fn take_first_delayed(&mut self, limit: u64) -> Option<(Millis, Slot)> {
-        let ((due, _), slot) = self.delayed.after(None).find(|(key, _)| key.1 < limit)?;
-        self.take_delayed(due, slot).then_some((due, slot))
-    }
-
     /// The position of the oldest delayed message in memory, in a queue that drops its head.
     pub(crate) fn oldest_delayed_position(&self) -> Option<u64> {
         let (_, slot) = self.delayed.oldest()?;

@@ -1,0 +1,108 @@
+//! An array of numbers that knows its minimum.
+
+use tanda_base::collections::Chunks;
+
+/// A node has the size of a cache line.
+const FANOUT: usize = 8;
+const ABSENT: u64 = u64::MAX;
+
+type Node = [u64; FANOUT];
+
+/// A tournament tree: each node holds the minima of its children. Unlike a heap, it changes any
+/// element in place, so it has no outdated entries and is never rebuilt.
+#[derive(Debug)]
+pub(super) struct MinTree {
+    root: Node,
+    /// The levels below the root, beginning with the elements.
+    levels: Vec<Chunks<Node>>,
+}
+
+impl Default for MinTree {
+    fn default() -> Self {
+        Self {
+            root: [ABSENT; FANOUT],
+            levels: Vec::new(),
+        }
+    }
+}
+
+#[expect(
+    clippy::indexing_slicing,
+    reason = "`set` adds the nodes before it uses them"
+)]
+impl MinTree {
+    pub(super) fn set(&mut self, index: u32, value: Option<u64>) {
+        let (mut index, mut value) = (index as usize, value.unwrap_or(ABSENT));
+        while self.levels.iter().fold(index, |it, _| it / FANOUT) >= FANOUT {
+            let old_root = core::mem::replace(&mut self.root, [ABSENT; FANOUT]);
+            self.root[0] = least(&old_root);
+            let mut level = Chunks::new();
+            level.push(old_root);
+            self.levels.push(level);
+        }
+        for level in &mut self.levels {
+            while level.len() <= index / FANOUT {
+                level.push([ABSENT; FANOUT]);
+            }
+            let node = &mut level[index / FANOUT];
+            if core::mem::replace(&mut node[index % FANOUT], value) == value {
+                return;
+            }
+            (index, value) = (index / FANOUT, least(node));
+        }
+        self.root[index] = value;
+    }
+
+    pub(super) fn get(&self, index: u32) -> Option<u64> {
+        let index = index as usize;
+        let value = match self.levels.first() {
+            Some(level) => level.get(index / FANOUT)?[index % FANOUT],
+            None => *self.root.get(index)?,
+        };
+        (value != ABSENT).then_some(value)
+    }
+
+    /// The lowest value and its index.
+    pub(super) fn min(&self) -> Option<(u64, u32)> {
+        let value = Some(least(&self.root)).filter(|it| *it != ABSENT)?;
+        let find = |node: &Node| node.iter().position(|it| *it == value);
+        let mut index = find(&self.root)?;
+        for level in self.levels.iter().rev() {
+            index = index * FANOUT + find(level.get(index)?)?;
+        }
+        Some((value, u32::try_from(index).ok()?))
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.levels.iter().map(Chunks::len).sum::<usize>() * size_of::<Node>()
+    }
+}
+
+fn least(node: &Node) -> u64 {
+    node.iter().copied().fold(ABSENT, u64::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn the_minimum_follows_every_change_while_the_tree_grows() {
+        let (mut tree, mut model) = (MinTree::default(), BTreeMap::new());
+        for step in 1..3_000_u32 {
+            let draw = step.wrapping_mul(0x9e37_79b9) >> 8;
+            let (index, value) = match tree.min() {
+                Some((_, index)) if draw % 3 == 0 => (index, None),
+                _ => (draw % (2 * step), Some(u64::from(draw % 1_000))),
+            };
+            tree.set(index, value);
+            model.insert(index, value);
+            let present = model
+                .iter()
+                .filter_map(|(index, it)| Some(((*it)?, *index)));
+            assert_eq!((tree.min(), tree.get(index)), (present.min(), value));
+        }
+    }
+}
