@@ -27,7 +27,7 @@ use crate::{Millis, ReplyTo};
 
 /// The work of one slice. Skipping an object costs 1, and so does a simple pattern.
 const SLICE_WORK: usize = 4096;
-const LANES_PER_WORK: usize = 4;
+const ITEMS_PER_WORK: usize = 4;
 
 /// A walk pauses while this many queues still release the messages of a withdrawn throttle.
 const DRAINING_MAX: usize = 256;
@@ -90,7 +90,7 @@ impl Reconfigurer<'_> {
             }
 
             if was_fast && !queue.is_fast() {
-                self.store.lease_log().write_leases_now_committed(cx, index);
+                self.store.lease_log().commit_leases(cx, index);
             }
             self.follow_settings(cx.now, index, &before);
         }
@@ -214,9 +214,9 @@ impl Reconfigurer<'_> {
         if self.store.placement(index).is_frozen() {
             return 1;
         }
-        // New settings may need an index of the lanes.
-        let lanes = self.store.queue(index).keys.len();
-        let mut work = OBJECT_WORK + lanes / LANES_PER_WORK;
+        // New settings may need an index of the lanes, or a record of the leases.
+        let queue = self.store.queue(index);
+        let mut work = OBJECT_WORK + (queue.keys.len() + queue.leases.len()) / ITEMS_PER_WORK;
         let matched = self.find_policies(index, &mut work);
         self.set_policies(cx, index, matched, None);
         if !self.store.queue(index).is_dead_letter() {
@@ -272,6 +272,9 @@ impl Reconfigurer<'_> {
         let mut work = 0;
         while work < SLICE_WORK {
             let Some(done) = self.walk_step(cx, &mut walk) else {
+                if self.store.agenda.policies.is_logging_leases_in(walk.vhost) {
+                    break;
+                }
                 return walk.reply;
             };
             work += done;

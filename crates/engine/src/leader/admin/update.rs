@@ -110,10 +110,59 @@ impl Updater<'_> {
                 crate::Event::Unavailable { token, outcome },
             );
         }
-        let result = self
-            .check(it)
-            .map(|(index, record)| self.apply(cx, index, record, &it.changes));
+        let checked = self.check(it);
+        if let Ok((index, _)) = checked
+            && !self.commit_leases(cx, index, &it.changes)
+        {
+            self.scripts.updates.begin_check(it);
+            return self.scripts.updates.committing.push((to, it.clone()));
+        }
+        let result = checked.map(|(index, record)| self.apply(cx, index, record, &it.changes));
         cx.answer(to, AdminReply::Updated(result));
+    }
+
+    /// Logs a slice of leases, and applies the updates that have waited for it.
+    pub(crate) fn continue_committing(&mut self, cx: &mut Cx<'_>) {
+        self.store.lease_log().continue_scans(cx);
+        for (to, it) in core::mem::take(&mut self.scripts.updates.committing) {
+            let index = self.store.find_in(it.vhost, &it.name);
+            let source = index.map(|it| self.store.state.queues.dedup_owner(it));
+            if source.is_some_and(|it| self.is_logging_leases(it)) {
+                self.scripts.updates.committing.push((to, it));
+                continue;
+            }
+            if let Some(source) = source.filter(|_| self.check(&it).is_err()) {
+                for index in self.store.lookup().with_dead_letters(source) {
+                    self.store.queue_mut(index).follow_durability();
+                }
+            }
+            self.finish(cx, to, &it);
+            self.continue_after(cx, &it);
+        }
+    }
+
+    /// Returns whether the changes may be logged. The leases go first, because a queue that
+    /// restarts as committed has no reclaim grace to protect them.
+    fn commit_leases(&mut self, cx: &mut Cx<'_>, source: QueueIndex, changes: &Changes) -> bool {
+        let mut changes = changes.0.iter();
+        if !changes.any(|it| it.0 == Setting::Durability && it.1 != Some("fast".into())) {
+            return true;
+        }
+        for index in self.store.lookup().with_dead_letters(source) {
+            if self.store.queue(index).is_fast() {
+                self.store.lease_log().commit_leases(cx, index);
+                self.store.touch(index);
+            }
+        }
+        !self.is_logging_leases(source)
+    }
+
+    fn is_logging_leases(&self, source: QueueIndex) -> bool {
+        let scans = &self.store.agenda.policies.lease_scans;
+        self.store.lookup().with_dead_letters(source).any(|index| {
+            let id = self.store.queue(index).identity().id;
+            scans.iter().any(|it| it.queue == id)
+        })
     }
 
     /// In the meta group: copies the settings of the queues that the reporting group still has.
@@ -199,15 +248,6 @@ impl Updater<'_> {
         record: QueueRecord,
         changes: &Changes,
     ) {
-        let may_commit = changes
-            .0
-            .iter()
-            .any(|it| it.0 == Setting::Durability && it.1 != Some("fast".into()));
-        for index in self.store.lookup().with_dead_letters(index) {
-            if may_commit && self.store.queue(index).is_fast() {
-                self.store.lease_log().write_leases_now_committed(cx, index);
-            }
-        }
         self.reports.add(self.store, record.id);
         self.put(cx, record);
         if changes.0.iter().any(|it| it.0.is_script()) {

@@ -164,6 +164,7 @@ impl Engine {
         self.flow().run_handovers();
         let job = self.jobs.pop_front();
         self.run_job(cx, job);
+        self.updater().continue_committing(cx);
         self.reconfigurer().retry_conflicts();
         if let Some((to, reply)) = self.reconfigurer().walk_slice(cx) {
             self.answer(cx, to, reply.into());

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use tanda_model::ids::{ExchangeId, QueueIndex};
 
 use crate::manage::policy::Reply;
+use crate::state::queue::entries::Slot;
 use crate::{QueueId, ReplyTo, VhostId};
 
 /// A visit of all exchanges and queues of a virtual host.
@@ -17,9 +18,18 @@ pub(crate) struct PolicyWalk {
     pub(crate) reply: Option<(ReplyTo, Reply)>,
 }
 
+/// The progress of logging the leases that a queue granted while it was fast.
+#[derive(Debug)]
+pub(crate) struct LeaseScan {
+    pub(crate) vhost: VhostId,
+    pub(crate) queue: QueueId,
+    pub(crate) next: Slot,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct PolicyAgenda {
     pub(crate) walks: VecDeque<PolicyWalk>,
+    pub(crate) lease_scans: VecDeque<LeaseScan>,
     /// Queues whose messages are being brought under new limits.
     pub(crate) backlogs: VecDeque<QueueId>,
     /// Queues that have become empty, and can now take a new ordering key.
@@ -31,6 +41,7 @@ pub(crate) struct PolicyAgenda {
 impl PolicyAgenda {
     pub(crate) fn has_work(&self) -> bool {
         !self.walks.is_empty()
+            || !self.lease_scans.is_empty()
             || !self.backlogs.is_empty()
             || !self.emptied.is_empty()
             || !self.new_scripts.is_empty()
@@ -50,6 +61,10 @@ impl PolicyAgenda {
         self.walks
             .iter()
             .any(|it| it.vhost == vhost && it.exchange.is_some())
+    }
+
+    pub(crate) fn is_logging_leases_in(&self, vhost: VhostId) -> bool {
+        self.lease_scans.iter().any(|it| it.vhost == vhost)
     }
 
     pub(crate) fn start_walk(&mut self, vhost: VhostId, reply: Option<(ReplyTo, Reply)>) {

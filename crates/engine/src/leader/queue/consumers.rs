@@ -46,7 +46,15 @@ impl Queue {
     /// Whether deliveries do not wait for the log, which then lacks some changes of leases.
     #[inline]
     pub(crate) fn is_fast(&self) -> bool {
-        !self.logs_leases(self.settings())
+        !self.logs_leases(self.settings()) && !self.is_committed_by_leader
+    }
+
+    /// Call when the effective settings have changed, or a pending update has failed.
+    pub(crate) fn follow_durability(&mut self) {
+        self.state.is_committed_by_leader = self
+            .policy
+            .settings()
+            .is_some_and(|it| self.logs_leases(it));
     }
 
     /// Whether a lease is that of this consumer, delivery count and redrive count. The consumer of

@@ -78,7 +78,7 @@ impl Queue {
     /// Adapts the schedule to the settings that have replaced `before`.
     pub(crate) fn follow_settings(&mut self, before: &QueueSettings, now: Millis) {
         self.set_lane_rules();
-        self.state.is_committed_by_policy = self.policy.overlay.is_some() && !self.is_fast();
+        self.follow_durability();
         if before.expires_ms != self.settings().expires_ms {
             self.used_at = now;
         }

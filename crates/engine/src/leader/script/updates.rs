@@ -1,4 +1,4 @@
-//! Updates that wait while the scripts of an earlier update of their queue are checked.
+//! Updates that wait while their queue's leases are logged, or for an earlier update.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,10 +8,14 @@ use crate::{ReplyTo, VhostId};
 /// The updates that may wait for one queue.
 const WAITING_MAX: usize = 256;
 
-/// A queue has an entry while a check runs. The key is its name, because an update applies to the
-/// queue that has the name when the check ends.
 #[derive(Debug, Default)]
-pub(crate) struct WaitingUpdates(BTreeMap<(VhostId, String), VecDeque<(ReplyTo, ChangeSettings)>>);
+pub(crate) struct WaitingUpdates {
+    /// A queue has an entry while an update is in progress. The key is its name, because an update
+    /// applies to the queue that has the name when it ends.
+    later: BTreeMap<(VhostId, String), VecDeque<(ReplyTo, ChangeSettings)>>,
+    /// Updates to committed durability that wait until the existing leases are logged.
+    pub(crate) committing: Vec<(ReplyTo, ChangeSettings)>,
+}
 
 /// What [`WaitingUpdates::admit`] did with an update.
 pub(crate) enum Admission {
@@ -22,7 +26,7 @@ pub(crate) enum Admission {
 
 impl WaitingUpdates {
     pub(crate) fn admit(&mut self, to: ReplyTo, update: ChangeSettings) -> Admission {
-        match self.0.get_mut(&key_of(&update)) {
+        match self.later.get_mut(&key_of(&update)) {
             None => Admission::Ready(update),
             Some(waiting) if waiting.len() == WAITING_MAX => Admission::TooMany,
             Some(waiting) => {
@@ -33,19 +37,27 @@ impl WaitingUpdates {
     }
 
     pub(crate) fn begin_check(&mut self, update: &ChangeSettings) {
-        self.0.insert(key_of(update), VecDeque::new());
+        self.later.entry(key_of(update)).or_default();
     }
 
-    /// Returns the updates that have waited for this one, in order.
+    /// Returns the updates that have waited for this one, in order, unless it is still committing.
     pub(crate) fn end_check(
         &mut self,
         update: &ChangeSettings,
     ) -> VecDeque<(ReplyTo, ChangeSettings)> {
-        self.0.remove(&key_of(update)).unwrap_or_default()
+        let key = key_of(update);
+        if self.committing.iter().any(|it| key_of(&it.1) == key) {
+            return VecDeque::new();
+        }
+        self.later.remove(&key).unwrap_or_default()
     }
 
     pub(super) fn replies(&self) -> impl Iterator<Item = ReplyTo> {
-        self.0.values().flatten().map(|(to, _)| *to)
+        self.later
+            .values()
+            .flatten()
+            .chain(&self.committing)
+            .map(|(to, _)| *to)
     }
 }
 

@@ -10,6 +10,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::QueueStore;
 use crate::leader::context::Cx;
+use crate::leader::policy::agenda::LeaseScan;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
@@ -147,11 +148,55 @@ impl LeaseLog<'_> {
         put_positions(&mut self.store.record, positions);
     }
 
-    /// A fast queue does not log its leases, but a committed queue needs them on disk.
-    pub(crate) fn write_leases_now_committed(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.store.queue(index);
+    /// A fast queue does not log its leases, but a committed queue needs them on disk. From now on
+    /// the queue logs every change, and [`Self::continue_scans`] logs what this call leaves.
+    pub(crate) fn commit_leases(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let it = self.store.queue_mut(index);
+        it.state.is_committed_by_leader = true;
+        let (vhost, queue) = (it.identity().vhost, it.identity().id);
+        self.store
+            .agenda
+            .policies
+            .lease_scans
+            .retain(|it| it.queue != queue);
+        self.scan_slice(
+            cx,
+            LeaseScan {
+                vhost,
+                queue,
+                next: 0,
+            },
+        );
+    }
 
-        let slots = queue.entries.live_slots(0, queue.entries.slots());
+    pub(crate) fn continue_scans(&mut self, cx: &mut Cx<'_>) {
+        if let Some(scan) = self.store.agenda.policies.lease_scans.pop_front() {
+            let index = self.store.index_of(scan.queue);
+            self.scan_slice(cx, scan);
+            if let Some(index) = index {
+                self.store.touch(index);
+            }
+        }
+    }
+
+    fn scan_slice(&mut self, cx: &mut Cx<'_>, scan: LeaseScan) {
+        let Some(index) = self.store.index_of(scan.queue) else {
+            return;
+        };
+        let queue = self.store.state.queues.at(index);
+        if queue.is_fast() || queue.leases.len() == 0 && queue.deciding.is_empty() {
+            return;
+        }
+        let count = self.store.config.slice_messages.max(1);
+        let next = scan.next.saturating_add(count);
+        if next < queue.entries.slots() {
+            self.store
+                .agenda
+                .policies
+                .lease_scans
+                .push_back(LeaseScan { next, ..scan });
+        }
+        let slots = queue.entries.live_slots(scan.next, count);
         let leased = slots.filter_map(|slot| {
             let entry = queue.entries.at(slot);
             let end = if entry.location == Location::Deciding {

@@ -71,8 +71,8 @@ pub(crate) struct QueueState {
     own: Arc<OwnSettings>,
     /// Another queue had `own` first.
     pub(super) shares_settings: bool,
-    /// Set by the leader, so that its snapshots keep the leases.
-    pub(crate) is_committed_by_policy: bool,
+    /// A policy or a pending update makes the leader log the leases, and its snapshots keep them.
+    pub(crate) is_committed_by_leader: bool,
     next_position: u64,
     clients: Option<Box<QueueClients>>,
     /// [`crate::EngineConfig::is_replicated`]
@@ -136,7 +136,7 @@ impl QueueState {
             identity,
             own,
             shares_settings: false,
-            is_committed_by_policy: false,
+            is_committed_by_leader: false,
             next_position,
             clients: None,
             is_replicated: engine.is_replicated,

@@ -113,7 +113,7 @@ impl QueueState {
             known.map_or(UnclassifiedFields::NEW, Unclassified::fields)
         });
         // The leases of a fast queue do not survive a restart.
-        let is_committed = self.logs_leases(self.own_settings()) || self.is_committed_by_policy;
+        let is_committed = self.logs_leases(self.own_settings()) || self.is_committed_by_leader;
         Image {
             position: entry.position,
             id: entry.id,
