@@ -1,7 +1,7 @@
 //! Lists the contents of virtual hosts, and formats them with the JSON field names of RabbitMQ's
 //! management API.
 
-use std::sync::Arc;
+use std::{cmp::Ordering, sync::Arc};
 
 use tanda_api::{
     topology::{Binding, DestinationType, Exchange},
@@ -10,6 +10,7 @@ use tanda_api::{
 use tanda_engine::{
     BindingInfo, Destination, ExchangeInfo, GroupId, GroupReply, GroupRequest, Outcome, QueueInfo,
     User, VhostId, VhostInfo, admin_call,
+    manage::routing::{BindingCursor, BindingFilter, ReadBindings, SampleExchanges},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 
@@ -25,17 +26,60 @@ pub(crate) async fn exchanges(
     client: &LocalClient,
     vhost: VhostId,
 ) -> Result<Vec<ExchangeInfo>, ClientError> {
-    let result = client.ask(admin_call::ListExchanges { vhost }).await?;
-    Ok(result.unwrap_or_default())
+    let (vhost, mut all, mut next) = (Some(vhost), Vec::new(), Some(0));
+    while let Some(from) = next {
+        let slice = client.ask(SampleExchanges { vhost, from }).await?;
+        all.extend(slice.items.into_iter().map(|it| it.info));
+        next = slice.next;
+    }
+    // An exchange that was replaced between two slices appears twice, and the later one counts.
+    all.reverse();
+    sorted(all, |a, b| a.name.cmp(&b.name)).await
 }
 
-/// A virtual host's bindings; empty if it has been deleted.
+/// A virtual host's sorted bindings, without the default exchange's; empty if it has been deleted.
 pub(crate) async fn bindings(
     client: &LocalClient,
     vhost: VhostId,
 ) -> Result<Vec<BindingInfo>, ClientError> {
-    let result = client.ask(admin_call::ListBindings { vhost }).await?;
-    Ok(result.unwrap_or_default())
+    let (mut all, mut next) = (Vec::new(), Some(BindingCursor::default()));
+    while let Some(cursor) = next.take() {
+        let filter = BindingFilter {
+            vhost: Some(vhost),
+            ..BindingFilter::default()
+        };
+        if let Some(slice) = client.ask(ReadBindings { filter, cursor }).await? {
+            let explicit = slice.items.into_iter().filter(|it| !it.source.is_empty());
+            all.extend(explicit.map(|it| BindingInfo {
+                source: it.source.to_string(),
+                destination: match it.is_to_exchange {
+                    true => Destination::Exchange(it.destination.to_string()),
+                    false => Destination::Queue(it.destination.to_string()),
+                },
+                key: it.key.to_string(),
+                args: it.args,
+            }));
+            next = slice.next;
+        }
+    }
+    sorted(all, |a, b| {
+        let order = (&a.source, &a.destination, &a.key, &a.args);
+        order.cmp(&(&b.source, &b.destination, &b.key, &b.args))
+    })
+    .await
+}
+
+/// Sorts on a blocking thread, and keeps the first of equal items.
+async fn sorted<T: Send + 'static>(
+    mut all: Vec<T>,
+    order: fn(&T, &T) -> Ordering,
+) -> Result<Vec<T>, ClientError> {
+    let sorting = tokio::task::spawn_blocking(move || {
+        all.sort_by(order);
+        all.dedup_by(|a, b| order(a, b).is_eq());
+        all
+    });
+    sorting.await.map_err(|_cancelled| ClientError::Stopped)
 }
 
 /// A virtual host's queues, sorted by name; empty if it has been deleted. It fails rather than
