@@ -76,6 +76,7 @@ impl HashIndex {
         &self,
         message: &Message<'_>,
         budget: &mut Budget,
+        is_eligible: impl Fn(&Target) -> bool,
     ) -> Result<Option<Target>, Exhausted> {
         let hash = self.input.hash(message, budget)?;
         let mut best: Option<(u128, u128, Target)> = None;
@@ -83,6 +84,7 @@ impl HashIndex {
             budget.spend(8 + group.len() / 8)?;
             let draws = group
                 .iter()
+                .filter(|(_, target)| is_eligible(target))
                 .map(|(seed, target)| (mix(hash ^ seed), *target));
             let Some((draw, target)) = draws.max() else {
                 continue;

@@ -108,7 +108,7 @@ impl Exchange {
     }
 
     /// All bindings, each with whether it is durable.
-    pub fn bindings(&self) -> impl Iterator<Item = (&Binding, bool)> {
+    pub fn bindings(&self) -> impl DoubleEndedIterator<Item = (&Binding, bool)> {
         self.bindings
             .iter()
             .map(|(binding, durable)| (binding, *durable))
@@ -226,6 +226,7 @@ impl Exchange {
         message: &Message<'_>,
         scratch: &mut IndexScratch,
         budget: &mut Budget,
+        is_open: impl Fn(&Target) -> bool,
         out: &mut Vec<Target>,
     ) -> Result<(), Exhausted> {
         match &self.routing_index {
@@ -241,9 +242,21 @@ impl Exchange {
             RoutingIndex::Everything(targets) if self.routes_as == ExchangeKind::LocalRandom => {
                 message.headers.mark_route_unique();
                 let draw = mix(mix(message.nonce) ^ self.id().0).checked_rem(targets.len() as u64);
-                out.extend(draw.and_then(|at| targets.get(usize::try_from(at).ok()?)));
+                let at = draw.and_then(|it| usize::try_from(it).ok()).unwrap_or(0);
+                for target in targets.iter().skip(at).chain(targets.iter().take(at)) {
+                    if is_open(target) {
+                        out.push(*target);
+                        break;
+                    }
+                    budget.spend(1)?;
+                }
             }
-            RoutingIndex::Hash(index) => out.extend(index.select(message, budget)?),
+            RoutingIndex::Hash(index) => {
+                out.extend(match index.select(message, budget, |_| true)? {
+                    Some(target) if !is_open(&target) => index.select(message, budget, is_open)?,
+                    selected => selected,
+                })
+            }
             RoutingIndex::Everything(targets) => {
                 budget.spend(targets.len())?;
                 out.extend_from_slice(targets);
@@ -298,7 +311,7 @@ impl Exchange {
 }
 
 fn forget(targets: &mut Vec<Target>, target: Target) {
-    if let Some(at) = targets.iter().position(|it| *it == target) {
+    if let Some(at) = targets.iter().rposition(|it| *it == target) {
         targets.swap_remove(at);
     }
 }

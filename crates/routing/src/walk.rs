@@ -17,6 +17,11 @@ pub trait Destinations {
     /// Finds the queue of a binding.
     fn queue_by_id(&self, id: QueueId) -> Option<QueueIndex>;
 
+    /// Whether a queue waits for its deletion, so that routes ignore its bindings.
+    fn is_closed(&self, _id: QueueId) -> bool {
+        false
+    }
+
     /// Finds the queue for a routing key of the default exchange.
     fn queue_by_name(&self, vhost: VhostId, name: &str) -> Option<QueueIndex>;
 
@@ -92,10 +97,13 @@ impl<D: Destinations> Walk<'_, '_, D> {
         let (scratch, budget) = (&mut *self.scratch, &mut self.budget);
         budget.spend(EXCHANGE_STEPS)?;
         scratch.targets.clear();
+        let is_open =
+            |it: &Target| !matches!(it, Target::Queue(id) if self.destinations.is_closed(*id));
         exchange.route(
             &self.message,
             &mut scratch.index,
             budget,
+            is_open,
             &mut scratch.targets,
         )?;
         // Each target costs one lookup and its share of the sort.
@@ -111,8 +119,9 @@ impl<D: Destinations> Walk<'_, '_, D> {
             let (topic, found) = (&mut scratch.index.topic, &mut scratch.found);
             index.find(self.message.keys, topic, found, budget, self.out.watches)?;
         }
-        let is_unrouted = scratch.targets.is_empty() && self.out.watches.len() == watches_before;
-        match exchange.alternate.as_deref().filter(|_| is_unrouted) {
+        let is_unrouted =
+            || !scratch.targets.iter().any(is_open) && self.out.watches.len() == watches_before;
+        match exchange.alternate.as_deref().filter(|_| is_unrouted()) {
             None => {}
             Some("") => self.visit_default()?,
             Some(name) => {

@@ -45,13 +45,16 @@ impl Timers<'_> {
         due
     }
 
-    /// Returns the queue if it is unused and must be deleted.
+    /// Returns the queue if it is unused or closed, and must be deleted.
     #[must_use]
     pub(crate) fn run_queue_timers(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Option<QueueIndex> {
+        if self.store.state.queues.get(index)?.is_closed() {
+            return Some(index);
+        }
         // The dead-letter queue would be deleted too.
         let partner = self
             .store

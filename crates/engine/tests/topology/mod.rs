@@ -11,6 +11,7 @@ mod binding_identity;
 mod cost;
 mod declarations;
 mod declared_queues;
+mod deletion_slices;
 mod exchange_types;
 mod limits;
 mod listings;

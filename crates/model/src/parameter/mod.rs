@@ -47,6 +47,14 @@ impl ParameterKey {
         }
     }
 
+    /// The key that marks a virtual host whose deletion has begun.
+    pub fn of_deletion(vhost: VhostId) -> Self {
+        Self {
+            name: "deleting".to_owned(),
+            ..Self::of_metadata(vhost)
+        }
+    }
+
     /// The key of a user's quota.
     pub fn of_user_quota(name: &str) -> Self {
         Self {

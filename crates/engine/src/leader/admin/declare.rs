@@ -15,7 +15,7 @@ use crate::leader::context::{Cx, reply_after};
 use crate::leader::delivery::Scheduler;
 use crate::leader::groups::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
-use crate::leader::queue::awaited::DETACHED;
+use crate::leader::queue::awaited::{CLOSED, DETACHED};
 use crate::leader::quota::REPLY_QUEUE;
 use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
@@ -101,7 +101,8 @@ impl Declarer<'_> {
         };
         let is_recent = it.received_at.until(now) < CRASH_DETECTION_MS;
         owner.is_some_and(|owner| {
-            owner == DETACHED || is_recent && process(owner) != process(it.to.conn)
+            [DETACHED, CLOSED].contains(&owner)
+                || is_recent && process(owner) != process(it.to.conn)
         })
     }
 
@@ -252,7 +253,7 @@ impl Declarer<'_> {
             let queue = self.store.queue_mut(index);
             queue.owner = Some(Box::new(conn));
             if let Some(conn) = self.consumers.conn_mut(conn) {
-                conn.owned.push(queue.identity().id);
+                conn.owned.insert(queue.identity().id);
             }
         }
         self.scheduler().catch_up(cx, index);

@@ -1,5 +1,6 @@
 //! Requests that create, change or delete queues and policies.
 
+pub(crate) mod closing;
 pub(crate) mod controls;
 pub(crate) mod create;
 pub(crate) mod declare;
@@ -7,4 +8,5 @@ pub(crate) mod policies;
 pub(crate) mod remove;
 pub(crate) mod update;
 mod validate;
+pub(crate) mod vhost_deletion;
 pub(crate) mod waiting;

@@ -13,10 +13,18 @@ use crate::leader::store::QueueStore;
 use crate::record::POSITIONS_MAX;
 use crate::record::catalog::CatalogRecord;
 use crate::throttle::registry::Throttles;
-use crate::{ConnId, DeleteQueueError, Lsn, Millis, QueueId, TopologyCode, TopologyError, VhostId};
+use crate::{
+    ConnId, DeleteQueueError, EngineConfig, Lsn, Millis, QueueId, TopologyCode, TopologyError,
+    VhostId,
+};
 
 /// Throttle buckets detached in one slice.
 const SLICE_BUCKETS: usize = 1024;
+
+/// The queues that one step deletes. Each costs about as much as 16 messages.
+pub(super) fn slice_queues(config: &EngineConfig) -> usize {
+    config.slice().div_ceil(16)
+}
 
 /// Preconditions for deleting a queue.
 #[derive(Clone, Copy, Debug)]
@@ -141,7 +149,7 @@ impl Remover<'_> {
         if let Some(owner) = queue.owner.take()
             && let Some(conn) = self.consumers.conn_mut(*owner)
         {
-            conn.owned.retain(|other| *other != id);
+            conn.owned.remove(&id);
         }
     }
 

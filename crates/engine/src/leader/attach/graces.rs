@@ -13,6 +13,12 @@ use crate::leader::throttle::kept::KeptThrottles;
 use crate::throttle::registry::Throttles;
 use crate::{AttachedConsumer, Millis, QueueId, RemainingGraces};
 
+/// The queues that end with a grace.
+pub(crate) enum Abandoned {
+    Exclusive(Vec<QueueId>),
+    AutoDelete(Option<QueueIndex>),
+}
+
 /// Keeps the places of detached clients for a time.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Graces<'a> {
@@ -41,18 +47,15 @@ impl Graces<'_> {
 
     /// Ends the next grace that is due, if any. Returns the queues that must now be deleted.
     #[must_use]
-    pub(crate) fn end_next_grace(&mut self, cx: &mut Cx<'_>) -> Option<Vec<QueueIndex>> {
+    pub(crate) fn end_next_grace(&mut self, cx: &mut Cx<'_>) -> Option<Abandoned> {
         let queues = &self.store.state.queues;
         Some(match self.grace.pop_due(cx.now)? {
-            Timer::Owner(owner) => {
-                let owned = self.grace.take_owned(owner, cx.now).into_iter();
-                owned.filter_map(|id| queues.index_of(id)).collect()
-            }
+            Timer::Owner(owner) => Abandoned::Exclusive(self.grace.take_owned(owner, cx.now)),
             Timer::Consumers(id) => {
                 let index = queues
                     .index_of(id)
                     .filter(|it| self.store.placement(*it).is_here());
-                Vec::from_iter(index.and_then(|it| self.end_grace(cx, it)))
+                Abandoned::AutoDelete(index.and_then(|it| self.end_grace(cx, it)))
             }
         })
     }

@@ -61,7 +61,7 @@ impl Connections<'_> {
                 && let Some(owner) = self.consumers.conn_mut(conn)
             {
                 self.store.queue_mut(index).owner = Some(Box::new(conn));
-                owner.owned.push(id);
+                owner.owned.insert(id);
             }
         }
         for (pool, change) in &it.pools {

@@ -13,7 +13,7 @@ mod users;
 mod vhosts;
 pub(crate) mod watches;
 
-use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::ids::ExchangeId;
 use tanda_routing::{Topology, TopologyRecord};
 
 use self::api_keys::ApiKeyAdmin;
@@ -279,19 +279,18 @@ impl Catalog<'_> {
         self.store.apply_catalog(record);
     }
 
-    /// Checks that a virtual host can be deleted, and returns the queues to delete first.
-    pub(crate) fn check_delete_vhost(
-        &self,
-        name: &str,
-    ) -> Result<(VhostId, Vec<QueueIndex>), TopologyError> {
+    pub(crate) fn check_delete_vhost(&self, name: &str) -> Result<VhostId, TopologyError> {
         let id = self.vhost_admin().open(name)?;
         if id == VhostId::DEFAULT {
             let text = format!("the vhost {name} is always there");
             return Err(TopologyError::new(TopologyCode::NotAllowed, text));
         }
-        let queues = self.store.state.queues.iter();
-        let queues = queues.filter(|(_, it)| it.identity().vhost == id && !it.is_dead_letter());
-        Ok((id, queues.map(|(index, _)| index).collect()))
+        Ok(id)
+    }
+
+    pub(crate) fn delete_exchanges(&mut self, cx: &mut Cx<'_>, ids: Vec<ExchangeId>) {
+        let record = (!ids.is_empty()).then_some(TopologyRecord::ExchangesDeleted(ids));
+        self.execute(cx, Decision::new(record, ()));
     }
 
     pub(crate) fn delete_empty_vhost(&mut self, cx: &mut Cx<'_>, id: VhostId) {

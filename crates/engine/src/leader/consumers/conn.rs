@@ -1,6 +1,6 @@
 //! One connection: its outbound budget and its prefetch pools.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::budget::outbound::Outbound;
 use crate::leader::queue::leases::Holder;
@@ -26,7 +26,7 @@ pub(crate) struct Conn {
     pub(super) deliveries: u64,
     pub(crate) watches: u32,
     /// Exclusive queues.
-    pub(crate) owned: Vec<QueueId>,
+    pub(crate) owned: BTreeSet<QueueId>,
     /// The shared prefetch pools. Unlimited pools have no entry.
     pub(super) pools: BTreeMap<u32, Pool>,
 }

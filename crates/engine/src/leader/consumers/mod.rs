@@ -10,7 +10,7 @@ pub(crate) mod subscribe;
 pub(crate) mod turn;
 mod unacked;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ahash::RandomState;
@@ -138,7 +138,7 @@ impl Consumers {
             subscriptions: 0,
             watches: 0,
             deliveries: 0,
-            owned: Vec::new(),
+            owned: BTreeSet::new(),
             pools: BTreeMap::new(),
         };
         let number = self.free_conns.pop().unwrap_or_else(|| {
@@ -165,6 +165,12 @@ impl Consumers {
             self.by_origin.remove(&origin);
         }
         Some(gone)
+    }
+
+    pub(crate) fn take_owned(&mut self, conn: ConnId) -> BTreeSet<crate::QueueId> {
+        self.conn_mut(conn)
+            .map(|it| core::mem::take(&mut it.owned))
+            .unwrap_or_default()
     }
 
     /// The newest attachment of a cluster node's connection.

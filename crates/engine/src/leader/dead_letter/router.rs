@@ -77,7 +77,8 @@ impl LetterRouter<'_> {
     fn route_redrive(&self, vhost: VhostId, message: Message, name: &str) -> Routed {
         let target = match self
             .store
-            .find_in(vhost, name)
+            .lookup()
+            .find_open(vhost, name)
             .map(|it| self.store.queue(it))
         {
             None => Err(DeadLetterProblem::NoRoute),

@@ -4,6 +4,7 @@ use tanda_model::ids::{ExchangeId, QueueIndex};
 
 use crate::leader::admin::controls::ControlAdmin;
 use crate::leader::admin::remove::OnlyIf;
+use crate::leader::admin::vhost_deletion::VhostSlice;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::groups::balance::Balancer;
 use crate::leader::groups::orphans::OrphanKeeper;
@@ -19,10 +20,7 @@ use crate::leader::script::ScriptJobs;
 use crate::leader::throttle::namespace;
 use crate::manage::Request;
 use crate::typed::DataType;
-use crate::{
-    AdminReply, AdminRequest, ConfigRequest, ConnId, Engine, Lsn, ReplyTo, TopologyError,
-    VhostCounts, VhostId,
-};
+use crate::{AdminReply, AdminRequest, ConfigRequest, Engine, Lsn, ReplyTo, VhostCounts, VhostId};
 
 impl Engine {
     #[expect(clippy::too_many_lines, reason = "one arm for each request")]
@@ -175,7 +173,14 @@ impl Engine {
                     .try_change(cx, |it| it.vhost_admin().create(&name)),
             ),
             AdminRequest::DeleteVhost { name } => {
-                AdminReply::VhostDeleted(self.delete_vhost(cx, &name))
+                let found = self.catalog().check_delete_vhost(&name);
+                if let Ok(id) = found {
+                    if self.vhost_deletions.begin(cx, &mut self.store, id, to) {
+                        return;
+                    }
+                    self.delete_in_vhost(cx, VhostSlice::Vhost(id, Vec::new()));
+                }
+                AdminReply::VhostDeleted(found)
             }
             AdminRequest::ListVhosts => AdminReply::Vhosts(self.catalog().vhost_admin().list()),
             AdminRequest::DeclareExchange(spec) => AdminReply::ExchangeDeclared(
@@ -248,8 +253,9 @@ impl Engine {
                 return self.run_local_steps(cx);
             }
             AdminRequest::RemoveOwnQueues => {
-                let (after, messages) = self.delete_owned(cx, to.conn);
-                return reply_after(cx, to, after, AdminReply::QueueRemoved(Ok(messages)));
+                let owned = self.consumers.take_owned(to.conn);
+                self.closed.close(&mut self.store, owned, Some(to));
+                return self.delete_closed(cx);
             }
             AdminRequest::Purge { vhost, name } => {
                 let job = self.job_starter().purge_named(cx, to, (vhost, &name));
@@ -347,31 +353,26 @@ impl Engine {
         reply_after(cx, to, after, AdminReply::QueueRemoved(result));
     }
 
-    /// Deletes a connection's exclusive queues. Returns the log position the reply waits for and
-    /// the number of messages deleted.
-    pub(super) fn delete_owned(&mut self, cx: &mut Cx<'_>, conn: ConnId) -> (Lsn, u64) {
-        let owned = self.consumers.conn_mut(conn);
-        let owned = owned.map(|it| core::mem::take(&mut it.owned));
-        let (mut after, mut messages) = (Lsn::ZERO, 0);
-        for id in owned.unwrap_or_default() {
-            if let Some(index) = self.store.index_of(id) {
-                messages += self.store.queue(index).depth();
-                after = after.max(self.delete_queues(cx, [index]));
-            }
-        }
-        (after, messages)
+    /// Deletes one slice of a closed connection's exclusive queues.
+    pub(super) fn delete_closed(&mut self, cx: &mut Cx<'_>) {
+        let queues = self.closed.begin_slice(&self.store);
+        let after = self.delete_queues(cx, queues);
+        self.closed.end_slice(cx, after);
     }
 
-    /// Deletes a virtual host with its queues.
-    pub(super) fn delete_vhost(
-        &mut self,
-        cx: &mut Cx<'_>,
-        name: &str,
-    ) -> Result<VhostId, TopologyError> {
-        let (id, queues) = self.catalog().check_delete_vhost(name)?;
-        self.delete_queues(cx, queues);
-        self.catalog().delete_empty_vhost(cx, id);
-        Ok(id)
+    /// Deletes a part of a virtual host, or the virtual host with all that it still has.
+    pub(super) fn delete_in_vhost(&mut self, cx: &mut Cx<'_>, slice: VhostSlice) {
+        match slice {
+            VhostSlice::Queues(queues) => _ = self.delete_queues(cx, queues),
+            VhostSlice::Exchanges(ids) => self.catalog().delete_exchanges(cx, ids),
+            VhostSlice::Vhost(id, replies) => {
+                self.delete_queues(cx, self.store.lookup().sources_in(id));
+                self.catalog().delete_empty_vhost(cx, id);
+                for to in replies {
+                    self.answer(cx, to, AdminReply::VhostDeleted(Ok(id)));
+                }
+            }
+        }
     }
 
     /// Deletes queues with their dead-letter queues, and the auto-delete exchanges that lose their

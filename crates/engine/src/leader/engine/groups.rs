@@ -6,6 +6,7 @@ use tanda_model::group::QueuePlacement;
 use tanda_model::relay::Batch;
 
 use super::Engine;
+use crate::leader::admin::vhost_deletion::VhostSlice;
 use crate::leader::context::Cx;
 use crate::leader::groups::balance::Balancer;
 use crate::leader::groups::calls::CallPurpose;
@@ -203,9 +204,12 @@ impl Engine {
         Some(match order {
             Order::Share(shared) => {
                 for name in self.orders().stale_vhosts(&shared) {
-                    drop(self.delete_vhost(cx, &name));
+                    if let Ok(id) = self.catalog().check_delete_vhost(&name) {
+                        self.delete_in_vhost(cx, VhostSlice::Vhost(id, Vec::new()));
+                    }
                 }
                 self.orders().adopt(cx, to, *shared);
+                self.vhost_deletions.follow_marks(&self.store);
                 return None;
             }
             Order::ShareWithConfig(shared, config) => {

@@ -12,8 +12,11 @@ mod start;
 
 use std::collections::VecDeque;
 
+use crate::leader::admin::closing::{ClosedQueues, closed_exchanges};
+use crate::leader::admin::vhost_deletion::VhostDeletions;
 use crate::leader::admin::waiting::WaitingDeclarations;
 use crate::leader::attach::client_log::ClientLog;
+use crate::leader::attach::graces::Abandoned;
 use crate::leader::attach::timers::Grace;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
@@ -72,6 +75,8 @@ pub struct Engine {
     grace: Grace,
     declarations: WaitingDeclarations,
     jobs: VecDeque<Job>,
+    closed: ClosedQueues,
+    vhost_deletions: VhostDeletions,
     deleted_queues: DeletedQueues,
     snapshot: Option<SnapshotProgress>,
     taken: TakenVersions,
@@ -105,6 +110,12 @@ impl Engine {
         self.store.metrics.now = now;
         if self.store.config.has_groups && self.store.lookup().refuse_misdirected(cx, &request) {
             return;
+        }
+        if !self.closed.is_empty() {
+            let queues = self.closed.conflicts(&self.store, &request);
+            self.delete_queues(cx, queues);
+            let exchanges = closed_exchanges(&self.store, &request).unwrap_or_default();
+            self.catalog().delete_exchanges(cx, exchanges);
         }
         self.dispatch(cx, request);
         self.routes.end_step();
@@ -141,19 +152,10 @@ impl Engine {
             self.orders().renew_lease(cx);
             return self.store.agenda.policies.is_walking();
         }
-        for _ in 0..CLIENT_TIMERS_MAX {
-            let Some(consumer) = self.store.agenda.pop_ack_timer(now) else {
-                break;
-            };
-            let abandoned = self.requeuer().on_ack_timer(cx, consumer);
-            self.delete_queues(cx, abandoned);
-        }
         self.run_timers(cx);
-        for _ in 0..CLIENT_TIMERS_MAX {
-            let Some(abandoned) = self.graces().end_next_grace(cx) else {
-                break;
-            };
-            self.delete_queues(cx, abandoned);
+        self.delete_closed(cx);
+        if let Some(slice) = self.vhost_deletions.next_slice(&self.store) {
+            self.delete_in_vhost(cx, slice);
         }
         self.declarer().retry_waiting(cx);
         self.kv().run_kv(cx);
@@ -187,6 +189,8 @@ impl Engine {
             || self.store.state.keyspaces.has_work(now)
             || !self.inbound.refused.is_empty()
             || !self.jobs.is_empty()
+            || !self.closed.is_empty()
+            || !self.vhost_deletions.is_empty()
             || !self.deleted_queues.is_empty()
     }
 
@@ -283,7 +287,11 @@ impl Engine {
         let of_scripts = self.scripts.waiting_replies();
         let of_jobs = self.jobs.iter().map(|job| job.reply);
         let deferred = self.replies.replies().chain(self.declarations.replies());
-        deferred.chain(of_scripts).chain(of_jobs)
+        let of_deletions = self.closed.replies().chain(self.vhost_deletions.replies());
+        deferred
+            .chain(of_scripts)
+            .chain(of_jobs)
+            .chain(of_deletions)
     }
 
     /// Approximate memory used by queues and messages. Cheap.
@@ -425,11 +433,13 @@ impl Engine {
             }
             ConnRequest::Detach => self.connections().on_detach(cx, conn),
             ConnRequest::Disconnect => {
+                let owned = self.consumers.take_owned(conn);
+                self.closed.close(&mut self.store, owned, None);
                 for consumer in self.connections().stop_serving(conn) {
                     let abandoned = self.requeuer().end_consumer(cx, consumer, Held::Requeue);
                     self.delete_queues(cx, abandoned);
                 }
-                self.delete_owned(cx, conn);
+                self.delete_closed(cx);
                 self.consumers.disconnect(conn);
             }
             ConnRequest::Drained(bytes) => self.flow().on_drained(conn, bytes),
@@ -448,6 +458,13 @@ impl Engine {
     }
 
     fn run_timers(&mut self, cx: &mut Cx<'_>) {
+        for _ in 0..CLIENT_TIMERS_MAX {
+            let Some(consumer) = self.store.agenda.pop_ack_timer(cx.now) else {
+                break;
+            };
+            let abandoned = self.requeuer().on_ack_timer(cx, consumer);
+            self.delete_queues(cx, abandoned);
+        }
         for index in self.timers().take_due(cx) {
             let unused = self.timers().run_queue_timers(cx, index);
             self.delete_queues(cx, unused);
@@ -455,5 +472,15 @@ impl Engine {
         }
         self.timers().trim_emptied(cx);
         self.store.ledgers().write_due(cx);
+        for _ in 0..CLIENT_TIMERS_MAX {
+            match self.graces().end_next_grace(cx) {
+                Some(Abandoned::Exclusive(ids)) => {
+                    self.closed
+                        .close(&mut self.store, ids.into_iter().collect(), None)
+                }
+                Some(Abandoned::AutoDelete(queue)) => _ = self.delete_queues(cx, queue),
+                None => break,
+            }
+        }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use crate::leader::admin::closing::ClosedQueues;
+use crate::leader::admin::vhost_deletion::{VhostDeletions, VhostSlice, marked_vhosts};
 use crate::leader::admin::waiting::WaitingDeclarations;
 use crate::leader::attach::timers::Grace;
 use crate::leader::cleanup::DeletedQueues;
@@ -69,6 +71,8 @@ impl Engine {
             declarations: WaitingDeclarations::default(),
             jobs: VecDeque::default(),
             deleted_queues: DeletedQueues::default(),
+            closed: ClosedQueues::default(),
+            vhost_deletions: VhostDeletions::default(),
             snapshot: None,
             taken: TakenVersions::default(),
             names_generated: numbers_used,
@@ -122,6 +126,11 @@ impl Engine {
                 if self.store.state.queues.get(index).is_some() {
                     self.delete_with(cx, index, Vec::new());
                 }
+            }
+        }
+        if !self.store.is_data_group() {
+            for id in marked_vhosts(&self.store) {
+                self.delete_in_vhost(cx, VhostSlice::Vhost(id, Vec::new()));
             }
         }
         // A backup can hold a dead letter in its queue too, which then finds it in the targets.

@@ -126,7 +126,10 @@ impl Inspector<'_> {
             !idle || queue.consumers.is_empty(),
             "{name}: no active consumer"
         );
-        if let Some(owner) = queue.owner().filter(|it| *it != DETACHED) {
+        if let Some(owner) = queue
+            .owner()
+            .filter(|it| *it != DETACHED && !queue.is_closed())
+        {
             let conn = self.consumers.conn(owner);
             let knows = conn.is_some_and(|it| it.owned.contains(&queue.identity().id));
             assert!(knows, "{name}: not listed by its owning connection");

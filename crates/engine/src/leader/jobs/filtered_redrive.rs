@@ -251,7 +251,10 @@ impl Redriving {
         let name = name.ok_or(Stay::Skipped(Skip::NoDestination, None))?;
         let skipped = |reason| Stay::Skipped(reason, Some(name.clone()));
         let queue = parts.store.queue(self.from);
-        let index = parts.store.find_in(queue.identity().vhost, &name);
+        let index = parts
+            .store
+            .lookup()
+            .find_open(queue.identity().vhost, &name);
         if parts.store.lookup().is_elsewhere(index) {
             return self.relay(parts, cx, found, content, name);
         }

@@ -49,7 +49,9 @@ impl LastTarget {
         if self.is(name, &batch.data) {
             return self.index;
         }
-        let found = store.find_in(batch.vhost, name.text(&batch.data));
+        let found = store
+            .lookup()
+            .find_open(batch.vhost, name.text(&batch.data));
         self.name = Some(name);
         self.index = match found {
             _ if store.space.is_full => Err(PublishError::Storage),

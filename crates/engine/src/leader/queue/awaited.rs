@@ -15,6 +15,8 @@ pub(crate) const GRACE_MS: u64 = 5_000;
 
 /// The owner of an exclusive queue whose connection is detached. No connection has this ID.
 pub(crate) const DETACHED: ConnId = ConnId(u64::MAX);
+/// The owner of an exclusive queue whose connection has closed, until the queue is deleted.
+pub(crate) const CLOSED: ConnId = ConnId(u64::MAX - 5);
 
 /// The consumers that a queue waits for.
 #[derive(Debug, Default)]

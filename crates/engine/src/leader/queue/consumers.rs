@@ -28,6 +28,12 @@ impl Queue {
         self.owner.as_deref().copied()
     }
 
+    /// Whether this is an exclusive queue that only waits for its deletion.
+    #[inline]
+    pub(crate) fn is_closed(&self) -> bool {
+        self.owner() == Some(super::awaited::CLOSED)
+    }
+
     pub(crate) fn has_single_active(&self) -> bool {
         self.settings().single_active_consumer
     }
@@ -85,8 +91,8 @@ impl Queue {
         }
     }
 
-    /// Whether this is an auto-delete queue without consumers.
+    /// Whether this is an auto-delete queue without consumers whose deletion has not begun.
     pub(crate) fn is_abandoned(&self) -> bool {
-        !self.has_consumers() && self.definition().auto_delete
+        !self.has_consumers() && self.definition().auto_delete && !self.is_closed()
     }
 }

@@ -68,6 +68,24 @@ impl Lookup<'_> {
         }
     }
 
+    /// The queues of a virtual host, without their dead-letter queues.
+    pub(crate) fn sources_in(&self, vhost: VhostId) -> Vec<QueueIndex> {
+        let queues = &self.store.state.queues;
+        let own = queues
+            .iter()
+            .filter(|(_, it)| it.identity().vhost == vhost && !it.is_dead_letter());
+        own.map(|it| it.0)
+            .take(queues.sources().of(&vhost))
+            .collect()
+    }
+
+    /// Finds a queue that can receive messages.
+    pub(crate) fn find_open(&self, vhost: VhostId, name: &str) -> Option<QueueIndex> {
+        self.store
+            .find_in(vhost, name)
+            .filter(|it| !self.store.queue(*it).is_closed())
+    }
+
     /// The id of a queue, or of the queue whose dead letters it holds.
     pub(crate) fn source_id(&self, index: QueueIndex) -> QueueId {
         let queues = &self.store.state.queues;
@@ -178,7 +196,8 @@ impl Lookup<'_> {
     pub(crate) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
         let serves = |it| matches!(it, QueuePlacement::Here { since } if since <= as_of);
         let index = self.store.index_of(id);
-        let index = index.filter(|it| serves(self.store.placement(*it)));
+        let index = index
+            .filter(|it| serves(self.store.placement(*it)) && !self.store.queue(*it).is_closed());
         index.ok_or(PublishError::QueueNotFound)
     }
 
