@@ -18,6 +18,7 @@
     reason = "a measurement stops at what it does not expect, and prints what it measured"
 )]
 
+mod administration;
 mod backlogs;
 mod growth;
 mod lab;

@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, Event, MessageStatus, Ordering, Output, QueueEvent, Redriven,
-    Request, SubRequest, VhostId,
+    Request, SubRequest, Take, VhostId,
 };
 
 use crate::harness::{Msg, build};
@@ -36,7 +36,7 @@ impl Broker {
     }
 
     /// Sends a request without running the engine. Returns its token.
-    fn ask(&mut self, request: AdminRequest) -> u32 {
+    pub(crate) fn ask(&mut self, request: AdminRequest) -> u32 {
         let token = self.h.token();
         let reply = build::reply_to(CLIENT, token);
         self.handle(Request::Admin { reply, request });
@@ -301,4 +301,35 @@ fn many_queues_are_listed_in_slices() {
     names.sort();
     names.dedup();
     assert_eq!((names.len(), queues.len()), (6_002, 6_002));
+}
+
+#[test]
+fn a_redrive_skips_newer_delayed_dead_letters_in_slices() {
+    let mut b = Broker::with_max_attempts(1);
+    let names: Vec<String> = (0..MANY).map(|n| format!("m{n}")).collect();
+    b.worker("w", "jobs", Some(5_000));
+    b.send(&many("m", MANY));
+    let mut token = None;
+    for (names, delay_ms) in [(&names[..2], 20_000), (&names[2..], 10_000)] {
+        let ids: Vec<_> = names.iter().map(|it| b.id(it)).collect();
+        let all = |how| ids.iter().map(|id| (*id, how)).collect::<Vec<_>>();
+        b.h.settle("jobs", &all(NACK));
+        // Pops take the letters without a pass, which would run the redrive.
+        let mut spec = build::get_spec("jobs.dlq");
+        spec.take = Take::Leased {
+            max: 1_000,
+            lease_ms: None,
+            wait_ms: 0,
+        };
+        while b.get_with(CLIENT, spec.clone()).unwrap().batch.is_some() {}
+        b.h.settle("jobs.dlq", &all(build::failure(Some(delay_ms))));
+        token.get_or_insert_with(|| {
+            b.ask(build::redrive("jobs.dlq", 0, tanda_engine::Reclassify::All))
+        });
+    }
+    b.pass();
+    assert_eq!(b.seen().1, 0, "one slice visits only a part");
+    b.run();
+    assert!(matches!(b.answer(token.unwrap()), AdminReply::Redriven(Ok(it)) if it.redriven == 2));
+    assert_eq!(b.counts("jobs.dlq").delayed, MANY as u64 - 2);
 }

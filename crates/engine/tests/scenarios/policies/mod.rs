@@ -5,6 +5,7 @@ mod delayed_retry;
 mod features;
 mod precedence;
 mod random;
+mod slices;
 mod store;
 mod together;
 
