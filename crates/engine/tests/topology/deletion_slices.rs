@@ -2,12 +2,13 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeclareQueue, EngineConfig, Event, ExchangeSpec,
-    LeaseMode, Limits, Output, PublishError, PublishResult, Request, TopologyCode, VhostId,
+    LeaseMode, Limits, Output, PublishError, PublishResult, QueueEvent, QueueRequest, Request,
+    TopologyCode, VhostId,
 };
 use tanda_wire::amqp::Value;
 
-use super::world::{World, binding, durable, table};
-use crate::harness::{CONN, Msg, build};
+use super::world::{self, World, binding, durable, table};
+use crate::harness::{CONN, Msg, batch, build};
 
 const OWNER: ConnId = ConnId(77);
 const OWNED: u32 = 40;
@@ -85,7 +86,7 @@ impl World {
     }
 
     fn big_vhost(&mut self) -> Option<VhostId> {
-        match self.h.admin(AdminRequest::OpenVhost {
+        match self.step(AdminRequest::OpenVhost {
             name: "big".to_owned(),
         }) {
             AdminReply::Vhost(found) => found.ok(),
@@ -97,6 +98,11 @@ impl World {
     fn request_as(&mut self, conn: ConnId, request: AdminRequest) -> Vec<AdminReply> {
         let reply = build::reply_to(conn, self.h.token());
         replies(self.h.handle(Request::Admin { reply, request }))
+    }
+
+    /// Unlike `Harness::admin`, this runs no slice.
+    fn step(&mut self, request: AdminRequest) -> AdminReply {
+        self.request_as(CONN, request).pop().unwrap()
     }
 
     fn one_pass(&mut self) -> Vec<AdminReply> {
@@ -129,7 +135,7 @@ impl World {
     }
 
     fn queue_count(&mut self, vhost: VhostId) -> u64 {
-        match self.h.admin(AdminRequest::CountVhost { vhost }) {
+        match self.step(AdminRequest::CountVhost { vhost }) {
             AdminReply::VhostCounts(it) => it.queues,
             other => panic!("{other:?}"),
         }
@@ -214,14 +220,27 @@ fn messages_are_routed_as_if_closed_queues_were_deleted() {
         .unwrap();
         w.bind_owned("x");
         w.close_owner();
-        assert!(w.to("x", "1").is_empty() && w.to("", "q-0").is_empty());
-        let refused = PublishResult::Refused(PublishError::QueueNotFound);
-        assert_eq!(w.h.publish(&[Msg::to("q-0")]), [refused]);
-        w.bind("amq.fanout", "q1", "");
-        assert_eq!(w.to("x", "1"), [1], "{kind}");
-        w.bind("x", "q2", "1");
-        assert_eq!(w.to("x", "1"), [2], "{kind}");
+        let to = |exchange, key| world::Msg {
+            exchange,
+            key,
+            ..world::Msg::default()
+        };
+        for message in [to("x", "1"), to("", "q-0")] {
+            assert_eq!(w.publish(&message).0, PublishResult::Unroutable, "{kind}");
+        }
+        let by_name = QueueRequest::Publish(batch(&[Msg::to("q-0")]));
+        let reply = w.reply();
+        let out = w.h.handle(Request::Queue(reply, by_name));
+        let refused = [PublishResult::Refused(PublishError::QueueNotFound)];
+        assert!(
+            matches!(&out[0].event, Event::Queue(_, QueueEvent::Published(it)) if *it == refused)
+        );
+        for (exchange, queue) in [("amq.fanout", "q1"), ("x", "q2")] {
+            w.step(AdminRequest::Bind(binding(exchange, queue, "1", &[])));
+            w.publish(&to("x", "1"));
+        }
         assert!(w.exclusive_count() > 30);
+        assert_eq!(w.depths(), [1, 1, 0, 0], "{kind}");
     }
 }
 

@@ -3,13 +3,13 @@
 use tanda_engine::manage::policy::SetPolicy;
 use tanda_engine::{
     AdminCall, AdminRequest, DeliveryDurability, MessageStatus, PolicyKind, QueueChanges,
-    QueueSpec, admin_call,
+    admin_call,
 };
 use tanda_wire::amqp::Value;
 
 use super::{Keys, VHOST, int, policy, small};
 use crate::harness::{Msg, build};
-use crate::scenarios::broker::{Broker, CLIENT, job, queue};
+use crate::scenarios::broker::{Broker, CLIENT, job};
 use crate::scenarios::declared::{broker, durable};
 
 fn numbered(count: u64, shape: impl Fn(Msg, u64) -> Msg) -> Vec<Msg> {
@@ -41,10 +41,8 @@ fn set_durability(durability: DeliveryDurability) -> AdminRequest {
 /// A fast queue whose leases fill ten slices.
 fn with_fast_leases() -> Broker {
     let mut b = small();
-    b.h.create(QueueSpec {
-        durability: DeliveryDurability::Fast,
-        ..queue("jobs")
-    });
+    b.declared(CLIENT, durable("jobs"));
+    b.define(&[("reclaim-grace", int(5_000))]);
     b.worker("w", "jobs", None);
     b.send(&numbered(30, |it, _| it));
     b.got();
