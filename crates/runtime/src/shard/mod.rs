@@ -63,7 +63,10 @@ use tokio::{
 };
 
 pub use self::{
-    broadcaster::BroadcastGuard, counters::Monotonic, lease::SharedLease, mailbox::Mailbox,
+    broadcaster::BroadcastGuard,
+    counters::Monotonic,
+    lease::SharedLease,
+    mailbox::{Mailbox, Recipient},
     monitor::NodeMonitor,
 };
 pub use self::{broadcaster::Broadcaster, counters::CounterTotals, inbox::InboxLimits};

@@ -74,7 +74,9 @@ impl<P: Protocol> ProtocolService<P> {
         slot: Arc<ConnectionSlot>,
         stop: watch::Receiver<bool>,
     ) {
-        Connection::new(self, stream, slot, stop).run().await;
+        Box::new(Connection::new(self, stream, slot, stop))
+            .run()
+            .await;
     }
 }
 
