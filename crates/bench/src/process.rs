@@ -1,4 +1,4 @@
-//! Reads the CPU time, memory and disk writes of a process from `/proc`. Linux only.
+//! Reads the CPU time, memory and I/O of a process from `/proc`. Linux only.
 
 use std::fs;
 use std::time::Duration;
@@ -30,8 +30,22 @@ impl Process {
 
     /// The bytes that it has sent to disks so far.
     pub(crate) fn written_bytes(self) -> Option<u64> {
+        self.io_count("write_bytes: ")
+    }
+
+    /// The bytes that disks have read for it so far, including the kernel's readahead.
+    pub(crate) fn disk_read_bytes(self) -> Option<u64> {
+        self.io_count("read_bytes: ")
+    }
+
+    /// The bytes that its `read` and `pread` calls have returned so far.
+    pub(crate) fn read_bytes(self) -> Option<u64> {
+        self.io_count("rchar: ")
+    }
+
+    fn io_count(self, name: &str) -> Option<u64> {
         let io = fs::read_to_string(format!("/proc/{}/io", self.pid)).ok()?;
-        let count = io.lines().find_map(|it| it.strip_prefix("write_bytes: "));
+        let count = io.lines().find_map(|it| it.strip_prefix(name));
         count?.parse().ok()
     }
 

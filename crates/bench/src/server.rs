@@ -86,6 +86,20 @@ impl Server {
         }
     }
 
+    /// Kills the server, and returns its directory.
+    pub(crate) fn kill(&mut self) -> Option<&Path> {
+        let started = self.started.as_mut()?;
+        started.broker.kill();
+        Some(&started.dir)
+    }
+
+    /// Loads a shared library into the server at its next restart.
+    pub(crate) fn preload(&mut self, library: &Path) {
+        if let Some(started) = &mut self.started {
+            started.command.env("LD_PRELOAD", library);
+        }
+    }
+
     /// Kills the server and restarts it on the same directory.
     pub(crate) fn kill_and_restart(&mut self) -> Result<(), BenchError> {
         let Some(mut started) = self.started.take() else {

@@ -26,6 +26,7 @@ mod steady;
 mod throttles;
 mod time_fairness;
 
+use crate::compare::jobs::{saas, tenants};
 use crate::error::BenchError;
 use crate::lab::Lab;
 use crate::report::CaseResult;
@@ -46,6 +47,8 @@ pub(crate) const ALL: &[Workload] = &[
     single::WORKLOAD,
     enqueue::WORKLOAD,
     backlog::WORKLOAD,
+    saas::WORKLOAD,
+    tenants::WORKLOAD,
     steady::WORKLOAD,
     latency::WORKLOAD,
     keys::WORKLOAD,

@@ -1,4 +1,4 @@
-//! The rate at which the disk itself takes synced writes.
+//! Measures the disk, and evicts files from the page cache.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -23,4 +23,20 @@ pub(super) fn synced_rate(dir: &Path, time: Duration) -> io::Result<f64> {
         written += MIB_PER_SYNC;
     }
     Ok(per_second(written, began))
+}
+
+/// Removes the files below `dir` from the page cache.
+pub(super) fn evict(dir: &Path) -> io::Result<()> {
+    for entry in dir.read_dir()? {
+        let path = entry?.path();
+        if path.is_dir() {
+            evict(&path)?;
+        } else if path.is_file() {
+            let file = File::open(path)?;
+            // The kernel keeps pages that it has not written yet.
+            file.sync_data()?;
+            rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?;
+        }
+    }
+    Ok(())
 }

@@ -112,6 +112,13 @@ impl Load {
             .spawn_local(consume(client, handler, Rc::clone(&self.progress)));
     }
 
+    pub(super) fn add_task(
+        &mut self,
+        task: impl Future<Output = Result<(), BenchError>> + 'static,
+    ) {
+        self.tasks.spawn_local(task);
+    }
+
     /// Runs the tasks for `time`. They end only if they fail.
     pub(super) async fn run_for(&mut self, time: Duration) -> Result<(), BenchError> {
         match tokio::time::timeout(time, self.tasks.join_next()).await {

@@ -38,12 +38,15 @@ impl Method {
     /// Whether the broker's servers serve all runs. RabbitMQ takes longer to start than to measure,
     /// but is not kept once a run has killed a node or left it gigabytes to clean up.
     pub(super) const fn keeps(self, broker: Broker) -> bool {
-        use Scenario::{Backlog, Deletion, Failover, Large};
+        use Scenario::{Backlog, Deletion, Failover, Large, Saas};
         let Self::Queues(_, scenario) = self else {
             return false;
         };
         matches!(broker, Broker::RabbitQuorum | Broker::RabbitClassic)
-            && !matches!(scenario, Backlog | Deletion | Failover | Large)
+            && !matches!(
+                scenario,
+                Backlog | Deletion | Failover | Large | Saas { .. }
+            )
     }
 
     /// Measures once.
@@ -86,7 +89,7 @@ fn queues<C: Client>(
     })
 }
 
-fn block_on<T>(
+pub(super) fn block_on<T>(
     scale: Scale,
     work: impl Future<Output = Result<T, BenchError>>,
 ) -> Result<T, BenchError> {
@@ -94,7 +97,7 @@ fn block_on<T>(
         .enable_all()
         .build();
     let runtime = runtime.map_err(BenchError::io("starting the runtime"))?;
-    LocalSet::new().block_on(&runtime, within(scale.step_max * 3, Box::pin(work)))
+    LocalSet::new().block_on(&runtime, within(scale.step_max * 5, Box::pin(work)))
 }
 
 async fn exclusive_queues(endpoint: &Endpoint, scale: Scale) -> Result<f64, BenchError> {

@@ -5,6 +5,7 @@ mod broker;
 mod chart;
 mod client;
 mod disk;
+pub(crate) mod jobs;
 mod load;
 mod method;
 mod page;

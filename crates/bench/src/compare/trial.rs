@@ -9,6 +9,7 @@ use tokio::time::{sleep, timeout};
 use super::broker::Broker;
 use super::client::{Client, Endpoint, Headers, LARGE_BODY_BYTES, Topology};
 use super::disk;
+use super::jobs::saas;
 use super::load::{Counter, Handler, Load, Publisher, per_second};
 use super::servers::Servers;
 use super::worker_time::WorkerTime;
@@ -21,7 +22,7 @@ pub(super) const PREFETCH: u16 = 1000;
 /// How far a publisher may be ahead of consumers that should keep up.
 const LAG_MAX: u64 = 2000;
 /// The interval between the messages whose latency is measured.
-const PACE: Duration = Duration::from_millis(1);
+pub(super) const PACE: Duration = Duration::from_millis(1);
 /// The pause between attempts to use a broker that is not ready.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -38,6 +39,11 @@ pub(super) enum Scenario {
     Large,
     Drain {
         prefetch: u16,
+    },
+    /// This many workers, each with a prefetch of 1.
+    Workers(u16),
+    Saas {
+        is_cold: bool,
     },
     Stream(Headers),
     Sustained,
@@ -94,7 +100,11 @@ impl<'a, C: Client> Trial<'a, C> {
             } => vec![self.confirm(connections, publisher).await?],
             Scenario::Exchange { in_flight } => self.exchange(in_flight).await?,
             Scenario::Large => self.large().await?,
-            Scenario::Drain { prefetch } => vec![self.drain(prefetch).await?],
+            Scenario::Drain { prefetch } => vec![self.drain(prefetch, false).await?],
+            Scenario::Workers(count) => vec![self.drain(count, true).await?],
+            Scenario::Saas { is_cold } => {
+                saas::compare::<C>(self.servers, self.scale, is_cold).await?
+            }
             Scenario::Sustained => self.sustained().await?,
             Scenario::Deletion => vec![self.deletion().await?],
             Scenario::Stream(headers) => vec![
@@ -166,7 +176,8 @@ impl<'a, C: Client> Trial<'a, C> {
         Ok(vec![rate, disk, 100.0 * rate / disk])
     }
 
-    async fn drain(&self, prefetch: u16) -> Result<f64, BenchError> {
+    /// If `is_shared`, each unit of the prefetch belongs to another worker.
+    async fn drain(&self, prefetch: u16, is_shared: bool) -> Result<f64, BenchError> {
         // A consumer with a small prefetch is much slower than the publisher.
         let Scale {
             backlog, measure, ..
@@ -175,7 +186,19 @@ impl<'a, C: Client> Trial<'a, C> {
         let time_max = measure * if prefetch < PREFETCH { 1 } else { 2 };
         let stored = self.fill(total, time_max).await?;
         let mut load = Load::new(1)?;
-        load.add_consumer(self.consumer(0, prefetch).await?, Handler::Count);
+        let mut clients = Vec::new();
+        if is_shared {
+            for _ in 0..prefetch {
+                let mut client = self.connect().await?;
+                client.consume_shared(0, 1).await?;
+                clients.push(client);
+            }
+        } else {
+            clients.push(self.consumer(0, prefetch).await?);
+        }
+        for client in clients {
+            load.add_consumer(client, Handler::Count);
+        }
         // The first deliveries need no acknowledgement, so they do not count.
         load.run_until(|it| it.delivered.get() >= u64::from(prefetch).min(stored / 4))
             .await?;
@@ -370,7 +393,7 @@ async fn fill<C: Client>(
     Ok(load.progress.confirmed.get())
 }
 
-async fn retry<T>(
+pub(super) async fn retry<T>(
     scale: Scale,
     attempt: impl AsyncFn() -> Result<T, BenchError>,
 ) -> Result<T, BenchError> {

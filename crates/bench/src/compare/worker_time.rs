@@ -49,7 +49,7 @@ impl WorkerTime {
         let mut clients = Vec::new();
         for worker in 0..u64::from(WORKERS) {
             let mut client = C::connect(&endpoint, topology).await?;
-            client.consume_singly(worker % topology.queues()).await?;
+            client.consume_shared(worker % topology.queues(), 1).await?;
             clients.push(client);
         }
         let start = Instant::now() + scale.warm_up;

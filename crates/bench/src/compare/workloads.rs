@@ -49,6 +49,8 @@ impl Workload {
             Method::Queues(
                 _,
                 Scenario::WorkerTime(_)
+                | Scenario::Workers(_)
+                | Scenario::Saas { .. }
                 | Scenario::Large
                 | Scenario::Deletion
                 | Scenario::Sustained,
@@ -90,7 +92,10 @@ impl Workload {
     pub(super) const fn runs_once(&self) -> bool {
         matches!(
             self.method,
-            Method::Queues(_, Scenario::Backlog | Scenario::Sustained) | Method::PerfTest(_)
+            Method::Queues(
+                _,
+                Scenario::Backlog | Scenario::Sustained | Scenario::Saas { .. }
+            ) | Method::PerfTest(_)
         )
     }
 
@@ -100,12 +105,14 @@ impl Workload {
     }
 
     pub(super) const fn quantity(&self, row: usize) -> Quantity {
-        use Scenario::{Backlog, Deletion, Exchange, Failover, Large, Latency, Tenants};
+        use Scenario::{Backlog, Deletion, Exchange, Failover, Large, Latency, Saas, Tenants};
         let Method::Queues(_, scenario) = self.method else {
             return Quantity::Rate;
         };
         match (scenario, row) {
-            (Latency | Deletion | Tenants | Backlog | Failover, _) => Quantity::Cost,
+            (Latency | Deletion | Tenants | Backlog | Failover, _)
+            | (Saas { is_cold: false }, 2..)
+            | (Saas { is_cold: true }, 1..) => Quantity::Cost,
             (Scenario::WorkerTime(_), 0) | (Large, 1..) | (Exchange { .. }, 2) => Quantity::Share,
             _ => Quantity::Rate,
         }
@@ -148,6 +155,41 @@ const STREAM: Workload = Workload::new(
 );
 
 pub(super) const SECTIONS: &[Section] = &[
+    Section {
+        name: "saas",
+        workloads: &[
+            Workload::new(
+                "warm",
+                &[
+                    "Jobs published per second",
+                    "Warm: jobs completed per second",
+                    "Warm: CPU per delivery, µs",
+                    "Warm: bytes from disk per delivery",
+                    "Memory with the backlog stored, MiB",
+                    "Warm: peak memory, MiB",
+                ],
+                Method::Queues(Topology::Jobs, Scenario::Saas { is_cold: false }),
+            ),
+            Workload::new(
+                "cold",
+                &[
+                    "Cold: jobs completed per second",
+                    "Cold: restart to the first delivery, s",
+                    "Cold: CPU per delivery, µs",
+                    "Cold: bytes from disk per delivery",
+                    "Cold: peak memory, MiB",
+                ],
+                Method::Queues(Topology::Jobs, Scenario::Saas { is_cold: true }),
+            ),
+        ],
+    },
+    Section {
+        name: "workers",
+        workloads: &[
+            Workload::new("one", &["1 worker"], queue(Scenario::Workers(1))),
+            Workload::new("sixteen", &["16 workers"], queue(Scenario::Workers(16))),
+        ],
+    },
     Section {
         name: "throughput",
         workloads: &[

@@ -11,7 +11,7 @@ use tanda_wire::amqp::{
 
 use super::{
     CORRELATION_ID, Client, Endpoint, Event, Headers, MESSAGE_ID, Message, Socket, Topology, body,
-    delivered,
+    stamp_of,
 };
 use crate::compare::broker::Broker;
 use crate::error::BenchError;
@@ -31,6 +31,7 @@ pub(crate) struct Amqp {
     acknowledges: bool,
     /// Reused buffers.
     headers: Vec<u8>,
+    body: Vec<u8>,
     properties: Vec<u8>,
 }
 
@@ -100,6 +101,15 @@ impl Amqp {
                 table.value(ShortStr::clip(name), &Value::text(ascii(value)));
             }
         });
+        if let Some(key) = message.idempotency_key() {
+            table.value(
+                ShortStr::clip("x-idempotency-key"),
+                &Value::text(ascii(&key)),
+            );
+        }
+        if let Some(delay) = message.delay_ms() {
+            table.value(ShortStr::clip("x-delay"), &Value::text(&delay.to_string()));
+        }
         let ids = [message.id(0), message.id(1)];
         let all = [
             Property::DeliveryMode(1 + u8::from(self.topology != Topology::Transient)),
@@ -109,7 +119,7 @@ impl Amqp {
         ];
         let set = match message.headers {
             Headers::None => &all[..1],
-            Headers::Tenant(_) => &all[..2],
+            Headers::Tenant(_) | Headers::Job(_) => &all[..2],
             Headers::Unique => &all,
         };
         self.properties.clear();
@@ -124,7 +134,9 @@ impl Client for Amqp {
             broker: endpoint.broker,
             topology,
             route: match topology {
-                Topology::Queue | Topology::Transient => ("", vec!["q0".to_owned()]),
+                Topology::Queue | Topology::Jobs | Topology::Transient => {
+                    ("", vec!["q0".to_owned()])
+                }
                 Topology::Fanout(_) => ("amq.fanout", vec![String::new()]),
                 Topology::Topic(queues) => (
                     "amq.topic",
@@ -135,6 +147,7 @@ impl Client for Amqp {
             delivery_tag: 0,
             acknowledges: false,
             headers: Vec::new(),
+            body: Vec::new(),
             properties: Vec::new(),
         };
         it.socket.output.extend(PROTOCOL_HEADER);
@@ -233,8 +246,7 @@ impl Client for Amqp {
         let index = usize::try_from(message.number).unwrap_or_default() % keys.len();
         let publish = publication(exchange, keys.get(index).map_or("", String::as_str));
         let properties = Properties::decode(&self.properties).unwrap_or_default();
-        let buffer = &mut [0; _];
-        let (out, body) = (&mut self.socket.output, message.body(buffer));
+        let (out, body) = (&mut self.socket.output, message.body(&mut self.body));
         encode::write_content(out, CHANNEL, &publish, properties, body, FRAME_MAX);
     }
 
@@ -244,20 +256,30 @@ impl Client for Amqp {
         encode::write_content(out, CHANNEL, &publish, transient, &body(stamp), FRAME_MAX);
     }
 
-    fn next_event(&mut self) -> Result<Option<Event>, BenchError> {
+    fn next_event_with(
+        &mut self,
+        succeeds: impl Fn(u64) -> bool,
+    ) -> Result<Option<Event>, BenchError> {
         let mut event = None;
         while event.is_none()
             && let Some(frame) = first_frame(&self.socket.input)?
         {
             if frame.frame_type == FrameType::Body {
-                if self.acknowledges {
+                let stamp = stamp_of(frame.payload)?;
+                if !succeeds(stamp) {
+                    let reject = basic::Reject {
+                        delivery_tag: self.delivery_tag,
+                        requeue: true,
+                    };
+                    encode::write_method(&mut self.socket.output, CHANNEL, &reject);
+                } else if self.acknowledges {
                     let ack = basic::Ack {
                         delivery_tag: self.delivery_tag,
                         multiple: false,
                     };
                     encode::write_method(&mut self.socket.output, CHANNEL, &ack);
                 }
-                event = Some(delivered(frame.payload)?);
+                event = Some(Event::Delivered { stamp });
             } else if frame.frame_type == FrameType::Method {
                 let method = decode_method(frame.payload)?;
                 if let Method::Basic(basic::Method::Deliver(it)) = method {

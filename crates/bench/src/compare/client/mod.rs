@@ -12,12 +12,15 @@ pub(super) use socket::{Endpoint, Socket};
 use crate::error::BenchError;
 
 pub(super) const BODY_BYTES: usize = 100;
+pub(super) const JOB_BODY_BYTES: usize = 1 << 10;
 pub(super) const LARGE_BODY_BYTES: usize = 64 << 10;
 
 /// The durable queues of a workload, which are numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topology {
     Queue,
+    /// One queue, with the options that a broker needs for delays and retries.
+    Jobs,
     /// One queue, whose messages need not survive a restart.
     Transient,
     /// Each message goes to one of this many queues, by a wildcard pattern.
@@ -29,7 +32,7 @@ pub(super) enum Topology {
 impl Topology {
     pub(super) const fn queues(self) -> u64 {
         match self {
-            Self::Queue | Self::Transient => 1,
+            Self::Queue | Self::Jobs | Self::Transient => 1,
             Self::Topic(count) | Self::Fanout(count) => count,
         }
     }
@@ -51,6 +54,21 @@ pub(super) enum Headers {
     Unique,
     /// `x-fairness-key`, which only Tanda interprets.
     Tenant(&'static str),
+    /// The stamp is the job's number.
+    Job(Job),
+}
+
+/// A job of a backlog. Each client uses the features that its broker has.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Job {
+    pub(super) key_header: &'static str,
+    /// The tenant or the ordering group.
+    pub(super) key: u64,
+    /// From [`BODY_BYTES`] to [`JOB_BODY_BYTES`].
+    pub(super) body_bytes: usize,
+    pub(super) is_idempotent: bool,
+    pub(super) delay_ms: u64,
+    pub(super) fails_once: bool,
 }
 
 /// A message, which is persistent unless the topology is transient.
@@ -61,15 +79,37 @@ pub(super) struct Message {
     /// nanoseconds, or 0 if the latency is not measured.
     pub(super) stamp: u64,
     pub(super) headers: Headers,
-    /// The body has [`LARGE_BODY_BYTES`], and no stamp.
+    /// The body has [`LARGE_BODY_BYTES`].
     pub(super) is_large: bool,
 }
 
 impl Message {
-    fn body<'a>(&self, buffer: &'a mut [u8; BODY_BYTES]) -> &'a [u8] {
-        static LARGE: [u8; LARGE_BODY_BYTES] = [b'x'; LARGE_BODY_BYTES];
-        *buffer = body(self.stamp);
-        if self.is_large { &LARGE } else { buffer }
+    /// `buffer` holds the previous body of the connection.
+    fn body<'a>(&self, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        let bytes = match self.job() {
+            Some(job) => job.body_bytes,
+            None if self.is_large => LARGE_BODY_BYTES,
+            None => BODY_BYTES,
+        };
+        buffer.resize(bytes - BODY_BYTES, b'x');
+        buffer.extend_from_slice(&body(self.stamp));
+        buffer
+    }
+
+    const fn job(&self) -> Option<Job> {
+        if let Headers::Job(job) = self.headers {
+            Some(job)
+        } else {
+            None
+        }
+    }
+
+    fn idempotency_key(&self) -> Option<[u8; 16]> {
+        self.job()?.is_idempotent.then(|| letters(self.stamp))
+    }
+
+    fn delay_ms(&self) -> Option<u64> {
+        self.job().map(|it| it.delay_ms).filter(|it| *it > 0)
     }
 
     /// Passes the name and value of each header to `visit`.
@@ -77,6 +117,7 @@ impl Message {
         match self.headers {
             Headers::None => {}
             Headers::Tenant(name) => visit("x-fairness-key", name.as_bytes()),
+            Headers::Job(job) => visit(job.key_header, &letters(job.key)),
             Headers::Unique => {
                 let names = [MESSAGE_ID, CORRELATION_ID, "trace", "span", "customer"];
                 for (salt, name) in (0..).zip(names) {
@@ -88,9 +129,14 @@ impl Message {
 
     /// Sixteen letters that no other message or `salt` below 8 has.
     fn id(&self, salt: u64) -> [u8; 16] {
-        let bits = (self.number << 3 | salt).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        std::array::from_fn(|digit| b'a' + (bits >> (4 * digit) & 15) as u8)
+        letters(self.number << 3 | salt)
     }
+}
+
+/// Sixteen letters that no other number has.
+fn letters(number: u64) -> [u8; 16] {
+    let bits = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    std::array::from_fn(|digit| b'a' + (bits >> (4 * digit) & 15) as u8)
 }
 
 const MESSAGE_ID: &str = "message-id";
@@ -100,7 +146,7 @@ const CORRELATION_ID: &str = "correlation-id";
 pub(super) enum Event {
     /// The broker has confirmed this many more messages.
     Confirmed(u64),
-    /// A message has arrived. Its acknowledgement is in the output buffer.
+    /// A message has arrived. Its settlement is in the output buffer.
     Delivered { stamp: u64 },
 }
 
@@ -120,9 +166,9 @@ pub(super) trait Client: Sized + 'static {
     /// Starts consuming, with at most `prefetch` messages unacknowledged.
     async fn consume(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError>;
 
-    /// Starts consuming one message at a time from a queue that has other such consumers.
-    async fn consume_singly(&mut self, queue: u64) -> Result<(), BenchError> {
-        self.consume(queue, 1).await
+    /// Like [`Self::consume`], for a queue that has other such consumers.
+    async fn consume_shared(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError> {
+        self.consume(queue, prefetch).await
     }
 
     /// Starts receiving what [`Self::reply`] sends.
@@ -133,7 +179,15 @@ pub(super) trait Client: Sized + 'static {
     /// Sends a transient message.
     fn reply(&mut self, stamp: u64);
 
-    fn next_event(&mut self) -> Result<Option<Event>, BenchError>;
+    fn next_event(&mut self) -> Result<Option<Event>, BenchError> {
+        self.next_event_with(|_| true)
+    }
+
+    /// Acknowledges a delivery if `succeeds` accepts its stamp, and otherwise requeues it.
+    fn next_event_with(
+        &mut self,
+        succeeds: impl Fn(u64) -> bool,
+    ) -> Result<Option<Event>, BenchError>;
 
     fn socket(&mut self) -> &mut Socket;
 }
@@ -144,13 +198,12 @@ fn body(stamp: u64) -> [u8; BODY_BYTES] {
     body
 }
 
-/// The event for bytes that end with a [`body`].
-fn delivered(bytes: &[u8]) -> Result<Event, BenchError> {
+/// The stamp of bytes that end with a [`body`].
+fn stamp_of(bytes: &[u8]) -> Result<u64, BenchError> {
     let stamp = bytes
         .last_chunk::<BODY_BYTES>()
         .and_then(|it| it.first_chunk());
-    let stamp = u64::from_be_bytes(*stamp.ok_or_else(|| unexpected(bytes))?);
-    Ok(Event::Delivered { stamp })
+    Ok(u64::from_be_bytes(*stamp.ok_or_else(|| unexpected(bytes))?))
 }
 
 /// Splits off the first line of a text protocol, without its CRLF.

@@ -1,21 +1,24 @@
 //! NATS JetStream. A queue is a stream with a pull consumer, and a fanout is one stream with
 //! several consumers.
 
+use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
 
 use bytes::Buf;
 use serde_json::{Value, json};
 
 use super::socket::append;
 use super::{
-    BODY_BYTES, Client, Endpoint, Event, Message, Socket, Topology, body, delivered, number,
-    split_line, unexpected,
+    BODY_BYTES, Client, Endpoint, Event, Message, Socket, Topology, body, number, split_line,
+    stamp_of, unexpected,
 };
 use crate::error::BenchError;
 
 const CONNECT: &str = r#"CONNECT {"verbose":false,"headers":true,"no_responders":true}"#;
 const NO_RESPONDERS: &[u8] = b"NATS/1.0 503";
 const REPLY_SUBJECT: &str = "replies";
+const JOBS_SUBJECT: &str = "jobs.0.new";
 const UNLIMITED: i32 = -1;
 static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
@@ -25,7 +28,8 @@ pub(crate) struct Nats {
     /// The subject on which the connection receives responses and deliveries.
     inbox: String,
     pull: Option<Pull>,
-    /// A reused buffer.
+    /// Reused buffers.
+    body: Vec<u8>,
     headers: Vec<u8>,
 }
 
@@ -88,9 +92,16 @@ impl Nats {
             format!("s{}", self.topology.stream_of(queue)),
             format!("c{queue}"),
         );
+        // Schedules are messages of the stream too.
+        let filter = (self.topology == Topology::Jobs).then_some(JOBS_SUBJECT);
         let config = json!({
             "stream_name": stream,
-            "config": {"durable_name": name, "ack_policy": "explicit", "max_ack_pending": pending},
+            "config": {
+                "durable_name": name,
+                "ack_policy": "explicit",
+                "max_ack_pending": pending,
+                "filter_subject": filter,
+            },
         });
         self.call(&format!("CONSUMER.CREATE.{stream}.{name}"), config)
             .await?;
@@ -102,11 +113,6 @@ impl Nats {
             received: 0,
         });
         Ok(request)
-    }
-
-    fn write_body(&mut self, body: &[u8]) {
-        self.socket.output.extend_from_slice(body);
-        self.socket.output.extend_from_slice(b"\r\n");
     }
 }
 
@@ -125,6 +131,7 @@ impl Client for Nats {
             inbox,
             pull: None,
             headers: Vec::new(),
+            body: Vec::new(),
         })
     }
 
@@ -137,6 +144,7 @@ impl Client for Nats {
                 "retention": if is_fanout { "interest" } else { "workqueue" },
                 "storage": if self.topology == Topology::Transient { "memory" } else { "file" },
                 "num_replicas": replicas,
+                "allow_msg_schedules": self.topology == Topology::Jobs,
             });
             self.call(&format!("STREAM.CREATE.s{stream}"), config)
                 .await?;
@@ -171,10 +179,14 @@ impl Client for Nats {
         Ok(())
     }
 
-    /// `max_ack_pending` would limit all workers together, so one open request limits each.
-    async fn consume_singly(&mut self, queue: u64) -> Result<(), BenchError> {
-        let request = self.subscribe(queue, UNLIMITED, 1).await?;
-        self.socket.output.extend(request.bytes());
+    /// `max_ack_pending` would limit all workers together, so its open requests limit each.
+    async fn consume_shared(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError> {
+        let request = self
+            .subscribe(queue, UNLIMITED, prefetch.div_ceil(2))
+            .await?;
+        self.socket
+            .output
+            .extend(request.repeat(prefetch.min(2).into()).bytes());
         Ok(())
     }
 
@@ -193,14 +205,28 @@ impl Client for Nats {
             .topology
             .stream_of(message.number % self.topology.queues());
         let (out, inbox, headers) = (&mut self.socket.output, &self.inbox, &mut self.headers);
-        let buffer = &mut [0; _];
-        let body = message.body(buffer);
+        let body = message.body(&mut self.body);
         headers.clear();
-        message.visit_headers(|name, value| {
+        let mut add = |name: &str, value: &[u8]| {
             for part in [name.as_bytes(), b": ", value, b"\r\n"] {
                 headers.extend_from_slice(part);
             }
-        });
+        };
+        message.visit_headers(&mut add);
+        if let Some(key) = message.idempotency_key() {
+            add("Nats-Msg-Id", &key);
+        }
+        let mut name: &dyn Display = &"new";
+        if let Some(delay) = message.delay_ms() {
+            let due = SystemTime::now() + Duration::from_millis(delay);
+            add(
+                "Nats-Schedule",
+                format!("@at {}", humantime::format_rfc3339(due)).as_bytes(),
+            );
+            add("Nats-Schedule-Target", JOBS_SUBJECT.as_bytes());
+            // A subject holds one schedule.
+            name = &message.stamp;
+        }
         if headers.is_empty() {
             append(
                 out,
@@ -212,11 +238,11 @@ impl Client for Nats {
             let total = length + body.len();
             append(
                 out,
-                format_args!("HPUB jobs.{stream}.new {inbox} {length} {total}\r\n{VERSION}"),
+                format_args!("HPUB jobs.{stream}.{name} {inbox} {length} {total}\r\n{VERSION}"),
             );
             out.extend_from_slice(headers);
         }
-        self.write_body(body);
+        write_body(out, body);
     }
 
     fn reply(&mut self, stamp: u64) {
@@ -224,10 +250,13 @@ impl Client for Nats {
             &mut self.socket.output,
             format_args!("PUB {REPLY_SUBJECT} {BODY_BYTES}\r\n"),
         );
-        self.write_body(&body(stamp));
+        write_body(&mut self.socket.output, &body(stamp));
     }
 
-    fn next_event(&mut self) -> Result<Option<Event>, BenchError> {
+    fn next_event_with(
+        &mut self,
+        succeeds: impl Fn(u64) -> bool,
+    ) -> Result<Option<Event>, BenchError> {
         let mut event = None;
         while event.is_none()
             && let Some((operation, length)) = parse(&self.socket.input)?
@@ -253,10 +282,11 @@ impl Client for Nats {
                 Operation::Message {
                     reply_to, content, ..
                 } => {
+                    let stamp = stamp_of(content)?;
                     if let (Some(subject), Some(pull)) = (reply_to, &mut self.pull) {
-                        pull.acknowledge(subject, out);
+                        pull.settle(subject, succeeds(stamp), out);
                     }
-                    event = Some(delivered(content)?);
+                    event = Some(Event::Delivered { stamp });
                 }
                 Operation::Ping => out.extend_from_slice(b"PONG\r\n"),
                 Operation::Other => {}
@@ -271,9 +301,19 @@ impl Client for Nats {
     }
 }
 
+fn write_body(out: &mut Vec<u8>, body: &[u8]) {
+    out.extend_from_slice(body);
+    out.extend_from_slice(b"\r\n");
+}
+
 impl Pull {
-    fn acknowledge(&mut self, subject: &[u8], out: &mut Vec<u8>) {
-        for part in [b"PUB ", subject, b" 0\r\n\r\n"] {
+    fn settle(&mut self, subject: &[u8], is_ack: bool, out: &mut Vec<u8>) {
+        let rest: &[u8] = if is_ack {
+            b" 0\r\n\r\n"
+        } else {
+            b" 4\r\n-NAK\r\n"
+        };
+        for part in [b"PUB ", subject, rest] {
             out.extend_from_slice(part);
         }
         self.received = (self.received + 1) % self.batch;

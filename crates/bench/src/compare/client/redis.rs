@@ -7,7 +7,7 @@ use bytes::Buf;
 
 use super::socket::append;
 use super::{
-    Client, Endpoint, Event, Message, Socket, Topology, body, delivered, number, split_line,
+    Client, Endpoint, Event, Message, Socket, Topology, body, number, split_line, stamp_of,
     unexpected,
 };
 use crate::error::BenchError;
@@ -21,7 +21,9 @@ pub(crate) struct Redis {
     /// The stream of each queue.
     streams: Vec<String>,
     group: Option<Group>,
-    /// A reused buffer.
+    topology: Topology,
+    /// Reused buffers.
+    body: Vec<u8>,
     fields: Vec<u8>,
 }
 
@@ -31,8 +33,8 @@ struct Group {
     /// The command that reads the next entries.
     read: String,
     is_reading: bool,
-    /// The entries that were read and are not yet acknowledged, by their IDs.
-    entries: VecDeque<(Vec<u8>, Event)>,
+    /// The IDs and stamps of the entries that were read and are not yet settled.
+    entries: VecDeque<(Vec<u8>, u64)>,
 }
 
 /// A value of RESP2.
@@ -91,6 +93,8 @@ impl Client for Redis {
                 .map(|it| format!("s{}", topology.stream_of(it)))
                 .collect(),
             group: None,
+            topology,
+            body: Vec::new(),
             fields: Vec::new(),
         })
     }
@@ -123,8 +127,15 @@ impl Client for Redis {
 
     async fn consume(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError> {
         let (name, stream) = (format!("g{queue}"), stream(&self.streams, queue));
-        let read =
-            format!("XREADGROUP GROUP {name} c COUNT {prefetch} BLOCK 0 STREAMS {stream} >\r\n");
+        // Only a read that claims idle entries gets those that a worker has released.
+        let claim = if self.topology == Topology::Jobs {
+            "CLAIM 30000 "
+        } else {
+            ""
+        };
+        let read = format!(
+            "XREADGROUP GROUP {name} c COUNT {prefetch} BLOCK 0 {claim}STREAMS {stream} >\r\n"
+        );
         self.group = Some(Group {
             stream: stream.to_owned(),
             name,
@@ -143,12 +154,17 @@ impl Client for Redis {
         let (fields, mut count) = (&mut self.fields, 5);
         fields.clear();
         let stream = stream(&self.streams, message.number);
-        write_words(fields, &[b"XADD", stream.as_bytes(), b"*"]);
+        write_words(fields, &[b"XADD", stream.as_bytes()]);
+        if let Some(key) = message.idempotency_key() {
+            write_words(fields, &[b"IDMP", b"publisher", &key]);
+            count += 3;
+        }
+        write_words(fields, &[b"*"]);
         message.visit_headers(|name, value| {
             write_words(fields, &[name.as_bytes(), value]);
             count += 2;
         });
-        write_words(fields, &[BODY_FIELD, message.body(&mut [0; _])]);
+        write_words(fields, &[BODY_FIELD, message.body(&mut self.body)]);
         append(&mut self.socket.output, format_args!("*{count}\r\n"));
         self.socket.output.extend_from_slice(fields);
     }
@@ -160,10 +176,17 @@ impl Client for Redis {
         );
     }
 
-    fn next_event(&mut self) -> Result<Option<Event>, BenchError> {
+    fn next_event_with(
+        &mut self,
+        succeeds: impl Fn(u64) -> bool,
+    ) -> Result<Option<Event>, BenchError> {
         loop {
             let out = &mut self.socket.output;
-            if let Some(event) = self.group.as_mut().and_then(|it| it.next_entry(out)) {
+            if let Some(event) = self
+                .group
+                .as_mut()
+                .and_then(|it| it.next_entry(out, &succeeds))
+            {
                 return Ok(Some(event));
             }
             let Some((value, rest)) = parse(&self.socket.input)? else {
@@ -172,7 +195,9 @@ impl Client for Redis {
             let event = match (&value, &mut self.group) {
                 (Value::Integer(_), _) => None,
                 (Value::Text(_), _) => Some(Event::Confirmed(1)),
-                (Value::Array(_), None) => Some(delivered(value.last_text())?),
+                (Value::Array(_), None) => Some(Event::Delivered {
+                    stamp: stamp_of(value.last_text())?,
+                }),
                 (Value::Array(streams), Some(group)) => group.on_read(streams).map(|()| None)?,
             };
             let length = self.socket.input.len() - rest.len();
@@ -189,15 +214,17 @@ impl Client for Redis {
 }
 
 impl Group {
-    /// Acknowledges and returns the next entry, or else reads more. A read that waits would hold
+    /// Settles and returns the next entry, or else reads more. A read that waits would hold
     /// up later commands, so it follows the last acknowledgement.
-    fn next_entry(&mut self, out: &mut Vec<u8>) -> Option<Event> {
-        if let Some((id, event)) = self.entries.pop_front() {
-            write_command(
-                out,
-                &[b"XACK", self.stream.as_bytes(), self.name.as_bytes(), &id],
-            );
-            return Some(event);
+    fn next_entry(&mut self, out: &mut Vec<u8>, succeeds: impl Fn(u64) -> bool) -> Option<Event> {
+        if let Some((id, stamp)) = self.entries.pop_front() {
+            let (stream, group) = (self.stream.as_bytes(), self.name.as_bytes());
+            if succeeds(stamp) {
+                write_command(out, &[b"XACK", stream, group, &id]);
+            } else {
+                write_command(out, &[b"XNACK", stream, group, b"FAIL", b"IDS", b"1", &id]);
+            }
+            return Some(Event::Delivered { stamp });
         }
         if !std::mem::replace(&mut self.is_reading, true) {
             out.extend_from_slice(self.read.as_bytes());
@@ -209,13 +236,11 @@ impl Group {
         self.is_reading = false;
         // Each stream is its name and an array of entries.
         for entry in streams.iter().flat_map(Value::items).flat_map(Value::items) {
-            let id = entry
-                .items()
-                .first()
-                .map(Value::last_text)
-                .unwrap_or_default();
+            let [id, fields, ..] = entry.items() else {
+                return Err(unexpected(entry.last_text()));
+            };
             self.entries
-                .push_back((id.to_vec(), delivered(entry.last_text())?));
+                .push_back((id.last_text().to_vec(), stamp_of(fields.last_text())?));
         }
         Ok(())
     }

@@ -74,7 +74,7 @@ impl Daemon {
         self.await_listener()
     }
 
-    fn kill(&mut self) {
+    pub(super) fn kill(&mut self) {
         // The process may have exited.
         drop(self.child.kill());
         drop(self.child.wait());

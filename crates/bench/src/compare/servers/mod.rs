@@ -7,7 +7,7 @@ mod version;
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use self::certificate::Certificate;
 pub(super) use self::daemon::output_of;
@@ -16,6 +16,7 @@ use self::launcher::Launcher;
 pub(super) use self::version::version;
 use super::broker::Broker;
 use super::client::Endpoint;
+use super::disk;
 use crate::cluster::{self, Cluster};
 use crate::error::BenchError;
 use crate::lab::Lab;
@@ -33,6 +34,8 @@ pub(super) enum Deployment {
 pub(super) struct Servers {
     broker: Broker,
     nodes: Vec<Node>,
+    /// Killed nodes. Removing their data would disturb the measurement of a failover.
+    killed: Vec<Node>,
     epmd: Option<Daemon>,
     certificate: Option<Certificate>,
     pub(super) dir: PathBuf,
@@ -41,6 +44,19 @@ pub(super) struct Servers {
 enum Node {
     Tanda(Server),
     Other(Daemon),
+}
+
+impl Node {
+    /// Returns the node's directory, unless it is within that of all servers.
+    fn kill(&mut self) -> Option<&Path> {
+        match self {
+            Self::Tanda(it) => it.kill(),
+            Self::Other(it) => {
+                it.kill();
+                None
+            }
+        }
+    }
 }
 
 impl Servers {
@@ -55,6 +71,7 @@ impl Servers {
         let mut it = Self {
             broker,
             nodes: Vec::new(),
+            killed: Vec::new(),
             epmd: None,
             certificate: (deployment == Deployment::Tls).then(Certificate::create),
             dir,
@@ -136,7 +153,26 @@ impl Servers {
 
     /// Sends SIGKILL to the first node. The next one takes its position.
     pub(super) fn kill_first(&mut self) {
-        self.nodes.remove(0);
+        let mut node = self.nodes.remove(0);
+        node.kill();
+        self.killed.push(node);
+    }
+
+    /// Sends SIGKILL to all nodes, and removes their files from the page cache.
+    pub(super) fn kill_and_evict(&mut self) -> Result<(), BenchError> {
+        let mut dirs = self
+            .nodes
+            .iter_mut()
+            .map(|it| it.kill().unwrap_or(&self.dir));
+        dirs.try_for_each(disk::evict)
+            .map_err(BenchError::io("evicting a broker's files"))
+    }
+
+    /// Loads a shared library into Tanda's first node at its next restart.
+    pub(super) fn preload(&mut self, library: &Path) {
+        if let Some(Node::Tanda(it)) = self.nodes.first_mut() {
+            it.preload(library);
+        }
     }
 
     pub(super) fn kill_and_restart(&mut self) -> Result<(), BenchError> {
