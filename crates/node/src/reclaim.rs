@@ -23,10 +23,9 @@ const ROUND_SEGMENTS_MAX: usize = 256;
 /// Content bytes per background job.
 const PIECE_BYTES: usize = 1 << 20;
 const PIECE_MESSAGES: usize = 1024;
-/// Contents this far apart are in different batches and need separate reads, so they go into
-/// different pieces.
+/// Contents this far apart need separate reads, so they go into different pieces.
 const NEAR_BYTES: u64 = 64 << 10;
-/// The approximate cost of one read, in bytes copied.
+/// The approximate cost of the read and the sync of one piece, in bytes copied.
 const READ_BYTES: u64 = 512 << 10;
 
 /// Survivors are kept in lists of about this length, because one large list would be copied as it

@@ -1,11 +1,12 @@
-//! In-memory caches of the log: recently written batches and batches read back from disk.
+//! The cache of recently written batches.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 
 use crate::format::BATCH_HEADER_BYTES;
-use crate::lsn::in_memory;
+use crate::lsn::{Lsn, in_memory};
 use crate::tail::SealedBatch;
 
 /// Recently written batches, oldest first, including those being flushed.
@@ -55,7 +56,7 @@ impl WriteCache {
         self.read_credit = self.bytes_max;
     }
 
-    pub(crate) fn find(&self, at: u64, len: u32) -> Option<Found> {
+    pub(crate) fn find(&self, at: u64, len: u32) -> Option<Run> {
         find_in(&self.batches, at, len)
     }
 
@@ -96,29 +97,46 @@ impl WriteCache {
     }
 }
 
-/// A cached batch that contains the requested bytes.
-pub(crate) struct Found {
+/// Consecutive bytes of the log that are known to be intact.
+#[derive(Clone)]
+pub(crate) struct Run {
     /// Position of its first byte.
     pub(crate) position: u64,
-    pub(crate) batch: Bytes,
+    pub(crate) bytes: Bytes,
 }
 
-impl Found {
-    /// Returns `None` unless the range lies within the records of `batch`, which starts at
-    /// `position`.
-    fn new(position: u64, batch: &Bytes, at: u64, len: u32) -> Option<Self> {
+impl Run {
+    /// Returns `None` unless the range lies within `bytes`, which start at `position`.
+    pub(crate) fn covering(position: u64, bytes: &Bytes, at: u64, len: u32) -> Option<Self> {
         let from = usize::try_from(at.checked_sub(position)?).ok()?;
-        let to = from.checked_add(len as usize)?;
-        (from >= BATCH_HEADER_BYTES && to <= batch.len()).then(|| Self {
+        (from.checked_add(len as usize)? <= bytes.len()).then(|| Self {
             position,
-            batch: batch.clone(),
+            bytes: bytes.clone(),
         })
     }
 
-    /// Returns the requested bytes.
+    pub(crate) const fn end(&self) -> u64 {
+        self.position + self.bytes.len() as u64
+    }
+
+    /// Releases the bytes outside `range`, which must overlap the run, if they are the majority.
+    pub(crate) fn shrink_to(&mut self, range: &Range<u64>) {
+        let start = range.start.max(self.position);
+        let len = in_memory(range.end.min(self.end()) - start);
+        if len < self.bytes.len() / 2 {
+            let from = in_memory(start - self.position);
+            self.bytes = Bytes::copy_from_slice(&self.bytes.slice(from..from + len));
+            self.position = start;
+        }
+    }
+
+    pub(crate) fn into_chunk(self) -> (Lsn, Bytes) {
+        (Lsn(self.position), self.bytes)
+    }
+
+    /// Returns a range that lies within the run.
     pub(crate) fn into_range(self, at: u64, len: u32) -> Bytes {
-        let mut bytes = self.batch;
-        // `new` checked that the range is within the batch.
+        let mut bytes = self.bytes;
         let from = in_memory(at - self.position).min(bytes.len());
         bytes.advance(from);
         bytes.truncate(len as usize);
@@ -127,90 +145,13 @@ impl Found {
 }
 
 /// Finds the batch that contains the bytes at `at`. `batches` must be sorted by position.
-pub(crate) fn find_in(batches: &VecDeque<SealedBatch>, at: u64, len: u32) -> Option<Found> {
+pub(crate) fn find_in(batches: &VecDeque<SealedBatch>, at: u64, len: u32) -> Option<Run> {
     let after = batches.partition_point(|batch| batch.position <= at);
     let batch = batches.get(after.checked_sub(1)?)?;
-    Found::new(batch.position, &batch.bytes, at, len)
+    let is_past_header = at - batch.position >= BATCH_HEADER_BYTES as u64;
+    Run::covering(batch.position, &batch.bytes, at, len).filter(|_| is_past_header)
 }
 
-/// Consecutive verified batches from one disk read.
-pub(crate) struct Run {
-    pub(crate) position: u64,
-    pub(crate) end: u64,
-    /// Position and bytes of each batch, in order; never empty.
-    pub(crate) batches: Vec<(u64, Bytes)>,
-}
-
-impl Run {
-    pub(crate) fn find(&self, at: u64, len: u32) -> Option<Found> {
-        let after = self
-            .batches
-            .partition_point(|(position, _)| *position <= at);
-        let (position, batch) = self.batches.get(after.checked_sub(1)?)?;
-        Found::new(*position, batch, at, len)
-    }
-
-    fn bytes(&self) -> usize {
-        self.batches.iter().map(|(_, bytes)| bytes.len()).sum()
-    }
-}
-
-/// Recently read runs, most recently used first.
-pub(crate) struct ReadCache {
-    runs: VecDeque<Run>,
-    bytes: usize,
-    bytes_max: usize,
-}
-
-impl ReadCache {
-    pub(crate) const fn new(bytes_max: usize) -> Self {
-        Self {
-            runs: VecDeque::new(),
-            bytes: 0,
-            bytes_max,
-        }
-    }
-
-    pub(crate) const fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    /// Finds the batch that contains the bytes at `at` and marks its run as most recently used.
-    pub(crate) fn find(&mut self, at: u64, len: u32) -> Option<Found> {
-        let index = self
-            .runs
-            .iter()
-            .position(|run| run.position <= at && at < run.end)?;
-        if index > 0
-            && let Some(run) = self.runs.remove(index)
-        {
-            self.runs.push_front(run);
-        }
-        self.runs.front()?.find(at, len)
-    }
-
-    /// Drops the one run that [`Self::insert`] keeps although it exceeds the limit.
-    pub(crate) fn trim(&mut self) {
-        if self.bytes > self.bytes_max {
-            self.runs.clear();
-            self.bytes = 0;
-        }
-    }
-
-    /// Adds a run and evicts older ones. The new run is kept even if it exceeds the limit.
-    pub(crate) fn insert(&mut self, run: Run) {
-        self.bytes += run.bytes();
-        self.runs.push_front(run);
-        while self.runs.len() > 1 && (self.bytes > self.bytes_max || self.runs.len() > RUNS_MAX) {
-            if let Some(oldest) = self.runs.pop_back() {
-                self.bytes -= oldest.bytes();
-            }
-        }
-    }
-}
-
-/// Runs are found by a linear search.
-const RUNS_MAX: usize = 64;
 /// The write cache of an unread log has 1/N of its size, or this minimum.
 const UNREAD_OF_MAX: usize = 16;
 const UNREAD_BYTES_MIN: usize = 4 << 20;

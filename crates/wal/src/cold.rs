@@ -12,11 +12,12 @@ use crate::config::{Config, RECORD_BYTES_MAX};
 use crate::disk::{Disk, DiskCall, DiskError, DiskFile, write_all_at};
 use crate::error::ColdError;
 use crate::format::{
-    BATCH_HEADER_BYTES, BatchHeader, Body, Claims, LENGTH_BYTES, Seed, SegmentHeader, SlotState,
-    padded,
+    BATCH_HEADER_BYTES, BatchHeader, Checksums, Claims, LENGTH_BYTES, Seed, SegmentHeader,
+    SlotState, Unsealed, padded,
 };
 use crate::lsn::{Geometry, Lsn, SegmentIndex, in_memory};
 use crate::slots::{Slot, number_in, sync};
+use crate::table;
 use crate::tail::{Cursor, Window};
 
 /// Writes cold segments. Created by [`crate::Log::cold_writer`]; a log has at most one.
@@ -73,7 +74,9 @@ struct ColdFile<F> {
     /// Position after the last batch written, and after the last one synced.
     end: u64,
     synced: u64,
-    file_end: u64,
+    /// Position of the space that is reserved for the checksum table.
+    limit: u64,
+    checksums: Checksums,
     /// The log knows this file, so its synced data must survive a later error.
     is_reported: bool,
     slot: Slot<F>,
@@ -144,7 +147,7 @@ impl<D: Disk> ColdWriter<D> {
         if let Some(file) = &mut self.file
             && file.synced < file.end
         {
-            if let Err(e) = sync(&file.slot) {
+            if let Err(e) = file.sync() {
                 return Err(self.discard_unsynced(e));
             }
             file.synced = file.end;
@@ -194,14 +197,17 @@ impl<D: Disk> ColdWriter<D> {
 
     /// Maximum size of a batch of small records at the current position.
     fn batch_bytes_max(&self) -> usize {
-        let room = self.file.as_ref().map_or(0, |it| it.file_end - it.end);
+        let room = self
+            .file
+            .as_ref()
+            .map_or(0, |it| it.limit.saturating_sub(it.end));
         in_memory(room.min(self.chunk_bytes as u64))
     }
 
     /// Begins a batch for a record of `need` bytes, in a new file if it does not fit.
     fn open_batch(&mut self, need: usize) -> Result<(), DiskError> {
         let bytes = padded(BATCH_HEADER_BYTES + need) as u64;
-        let fits = |file: &ColdFile<_>| file.end + bytes <= file.file_end;
+        let fits = |file: &ColdFile<_>| file.end + bytes <= file.limit;
         if !self.file.as_ref().is_some_and(fits) {
             self.close_file()?;
             self.file = Some(self.create_file(bytes)?);
@@ -217,16 +223,16 @@ impl<D: Disk> ColdWriter<D> {
             return Ok(());
         };
         let bytes = &mut self.batch.bytes;
-        let body = Body {
-            bytes: bytes.get(BATCH_HEADER_BYTES..).unwrap_or_default(),
+        let used = bytes.len();
+        bytes.resize(padded(used), 0);
+        let batch = Unsealed {
+            bytes,
+            used,
             records,
         };
         let cursor = (self.template.epoch, file.end);
-        let header = BatchHeader::seal(self.seed, cursor, Claims::default(), body);
-        if let Some(into) = bytes.first_chunk_mut::<BATCH_HEADER_BYTES>() {
-            *into = header.encode(self.seed);
-        }
-        bytes.resize(padded(bytes.len()), 0);
+        let checksums = BatchHeader::seal(self.seed, cursor, Claims::default(), batch);
+        file.checksums.append(&checksums);
         write_all_at(&*file.slot.file, file.end - file.base, bytes)
             .map_err(|e| DiskError::new(DiskCall::Write, &file.slot.name, e))?;
         file.end += bytes.len() as u64;
@@ -238,11 +244,12 @@ impl<D: Disk> ColdWriter<D> {
         let Some(file) = &mut self.file else {
             return Ok(());
         };
-        let needed = file.end - file.base;
+        let needed = table::file_bytes_for(file.end - file.base);
         // A failed truncation only wastes space.
         if needed < file.slot.bytes && file.slot.file.set_len(needed).is_ok() {
             file.slot.bytes = needed;
         }
+        table::write(&file.slot, &file.checksums)?;
         sync(&file.slot)?;
         let filled = file.filled(self.template.epoch);
         self.filled.push(filled);
@@ -285,7 +292,8 @@ impl<D: Disk> ColdWriter<D> {
             base,
             end: first,
             synced: first,
-            file_end: base + cursor.segment_end,
+            limit: base + cursor.segment_end - table::reserved_bytes(self.geometry.segment_bytes()),
+            checksums: Checksums::empty(base),
             is_reported: false,
             slot,
         })
@@ -342,7 +350,13 @@ impl<D: Disk> ColdWriter<D> {
     }
 }
 
-impl<F> ColdFile<F> {
+impl<F: DiskFile> ColdFile<F> {
+    /// Extends the table each time, because recovery does not read cold segments to rebuild it.
+    fn sync(&self) -> Result<(), DiskError> {
+        table::write_from(&self.slot, &self.checksums, self.synced)?;
+        sync(&self.slot)
+    }
+
     fn filled(&self, epoch: u64) -> Filled<F> {
         Filled {
             part: ColdPart {

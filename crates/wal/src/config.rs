@@ -22,9 +22,9 @@ pub struct Config {
     pub chunk_bytes: usize,
     /// Maximum bytes of recently written data kept in memory for reads.
     pub cache_bytes: usize,
-    /// Bytes of data read from disk that stay cached. At least one batch always does.
+    /// Bytes of data and checksums read from disk that stay cached. The latest read always does.
     pub read_cache_bytes: usize,
-    /// Read-ahead size for small batches.
+    /// The largest read-ahead of a sequential reader.
     pub read_ahead_bytes: usize,
     /// Preallocated segments reserved for acks and reclamation on a full disk. Two suffice
     /// indefinitely: a snapshot frees one while the other is written.
@@ -132,6 +132,5 @@ pub enum ConfigError {
 }
 
 const SEGMENT_BYTES_MIN: u64 = 16 << 10;
-/// Offsets of batches inside a segment are kept as 32-bit block numbers, and a whole batch must
-/// fit in memory.
+/// A whole batch must fit in memory.
 const SEGMENT_BYTES_MAX: u64 = 1 << 30;

@@ -83,7 +83,7 @@ impl<D: Disk> FlushJob<D> {
     fn write_batches(&mut self, progress: &mut Progress<D>) -> Ended {
         for (number, batch) in self.batches.iter().enumerate() {
             if self.slots.is_next_segment(batch) {
-                if let Err(e) = self.slots.sync() {
+                if let Err(e) = self.slots.finish_segment() {
                     return Ended::Failed(e);
                 }
                 progress.synced = number;

@@ -16,6 +16,8 @@
 //! - [`Log::take_flush`] seals pending records into a [`FlushJob`]. One job at a time runs on the
 //!   shard's sync thread, or inline in the simulator, while appends continue.
 //! - [`Log::on_flushed`] advances [`Log::durable`]; effects up to there may be released.
+//! - [`Log::read`] reads and verifies a record without the rest of its batch. [`Log::plan_reads`]
+//!   does so on another thread.
 //! - [`Log::open`] recovers: it truncates a torn tail, rejects corruption, replays every record and
 //!   begins a new epoch.
 //!
@@ -36,9 +38,11 @@ pub mod inspect;
 mod log;
 mod lsn;
 pub mod mem_disk;
+mod read;
 mod recover;
 mod segments;
 mod slots;
+mod table;
 mod tail;
 
 pub use cold::{ColdWriter, ColdWritten};
@@ -48,4 +52,5 @@ pub use error::{AppendError, ColdError, Corruption, OpenError, Poisoned, ReadErr
 pub use flush::{FlushJob, FlushOutcome};
 pub use log::{Log, LogReader, LogStats, Replay, Room, SegmentFile};
 pub use lsn::{Lsn, SegmentIndex};
+pub use read::{RangeRead, ReadJob, ReadOutcome};
 pub use recover::stored_segment_bytes;

@@ -1,10 +1,11 @@
-//! The table of segments that are on disk, and where their batches start.
+//! The table of segments that are on disk.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
-use crate::format::BLOCK_BYTES;
-use crate::lsn::{Geometry, Lsn, in_memory};
+use crate::format::{BATCH_HEADER_BYTES, BLOCK_BYTES, Checksums};
+use crate::lsn::{Geometry, Lsn};
 use crate::slots::Slot;
 use crate::tail::Window;
 
@@ -17,9 +18,8 @@ pub(crate) struct Segment<F> {
     /// Position after the last durable batch, or after the last window if unknown.
     pub(crate) end: u64,
     pub(crate) slot: Slot<F>,
-    /// Block numbers of the batches, ascending: 4 bytes per batch, at most 0.1 % of the disk.
-    /// `None` if recovery did not read the segment, in which case reads search for the batch.
-    batches: Option<Vec<u32>>,
+    /// The checksums of the newest segment, whose table is not written yet.
+    pub(crate) checksums: Option<Checksums>,
 }
 
 impl<F> Segment<F> {
@@ -30,7 +30,7 @@ impl<F> Segment<F> {
             epoch,
             end: geometry.first_batch(window.index),
             slot,
-            batches: Some(Vec::new()),
+            checksums: Some(Checksums::empty(geometry.base(window.index))),
         }
     }
 
@@ -43,56 +43,24 @@ impl<F> Segment<F> {
             epoch,
             end: base + u64::from(window.span) * geometry.segment_bytes(),
             slot,
-            batches: None,
+            checksums: None,
         }
-    }
-
-    /// Whether the segment has no batch table.
-    pub(crate) const fn is_unread(&self) -> bool {
-        self.batches.is_none()
     }
 
     pub(crate) fn covers(&self, window: u64) -> bool {
         self.windows().contains(&window)
     }
 
-    pub(crate) fn windows(&self) -> std::ops::Range<u64> {
+    pub(crate) fn windows(&self) -> Range<u64> {
         self.window.numbers()
     }
 
-    /// Records that the batch from `position` to `end` is on disk.
-    pub(crate) fn push_batch(&mut self, position: u64, end: u64) {
-        let block = (position - self.base) / BLOCK_BYTES;
-        if let Some(batches) = &mut self.batches {
-            batches.push(u32::try_from(block).unwrap_or(u32::MAX));
+    /// Records that the batch with these checksums is on disk.
+    pub(crate) fn push_batch(&mut self, batch: &Checksums) {
+        if let Some(checksums) = &mut self.checksums {
+            checksums.append(batch);
         }
-        self.end = end;
-    }
-
-    /// Returns the bounds of a run of batches that starts with the one containing `at` and spans at
-    /// least `run_bytes` if possible.
-    pub(crate) fn run_at(&self, at: u64, run_bytes: usize) -> Option<(u64, u64)> {
-        if at < self.base || at >= self.end {
-            return None;
-        }
-        let block = u32::try_from((at - self.base) / BLOCK_BYTES).ok()?;
-        let batches = self.batches.as_ref()?;
-        let after = batches.partition_point(|first| *first <= block);
-        let first = batches.get(after.checked_sub(1)?)?;
-        let position = self.position_of(*first);
-        let mut end = self.end;
-        for next in batches.get(after..)? {
-            let next = self.position_of(*next);
-            if next > at && in_memory(next - position) >= run_bytes {
-                end = next;
-                break;
-            }
-        }
-        Some((position, end))
-    }
-
-    fn position_of(&self, block: u32) -> u64 {
-        self.base + u64::from(block) * BLOCK_BYTES
+        self.end = batch.end();
     }
 }
 
@@ -143,6 +111,9 @@ impl<F> Segments<F> {
     }
 
     pub(crate) fn push(&mut self, segment: Segment<F>) {
+        if let Some(previous) = self.list.back_mut() {
+            previous.checksums = None;
+        }
         self.list.push_back(segment);
     }
 
@@ -173,6 +144,14 @@ impl<F> Segments<F> {
         self.list
             .get(after.checked_sub(1)?)
             .filter(|segment| at < segment.end)
+    }
+
+    /// The segment in which a record can cover `range`.
+    pub(crate) fn holding(&self, range: &Range<u64>) -> Option<&Segment<F>> {
+        // An empty record can lie at the very end of a segment.
+        let segment = self.find(range.start.checked_sub(1)?)?;
+        let first = segment.base + BLOCK_BYTES + BATCH_HEADER_BYTES as u64;
+        (first <= range.start && range.end <= segment.end).then_some(segment)
     }
 
     /// Returns the base of the first segment with data at or above `needed`, or of the newest
@@ -218,6 +197,26 @@ impl<F> Segments<F> {
     ) -> Vec<Slot<F>> {
         let freed = self.cold.extract_if(.., |_, segment| free(segment));
         freed.map(|(_, segment)| segment.slot).collect()
+    }
+}
+
+impl<F> Clone for Segments<F> {
+    fn clone(&self) -> Self {
+        Self {
+            list: self.list.clone(),
+            cold: self.cold.clone(),
+            shift: self.shift,
+        }
+    }
+}
+
+impl<F> Clone for Segment<F> {
+    fn clone(&self) -> Self {
+        Self {
+            slot: self.slot.clone(),
+            checksums: self.checksums.clone(),
+            ..*self
+        }
     }
 }
 

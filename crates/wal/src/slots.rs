@@ -7,9 +7,10 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::config::Config;
-use crate::disk::{Disk, DiskCall, DiskError, DiskFile, write_all_at};
-use crate::format::{SegmentHeader, SlotState};
+use crate::disk::{Disk, DiskCall, DiskError, DiskFile, read_up_to, write_all_at};
+use crate::format::{Checksums, SegmentHeader, SlotState};
 use crate::lsn::Geometry;
+use crate::table;
 use crate::tail::{SealedBatch, Window};
 
 /// An open segment file.
@@ -18,6 +19,14 @@ pub(crate) struct Slot<F> {
     pub(crate) file: Arc<F>,
     /// The file length.
     pub(crate) bytes: u64,
+}
+
+impl<F: DiskFile> Slot<F> {
+    /// Reads until `into` is full or the file ends, and returns the number of bytes read.
+    pub(crate) fn read(&self, offset: u64, into: &mut [u8]) -> Result<usize, DiskError> {
+        read_up_to(&*self.file, offset, into)
+            .map_err(|e| DiskError::new(DiskCall::Read, &self.name, e))
+    }
 }
 
 /// A segment that a flush started.
@@ -62,6 +71,8 @@ struct Current<F> {
     /// The start of the log according to the last batch written.
     start: u64,
     slot: Slot<F>,
+    /// The checksums for the table, until it is written.
+    checksums: Option<Checksums>,
     dirty: bool,
 }
 
@@ -173,15 +184,17 @@ impl<D: Disk> Slots<D> {
             end: self.geometry.first_batch(window.index),
             start,
             slot,
+            checksums: Some(Checksums::empty(self.geometry.base(window.index))),
             dirty: false,
         });
         Ok(header)
     }
 
     /// Continues the new segment at `end`, after the batches that recovery copied into it.
-    pub(crate) const fn resume_at(&mut self, end: u64) {
+    pub(crate) fn resume_at(&mut self, end: u64, checksums: Option<Checksums>) {
         if let Some(current) = &mut self.current {
             current.end = end;
+            current.checksums = checksums;
         }
     }
 
@@ -218,8 +231,21 @@ impl<D: Disk> Slots<D> {
                 .map_err(|e| DiskError::new(DiskCall::Write, &current.slot.name, e))?;
             current.end = batch.end();
             current.start = batch.claims.start;
+            if let Some(checksums) = &mut current.checksums {
+                checksums.append(&batch.checksums);
+            }
         }
         Ok(())
+    }
+
+    /// Writes the checksum table of the current segment, which gets no more batches, and syncs.
+    pub(crate) fn finish_segment(&mut self) -> Result<(), DiskError> {
+        if let Some(current) = &mut self.current
+            && let Some(checksums) = current.checksums.take()
+        {
+            current.dirty |= table::write(&current.slot, &checksums)?;
+        }
+        self.sync()
     }
 
     /// Syncs the current segment if it was written to.

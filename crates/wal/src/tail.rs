@@ -9,9 +9,11 @@ use std::collections::VecDeque;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::format::{
-    BATCH_HEADER_BYTES, BLOCK_BYTES, BatchHeader, Body, Claims, LENGTH_BYTES, Seed, padded,
+    BATCH_HEADER_BYTES, BLOCK_BYTES, BatchHeader, Checksums, Claims, LENGTH_BYTES, Seed, Unsealed,
+    padded,
 };
 use crate::lsn::{Geometry, SegmentIndex, in_memory};
+use crate::table;
 
 /// A batch ready to be written; clones share the bytes.
 #[derive(Clone, Debug)]
@@ -19,6 +21,7 @@ pub(crate) struct SealedBatch {
     pub(crate) position: u64,
     /// Header, records and padding: whole blocks.
     pub(crate) bytes: Bytes,
+    pub(crate) checksums: Checksums,
     pub(crate) records: u32,
     /// Whether a record may be read before the next recovery, so that the batch should stay cached.
     pub(crate) is_wanted: bool,
@@ -147,9 +150,10 @@ impl Tail {
         }
     }
 
-    /// Bytes from the open or next batch to the end of its segment.
+    /// Bytes from the open or next batch to the checksum table of its segment.
     pub(crate) const fn segment_room(&self) -> u64 {
-        self.cursor.segment_end - self.cursor.position
+        let reserved = table::reserved_bytes(self.geometry.segment_bytes());
+        (self.cursor.segment_end - self.cursor.position).saturating_sub(reserved)
     }
 
     /// Bytes of the open batch and of the sealed ones not yet taken.
@@ -203,14 +207,15 @@ impl Tail {
     fn open_batch(&mut self, need: usize) {
         self.seal();
         let total = BATCH_HEADER_BYTES + need;
-        if self.cursor.position + padded(total) as u64 > self.cursor.segment_end {
+        if padded(total) as u64 > self.segment_room() {
             self.enter_segment(padded(total) as u64);
         }
         if whole_blocks(self.chunk.capacity()) < total {
             self.chunks
                 .replace(&mut self.chunk, padded(total), self.chunk_bytes);
         }
-        let segment_room = in_memory(self.segment_room());
+        // A record that needs a whole segment takes the place of the table.
+        let segment_room = in_memory(self.segment_room()).max(padded(total));
         let capacity = whole_blocks(self.chunk.capacity()).min(segment_room);
         self.chunk.put_bytes(0, BATCH_HEADER_BYTES);
         self.room = capacity - BATCH_HEADER_BYTES;
@@ -227,18 +232,18 @@ impl Tail {
         let batch_bytes = padded(used);
         self.chunk.put_bytes(0, batch_bytes - used);
         let mut batch = self.chunk.split();
-        if let Some((header, body)) = batch.split_first_chunk_mut::<BATCH_HEADER_BYTES>() {
-            let body = Body {
-                bytes: body.get(..used - BATCH_HEADER_BYTES).unwrap_or_default(),
-                records: self.records,
-            };
-            let cursor = (self.epoch, self.cursor.position);
-            *header = BatchHeader::seal(self.seed, cursor, self.claims, body).encode(self.seed);
-        }
+        let unsealed = Unsealed {
+            bytes: &mut batch,
+            used,
+            records: self.records,
+        };
+        let cursor = (self.epoch, self.cursor.position);
+        let checksums = BatchHeader::seal(self.seed, cursor, self.claims, unsealed);
         self.sealed_bytes += batch_bytes;
         self.sealed.push_back(SealedBatch {
             position: self.cursor.position,
             bytes: batch.freeze(),
+            checksums,
             records: self.records,
             is_wanted: std::mem::take(&mut self.is_wanted),
             claims: self.claims,

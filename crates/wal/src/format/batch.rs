@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut};
 
-use super::{BLOCK_BYTES, FORMAT_VERSION};
+use super::{BLOCK_BYTES, Checksums, FORMAT_VERSION};
 use crate::lsn::in_memory;
 
 /// Bytes of a batch header; the first record follows at once.
@@ -31,7 +31,7 @@ pub(crate) struct Claims {
 ///
 /// A batch from another log or epoch fails its checksum even if its fields match.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Seed(u32);
+pub(crate) struct Seed(pub(super) u32);
 
 impl Seed {
     pub(crate) fn new(log_id: u128, epoch: u64) -> Self {
@@ -91,20 +91,31 @@ impl BadBatch {
 }
 
 impl BatchHeader {
-    /// Builds the header for `body`, which must be smaller than 4 GiB.
-    pub(crate) fn seal(seed: Seed, place: (u64, u64), claims: Claims, body: Body<'_>) -> Self {
+    /// Writes the header of a batch that is smaller than 4 GiB, and returns its cells' checksums.
+    pub(crate) fn seal(
+        seed: Seed,
+        place: (u64, u64),
+        claims: Claims,
+        batch: Unsealed<'_>,
+    ) -> Checksums {
         let (epoch, position) = place;
-        Self {
+        let checksums = Checksums::of_batch(seed, position, batch.bytes);
+        let unpadded = batch.bytes.get(..batch.used).unwrap_or_default();
+        let header = Self {
             epoch,
             position,
-            body_bytes: u32::try_from(body.bytes.len()).unwrap_or(u32::MAX),
-            records: body.records,
+            body_bytes: u32::try_from(batch.used - BATCH_HEADER_BYTES).unwrap_or(u32::MAX),
+            records: batch.records,
             claims,
-            body_checksum: seed.checksum(body.bytes),
+            body_checksum: checksums.of_body(seed, unpadded),
+        };
+        if let Some(into) = batch.bytes.first_chunk_mut() {
+            *into = header.encode(seed);
         }
+        checksums
     }
 
-    pub(crate) fn encode(&self, seed: Seed) -> [u8; BATCH_HEADER_BYTES] {
+    fn encode(&self, seed: Seed) -> [u8; BATCH_HEADER_BYTES] {
         let mut out = [0; BATCH_HEADER_BYTES];
         let mut rest: &mut [u8] = &mut out;
         rest.put_u32_le(MAGIC);
@@ -198,10 +209,12 @@ impl BatchHeader {
     }
 }
 
-/// The records of a batch to be sealed.
-#[derive(Clone, Copy)]
-pub(crate) struct Body<'a> {
-    pub(crate) bytes: &'a [u8],
+/// A batch to be sealed.
+pub(crate) struct Unsealed<'a> {
+    /// Space for the header, the records and the padding.
+    pub(crate) bytes: &'a mut [u8],
+    /// The bytes before the padding.
+    pub(crate) used: usize,
     pub(crate) records: u32,
 }
 

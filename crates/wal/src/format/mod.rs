@@ -1,11 +1,14 @@
 //! The on-disk format of segment headers and batches, specified in `docs/formats/log.md`.
 
 mod batch;
+mod checksums;
 mod segment_header;
 
 pub(crate) use batch::{
-    BATCH_HEADER_BYTES, BadBatch, BatchHeader, Body, Claims, LENGTH_BYTES, Records, Seed, padded,
+    BATCH_HEADER_BYTES, BadBatch, BatchHeader, Claims, LENGTH_BYTES, Records, Seed, Unsealed,
+    padded,
 };
+pub(crate) use checksums::{CELL_BYTES, Checksums, cells_of};
 pub(crate) use segment_header::{BadHeader, SegmentHeader, SlotState};
 
 /// Alignment of headers and batches.

@@ -121,7 +121,7 @@ impl<D: Disk> Log<D> {
                 self.segments.push(segment);
             }
             if let Some(segment) = self.segments.last_mut() {
-                segment.push_batch(batch.position, batch.end());
+                segment.push_batch(&batch.checksums);
             }
             self.durable = batch.end();
             self.marks.proven = self.marks.proven.max(batch.claims.synced);

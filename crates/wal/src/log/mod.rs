@@ -6,7 +6,6 @@ mod commit;
 mod keep;
 mod read;
 mod reader;
-mod search;
 
 pub use keep::SegmentFile;
 pub use reader::LogReader;
@@ -14,16 +13,18 @@ pub use reader::LogReader;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cache::{ReadCache, WriteCache};
+use crate::cache::WriteCache;
 use crate::cold::ColdNumbers;
 use crate::config::{Config, RECORD_BYTES_MAX};
 use crate::disk::{Disk, DiskError};
 use crate::error::{AppendError, OpenError, Poisoned, ReplayError};
 use crate::format::{BLOCK_BYTES, Claims, Seed};
 use crate::lsn::{Geometry, Lsn, SegmentIndex};
+use crate::read::ReadCache;
 use crate::recover;
 use crate::segments::Segments;
 use crate::slots::{Slot, Slots};
+use crate::table;
 use crate::tail::{Cursor, ReadBy, Tail};
 
 /// The write-ahead log of one shard. See the crate documentation for an overview.
@@ -194,7 +195,7 @@ impl<D: Disk> Log<D> {
                 cursor,
             ),
             cache: WriteCache::new(config.cache_bytes),
-            read_cache: ReadCache::new(config.read_cache_bytes),
+            read_cache: ReadCache::new(&config),
             corruption: None,
             segments,
             space: Space {
@@ -353,7 +354,7 @@ impl<D: Disk> Log<D> {
     pub fn has_room_for(&self, bytes: usize) -> bool {
         let (bytes, payload_max) = (bytes as u64, self.segment_bytes() - 2 * BLOCK_BYTES);
         let undurable = self.tail.end().saturating_sub(self.durable) + bytes;
-        if undurable <= payload_max {
+        if undurable <= payload_max - table::reserved_bytes(self.segment_bytes()) {
             return true;
         }
         // Crash recovery copies the unproven tail, and a jumbo segment does not fit in a spare
@@ -391,7 +392,7 @@ impl<D: Disk> Log<D> {
             .saturating_add(self.config.read_cache_bytes)
     }
 
-    /// Frees the read cache if one large batch keeps it above its limit.
+    /// Frees the read cache if one large read keeps it above its limit.
     pub fn trim_read_cache(&mut self) {
         self.read_cache.trim();
     }

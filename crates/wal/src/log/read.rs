@@ -2,19 +2,18 @@
 
 use bytes::Bytes;
 
-use super::{Log, search};
-use crate::cache::{Found, Run, find_in};
-use crate::disk::{Disk, DiskCall, DiskError, read_up_to};
-use crate::error::{Corruption, ReadError};
-use crate::format::{BatchHeader, Seed};
-use crate::lsn::{Lsn, in_memory};
-use crate::segments::Segment;
+use super::Log;
+use crate::cache::{Run, find_in};
+use crate::disk::Disk;
+use crate::error::ReadError;
+use crate::lsn::Lsn;
+use crate::read::{RangeRead, ReadJob, ReadOutcome};
 
 impl<D: Disk> Log<D> {
     /// Reads `len` bytes at `at`, which must be within one record.
     ///
     /// Cached bytes are not copied, except from the open batch. A cache miss blocks on the disk:
-    /// the whole batch is read, verified and cached, along with some small batches after it.
+    /// the bytes are read, verified and cached, with more after them if access is sequential.
     ///
     /// The result shares a buffer of up to one chunk (1 MiB by default) or one large record. Copy
     /// it if it is needed after it has been sent.
@@ -33,8 +32,7 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// See [`ReadError`].
     pub fn read_chunk(&mut self, at: Lsn, len: u32) -> Result<(Lsn, Bytes), ReadError> {
-        let found = self.find(at, len)?;
-        Ok((Lsn(found.position), found.batch))
+        self.find(at, len).map(Run::into_chunk)
     }
 
     /// Like [`Self::read`], for a large range that the caller keeps for long. The result holds
@@ -44,7 +42,7 @@ impl<D: Disk> Log<D> {
     /// See [`ReadError`].
     pub fn read_owned(&mut self, at: Lsn, len: u32) -> Result<Bytes, ReadError> {
         let found = self.find(at, len)?;
-        let is_most = len as usize > found.batch.len() / 2;
+        let is_most = len as usize > found.bytes.len() / 2;
         let bytes = found.into_range(at.0, len);
         if !is_most {
             return Ok(Bytes::copy_from_slice(&bytes));
@@ -65,98 +63,96 @@ impl<D: Disk> Log<D> {
         self.corruption.as_deref()
     }
 
-    fn find(&mut self, at: Lsn, len: u32) -> Result<Found, ReadError> {
+    /// Like [`Self::read_chunk`], but returns `None` on a cache miss.
+    pub fn read_chunk_cached(&mut self, at: Lsn, len: u32) -> Option<(Lsn, Bytes)> {
+        self.find_cached(at, len).map(Run::into_chunk)
+    }
+
+    /// Whether [`Self::read`] would not block.
+    pub fn is_cached(&mut self, at: Lsn, len: u32) -> bool {
+        self.in_open_batch(at, len).is_some() || self.find_sealed(at, len).is_some()
+    }
+
+    /// Plans the next read of a sequential reader before it misses. The job only fills the cache.
+    pub fn plan_read_ahead(&mut self) -> Option<ReadJob<D>> {
+        self.read_cache
+            .plan_next(&self.segments)
+            .map(ReadJob::ahead)
+    }
+
+    /// Plans a [`Self::read_chunk`] of each range, for any thread to run. Never blocks.
+    pub fn plan_reads(&mut self, ranges: impl IntoIterator<Item = (Lsn, u32)>) -> ReadJob<D> {
+        let reads = ranges.into_iter().map(|(at, len)| {
+            let result = self
+                .read_chunk_cached(at, len)
+                .ok_or(ReadError::OutOfRange { at, len });
+            RangeRead { at, len, result }
+        });
+        ReadJob::new(reads.collect(), &self.segments, &self.read_cache)
+    }
+
+    /// Caches what a job has read, and returns its results in the order of the ranges.
+    ///
+    /// A range whose segment was freed meanwhile has its original bytes or fails as `Reclaimed`.
+    pub fn complete_reads(&mut self, outcome: ReadOutcome) -> Vec<RangeRead> {
+        let ReadOutcome {
+            mut reads,
+            verified,
+        } = outcome;
+        for verified in verified {
+            self.read_cache.insert(verified);
+        }
+        for read in &mut reads {
+            if let Err(error) = &mut read.result {
+                self.on_read_error(read.at, error);
+            }
+        }
+        reads
+    }
+
+    fn find(&mut self, at: Lsn, len: u32) -> Result<Run, ReadError> {
         if let Some(found) = self.find_cached(at, len) {
             return Ok(found);
         }
-        let Some(segment) = self.segments.find(at.0) else {
-            let is_gone = at.is_cold() || at.0 < self.marks.start_claimed;
-            return Err(if is_gone || at < self.oldest() {
-                let oldest = self.oldest();
-                ReadError::Reclaimed { at, oldest }
-            } else {
-                ReadError::OutOfRange { at, len }
-            });
-        };
-        let seed = Seed::new(self.config.log_id, segment.epoch);
-        let ahead = self.config.read_ahead_bytes;
-        let run = if segment.is_unread() {
-            search::read_run(segment, seed, at.0, len, ahead).map(Some)
-        } else {
-            read_run::<D>(segment, seed, at.0, ahead)
-        };
-        if let Err(ReadError::Corrupt(corruption)) = &run {
+        let mut result = self.read_cache.read(&self.segments, at, len);
+        if let Err(error) = &mut result {
+            self.on_read_error(at, error);
+        }
+        result
+    }
+
+    /// Notes corruption, or corrects the error if the segment is gone: its file may be overwritten.
+    fn on_read_error(&mut self, at: Lsn, error: &mut ReadError) {
+        let oldest = self.oldest();
+        let is_old = at.is_cold() || at.0 < self.marks.start_claimed || at < oldest;
+        if is_old && self.segments.find(at.0).is_none() {
+            *error = ReadError::Reclaimed { at, oldest };
+        } else if let ReadError::Corrupt(corruption) = error {
             self.corruption
                 .get_or_insert_with(|| corruption.to_string());
         }
-        let run = run?.ok_or(ReadError::OutOfRange { at, len })?;
-        let found = run.find(at.0, len);
-        self.read_cache.insert(run);
-        found.ok_or(ReadError::OutOfRange { at, len })
     }
 
-    fn find_cached(&mut self, at: Lsn, len: u32) -> Option<Found> {
+    fn find_cached(&mut self, at: Lsn, len: u32) -> Option<Run> {
         self.cache.note_read();
-        let (position, open) = self.tail.open();
-        if at.is_cold() {
-            return self.read_cache.find(at.0, len);
-        }
-        if at.0 >= position {
-            let from = usize::try_from(at.0 - position).ok()?;
-            let bytes = open.get(from..from.checked_add(len as usize)?)?;
-            return Some(Found {
+        match self.in_open_batch(at, len) {
+            Some(bytes) => Some(Run {
                 position: at.0,
-                batch: Bytes::copy_from_slice(bytes),
-            });
+                bytes: Bytes::copy_from_slice(bytes),
+            }),
+            None => self.find_sealed(at, len),
         }
+    }
+
+    fn in_open_batch(&self, at: Lsn, len: u32) -> Option<&[u8]> {
+        let (position, open) = self.tail.open();
+        let from = usize::try_from(at.0.checked_sub(position)?).ok()?;
+        open.get(from..from.checked_add(len as usize)?)
+    }
+
+    fn find_sealed(&mut self, at: Lsn, len: u32) -> Option<Run> {
         find_in(self.tail.sealed(), at.0, len)
             .or_else(|| self.cache.find(at.0, len))
             .or_else(|| self.read_cache.find(at.0, len))
     }
-}
-
-/// Reads and checks the batch that holds `at` and some after it.
-fn read_run<D: Disk>(
-    segment: &Segment<D::File>,
-    seed: Seed,
-    at: u64,
-    run_bytes: usize,
-) -> Result<Option<Run>, ReadError> {
-    let Some((position, end)) = segment.run_at(at, run_bytes) else {
-        return Ok(None);
-    };
-    let slot = &segment.slot;
-    let mut bytes = vec![0; in_memory(end - position)];
-    let filled = read_up_to(&*slot.file, position - segment.base, &mut bytes)
-        .map_err(|e| ReadError::Disk(DiskError::new(DiskCall::Read, &slot.name, e)))?;
-    bytes.truncate(filled);
-    let bytes = Bytes::from(bytes);
-    let mut batches = Vec::new();
-    let mut next = position;
-    while next < end {
-        let rest = bytes.slice(in_memory(next - position).min(bytes.len())..);
-        let checked = BatchHeader::decode(&rest, seed, segment.epoch, next)
-            .and_then(|header| header.body(seed, &rest).map(|_| header));
-        match checked {
-            Ok(header) => {
-                let batch_bytes = in_memory(header.total_bytes()).min(rest.len());
-                batches.push((next, rest.slice(..batch_bytes)));
-                next = header.end();
-            }
-            // A damaged batch in the read-ahead must not fail this read.
-            Err(_) if next > at => break,
-            Err(bad) => {
-                return Err(ReadError::Corrupt(Corruption {
-                    file: slot.name.clone(),
-                    offset: next - segment.base,
-                    detail: bad.describe().to_owned(),
-                }));
-            }
-        }
-    }
-    Ok(Some(Run {
-        position,
-        end: next,
-        batches,
-    }))
 }

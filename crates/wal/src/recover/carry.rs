@@ -10,7 +10,7 @@ use super::{OldLog, no_slot};
 use crate::config::Config;
 use crate::disk::{Disk, DiskCall, DiskError, DiskFile, write_all_at};
 use crate::error::OpenError;
-use crate::format::{BatchHeader, Body, Claims, Seed, SlotState};
+use crate::format::{BATCH_HEADER_BYTES, BatchHeader, Claims, Seed, SlotState, Unsealed};
 use crate::lsn::{Geometry, SegmentIndex, in_memory};
 use crate::slots::{Slot, Slots, sync};
 use crate::tail::Cursor;
@@ -96,18 +96,20 @@ fn copy_batches<F: DiskFile>(
             // The batch was valid during the tail scan.
             old.newest.corrupt(*from, bad.describe().to_owned())
         })?;
-        let body = Body {
-            bytes: records.as_bytes(),
+        bytes.clear();
+        bytes.resize(BATCH_HEADER_BYTES, 0);
+        bytes.extend_from_slice(records.as_bytes());
+        let used = bytes.len();
+        bytes.resize(in_memory(header.total_bytes()), 0);
+        let copy = Unsealed {
+            bytes: &mut bytes,
+            used,
             records: header.records,
         };
-        let copy = BatchHeader::seal(seed, (to.epoch, position), to.claims, body);
-        bytes.clear();
-        bytes.extend_from_slice(&copy.encode(seed));
-        bytes.extend_from_slice(body.bytes);
-        bytes.resize(in_memory(copy.total_bytes()), 0);
+        BatchHeader::seal(seed, (to.epoch, position), to.claims, copy);
         write_all_at(&*slot.file, position - base, &bytes)
             .map_err(|e| DiskError::new(DiskCall::Write, &slot.name, e))?;
-        position = copy.end();
+        position += header.total_bytes();
     }
     Ok(position)
 }

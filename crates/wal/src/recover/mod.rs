@@ -21,6 +21,7 @@ use crate::log::{Recovered, Replay};
 use crate::lsn::{Geometry, Lsn, SegmentIndex};
 use crate::segments::{Segment, Segments};
 use crate::slots::{Inventory, NoSlot, Slot, Slots, sync};
+use crate::table;
 use crate::tail::{Cursor, Window};
 use chain::Live;
 use inventory::Found;
@@ -182,12 +183,24 @@ impl<F: DiskFile> OldLog<F> {
         let mut start = None;
         for (link, end) in chain.links {
             start = start.or(Some(link.base));
-            segments.push(reader::replay_segment(&link, end, config, &mut replay)?);
+            segments.push(reader::replay_segment(
+                &link,
+                end,
+                false,
+                config,
+                &mut replay,
+            )?);
         }
         if has_proven {
             let end = scan.proven;
             start = start.or(Some(newest.base));
-            segments.push(reader::replay_segment(&newest, end, config, &mut replay)?);
+            segments.push(reader::replay_segment(
+                &newest,
+                end,
+                true,
+                config,
+                &mut replay,
+            )?);
         }
         if from > Lsn(0) {
             // The caller's snapshot may still be lost, so keep the old start until a new one is
@@ -261,13 +274,9 @@ fn continue_log<D: Disk>(
     } else {
         old.proven_end
     };
-    segments.push(reader::replay_segment(
-        &new.live,
-        cursor.position,
-        config,
-        replay,
-    )?);
-    slots.resume_at(cursor.position);
+    let newest = reader::replay_segment(&new.live, cursor.position, true, config, replay)?;
+    slots.resume_at(cursor.position, newest.checksums.clone());
+    segments.push(newest);
     Ok(Recovered {
         slots,
         segments,
@@ -305,7 +314,7 @@ fn sort_leftovers<D: Disk>(
     Ok(odd)
 }
 
-/// Frees the old newest segment, or truncates it to its proven part.
+/// Frees the old newest segment, or truncates it to its proven part and writes its table.
 fn retire<D: Disk>(
     slots: &mut Slots<D>,
     segments: &mut Segments<D::File>,
@@ -315,13 +324,17 @@ fn retire<D: Disk>(
 ) {
     match segments.last_mut() {
         Some(last) if last.window == newest.window => {
-            let needed = proven - geometry.base(newest.window.index);
+            let needed = table::file_bytes_for(proven - geometry.base(newest.window.index));
             // Do not truncate on a full disk: once freed, the file replaces the reserve file that
             // recovery used.
             let is_cut = needed < last.slot.bytes && slots.has_room_for_spare();
             // A failed truncation only wastes space.
             if is_cut && last.slot.file.set_len(needed).is_ok() {
                 last.slot.bytes = needed;
+            }
+            if let Some(checksums) = &last.checksums {
+                // A missing table only slows reads down.
+                table::write(&last.slot, checksums).ok();
             }
         }
         Some(_) | None => slots.recycle(vec![newest.slot]),

@@ -4,7 +4,7 @@ use super::chain::Live;
 use crate::config::Config;
 use crate::disk::{DiskCall, DiskError, DiskFile, read_up_to};
 use crate::error::OpenError;
-use crate::format::{BATCH_HEADER_BYTES, BadBatch, BatchHeader, Records, Seed};
+use crate::format::{BATCH_HEADER_BYTES, BadBatch, BatchHeader, Checksums, Records, Seed};
 use crate::log::Replay;
 use crate::lsn::{Geometry, Lsn, in_memory};
 use crate::segments::Segment;
@@ -98,15 +98,17 @@ impl<'a, F: DiskFile> SegmentReader<'a, F> {
 const WINDOW_BYTES: usize = 1 << 20;
 
 /// Replays the records of a segment up to `end`, which is known to be synced: anything wrong
-/// before it is corruption. Returns the segment with its batches.
+/// before it is corruption. Returns the segment, with its checksums if it `is_newest`.
 pub(super) fn replay_segment<F: DiskFile>(
     live: &Live<F>,
     end: u64,
+    is_newest: bool,
     config: &Config,
     replay: &mut Replay<'_>,
 ) -> Result<Segment<F>, OpenError> {
     let geometry = Geometry::new(config.segment_bytes);
     let mut segment = Segment::new(geometry, live.window, live.header.epoch, live.slot.clone());
+    segment.checksums.take_if(|_| !is_newest);
     let mut reader = SegmentReader::new(live, config);
     let mut position = geometry.first_batch(live.window.index);
     while position < end {
@@ -122,8 +124,13 @@ pub(super) fn replay_segment<F: DiskFile>(
             let at = Lsn(at);
             replay(at, record).map_err(|source| OpenError::Replay { at, source })?;
         }
-        segment.push_batch(position, header.end());
+        if let Some(checksums) = &mut segment.checksums {
+            let seed = reader.seed;
+            let batch = reader.bytes(position - live.base, in_memory(header.total_bytes()))?;
+            checksums.append(&Checksums::of_batch(seed, position, batch));
+        }
         position = header.end();
+        segment.end = position;
     }
     if position > end {
         let detail = "the last batch reaches beyond the end of the log".to_owned();

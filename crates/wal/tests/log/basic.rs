@@ -342,9 +342,10 @@ fn sequential_reads_from_disk_read_ahead() {
     for (number, at) in written.iter().take(100).enumerate() {
         assert_eq!(log.read(*at, 50).unwrap(), record(number, 50));
     }
-    // 100 batches of 4 KiB, 16 KiB at a time, a few more at the ends of segments.
+    // 100 batches of 4 KiB, 16 KiB at a time, a few more at the ends of segments. These 7 segments
+    // have no room for tables, which takes two reads each to find out.
     let reads = disk.calls(DiskCall::Read) - before;
-    assert!(reads <= 35, "{reads} reads");
+    assert!(reads <= 28 + 2 * 7, "{reads} reads");
     assert!(log.stats().cached_bytes <= config().cache_bytes + config().read_cache_bytes);
 }
 

@@ -25,6 +25,8 @@ mod keep_damage;
 #[cfg(test)]
 mod keep_steps;
 #[cfg(test)]
+mod reads;
+#[cfg(test)]
 mod reclaim;
 #[cfg(test)]
 mod recovery_crash;

@@ -1,37 +1,35 @@
-//! Reading from a segment that has no batch table.
+//! Reading whole batches, where the checksums of cells are missing or do not match.
 //!
 //! The search goes backwards from the block of the first requested byte to an intact header that
 //! records its own position and covers the bytes. A copy of a header inside a record fails the
 //! position check. Whichever header is found, the returned bytes are those at the requested
 //! position and are covered by a valid checksum.
 
-use bytes::Bytes;
+use std::ops::Range;
 
+use super::{Extent, Verified};
 use crate::cache::Run;
-use crate::disk::{DiskCall, DiskError, DiskFile, read_up_to};
+use crate::disk::DiskFile;
 use crate::error::{Corruption, ReadError};
-use crate::format::{BATCH_HEADER_BYTES, BLOCK_BYTES, BadBatch, BatchHeader, Seed};
+use crate::format::{BATCH_HEADER_BYTES, BLOCK_BYTES, BadBatch, BatchHeader, Checksums};
 use crate::lsn::in_memory;
-use crate::segments::Segment;
 
-/// Reads and verifies the batch that holds `len` bytes at `at`, and some after it.
+/// Reads and verifies the batch that holds `wanted`, and some after it. The result has the
+/// checksums of their cells, so that later reads need not repeat this.
 ///
 /// Continuing at the end of the previous run takes one read and no search.
-pub(super) fn read_run<F: DiskFile>(
-    segment: &Segment<F>,
-    seed: Seed,
-    at: u64,
-    len: u32,
-    run_bytes: usize,
-) -> Result<Run, ReadError> {
+pub(super) fn read_batches<F: DiskFile>(
+    extent: &Extent<F>,
+    wanted: &Range<u64>,
+) -> Result<Verified, ReadError> {
+    let (at, len) = (wanted.start, wanted.end - wanted.start);
     let search = Search {
-        segment,
-        seed,
+        extent,
         at,
-        end: at + u64::from(len),
-        run_bytes,
+        end: wanted.end,
+        run_bytes: extent.batch_run_bytes,
     };
-    let first = segment.base + BLOCK_BYTES;
+    let first = extent.segment.start + BLOCK_BYTES;
     let mut block = at - at % BLOCK_BYTES;
     let mut damaged: Option<(u64, BadBatch)> = None;
     let mut headers = Headers::default();
@@ -58,22 +56,21 @@ pub(super) fn read_run<F: DiskFile>(
         }
     };
     Err(ReadError::Corrupt(Corruption {
-        file: segment.slot.name.clone(),
-        offset: position - segment.base,
+        file: extent.slot.name.clone(),
+        offset: position - extent.segment.start,
         detail,
     }))
 }
 
 struct Search<'a, F> {
-    segment: &'a Segment<F>,
-    seed: Seed,
+    extent: &'a Extent<F>,
     at: u64,
     end: u64,
     run_bytes: usize,
 }
 
 enum Tried {
-    Run(Run),
+    Run(Verified),
     /// A batch that should hold the bytes, and is damaged.
     Bad(BadBatch),
     Elsewhere,
@@ -81,13 +78,13 @@ enum Tried {
 
 impl<F: DiskFile> Search<'_, F> {
     fn header(&self, bytes: &[u8], position: u64) -> Result<BatchHeader, BadBatch> {
-        BatchHeader::decode(bytes, self.seed, self.segment.epoch, position)
+        BatchHeader::decode(bytes, self.extent.seed, self.extent.epoch, position)
     }
 
     /// Whether the batch covers the requested bytes and fits in the file.
     fn holds(&self, header: &BatchHeader) -> bool {
         let records = header.position + BATCH_HEADER_BYTES as u64;
-        let in_file = header.end() - self.segment.base <= self.segment.slot.bytes;
+        let in_file = header.end() - self.extent.segment.start <= self.extent.slot.bytes;
         in_file && records <= self.at && self.end <= records + u64::from(header.body_bytes)
     }
 
@@ -106,28 +103,33 @@ impl<F: DiskFile> Search<'_, F> {
             return Ok(Tried::Elsewhere);
         }
         self.extend_to(position, &mut bytes, in_memory(header.total_bytes()))?;
-        if let Err(bad) = header.body(self.seed, &bytes) {
+        if let Err(bad) = header.body(self.extent.seed, &bytes) {
             return Ok(Tried::Bad(bad));
         }
-        let mut ends = vec![header.end()];
-        let mut end = header.end();
-        while end - position < self.run_bytes as u64 {
-            let Some(next) = self.next_batch(position, end, &mut bytes)? else {
-                break;
+        let mut checksums = Checksums::empty(position);
+        let mut next = Some(header.end());
+        while let Some(end) = next {
+            let start = checksums.end();
+            let Some(batch) = bytes.get(in_memory(start - position)..in_memory(end - position))
+            else {
+                return Ok(Tried::Bad(BadBatch::Short));
             };
-            end = next;
-            ends.push(end);
+            checksums.append(&Checksums::of_batch(self.extent.seed, start, batch));
+            if end - position >= self.run_bytes as u64 {
+                break;
+            }
+            next = self.next_batch(position, end, &mut bytes)?;
         }
-        let bytes = Bytes::from(bytes);
-        let mut from = position;
-        let batches = ends.into_iter().map(|end| {
-            let range = in_memory(from - position)..in_memory(end - position).min(bytes.len());
-            (std::mem::replace(&mut from, end), bytes.slice(range))
-        });
-        Ok(Tried::Run(Run {
-            position,
-            batches: batches.collect(),
-            end,
+        bytes.truncate(in_memory(checksums.end() - position));
+        bytes.shrink_to_fit();
+        Ok(Tried::Run(Verified {
+            run: Run {
+                position,
+                bytes: bytes.into(),
+            },
+            ahead: 0,
+            is_batches: true,
+            checksums: Some(checksums),
         }))
     }
 
@@ -147,13 +149,19 @@ impl<F: DiskFile> Search<'_, F> {
             return Ok(None);
         };
         let total = in_memory(header.total_bytes());
-        let in_file = header.end() - self.segment.base <= self.segment.slot.bytes;
-        if !in_file || header.end() > self.segment.end || total > self.run_bytes.saturating_mul(2) {
+        let in_file = header.end() - self.extent.segment.start <= self.extent.slot.bytes;
+        if !in_file
+            || header.end() > self.extent.segment.end
+            || total > self.run_bytes.saturating_mul(2)
+        {
             return Ok(None);
         }
         self.extend_to(position, bytes, skip + total)?;
         let rest = bytes.get(skip..).unwrap_or_default();
-        Ok(header.body(self.seed, rest).is_ok().then(|| header.end()))
+        Ok(header
+            .body(self.extent.seed, rest)
+            .is_ok()
+            .then(|| header.end()))
     }
 
     /// Extends `bytes` to `wanted` bytes from `position`, or to the end of the file.
@@ -165,8 +173,8 @@ impl<F: DiskFile> Search<'_, F> {
     ) -> Result<(), ReadError> {
         let have = bytes.len();
         if have < wanted {
-            let offset = position - self.segment.base;
-            let in_file = self.segment.slot.bytes.saturating_sub(offset);
+            let offset = position - self.extent.segment.start;
+            let in_file = self.extent.slot.bytes.saturating_sub(offset);
             bytes.resize(in_memory(in_file.min(wanted as u64)).max(have), 0);
             let into = bytes.get_mut(have..).unwrap_or_default();
             let filled = self.read(offset + have as u64, into)?;
@@ -176,9 +184,7 @@ impl<F: DiskFile> Search<'_, F> {
     }
 
     fn read(&self, offset: u64, into: &mut [u8]) -> Result<usize, ReadError> {
-        let slot = &self.segment.slot;
-        read_up_to(&*slot.file, offset, into)
-            .map_err(|e| ReadError::Disk(DiskError::new(DiskCall::Read, &slot.name, e)))
+        self.extent.slot.read(offset, into).map_err(ReadError::Disk)
     }
 }
 
@@ -202,7 +208,7 @@ impl Headers {
             let end = block + BLOCK_BYTES;
             self.position = end.saturating_sub(wanted).max(first);
             self.bytes.resize(in_memory(end - self.position), 0);
-            let offset = self.position - search.segment.base;
+            let offset = self.position - search.extent.segment.start;
             let filled = search.read(offset, &mut self.bytes)?;
             if let Some(rest) = self.bytes.get_mut(filled..) {
                 rest.fill(0);
