@@ -8,8 +8,8 @@ use tanda_engine::{
     ScriptJob, UserTable, VhostId, WallOffset,
 };
 use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, Node, NodeStats,
-    RecoveryProgress, Store,
+    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, FetchOutcome, Node,
+    NodeStats, RecoveryProgress, Store,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -363,6 +363,11 @@ impl<D: Disk> Member<D> {
             it.disk.set_flushing(false);
         }
         stage.synchronize(&mut cx);
+    }
+
+    /// See [`Node::on_fetched`].
+    pub fn on_fetched(&mut self, now: Millis, outcome: FetchOutcome) {
+        self.role.on_fetched(now, outcome);
     }
 
     /// See [`Node::take_background`].

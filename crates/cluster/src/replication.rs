@@ -1,5 +1,6 @@
 //! Connects the Raft group to the node's log and to the other members.
 
+mod appends;
 mod window;
 
 use std::collections::VecDeque;
@@ -8,8 +9,9 @@ use bytes::Bytes;
 use tanda_consensus::{Body as Raft, EntryHead, Group, Message, Position, Recovered, Step, Vote};
 use tanda_engine::{Lsn, Millis, NodeId};
 use tanda_node::{Entries, Entry, Store};
-use tanda_wal::{Disk, ReadError};
+use tanda_wal::Disk;
 
+use self::appends::Appends;
 use self::window::AppendWindows;
 use crate::configuration::ClusterConfiguration;
 use crate::packet::{Body, Outbox, split};
@@ -28,6 +30,7 @@ pub(crate) struct Replication {
     /// Writes that are not durable yet: the end of each in the log, and its number.
     unsynced: VecDeque<(Lsn, u64)>,
     windows: AppendWindows,
+    appends: Appends,
 }
 
 impl Replication {
@@ -55,6 +58,7 @@ impl Replication {
             group: Group::new(id.0, seed, recovered)?,
             unsynced: VecDeque::new(),
             windows: AppendWindows::default(),
+            appends: Appends::default(),
         })
     }
 
@@ -162,52 +166,20 @@ impl Replication {
         if let Some(number) = synced {
             self.group.on_synced(number);
         }
+        if self.group.is_leader() {
+            self.appends.resume(io);
+        } else {
+            // Another leader may replace the entries.
+            self.appends.clear();
+        }
         while let Some((to, mut message)) = self.group.take_message() {
             let member = (to, self.group.matched(to));
             let admit = |log| self.windows.admit(io.now, member, &mut message, log);
             if !io.store.entries().is_some_and(admit) {
                 continue;
             }
-            match records_of(io.store, &message) {
-                Ok(records) => {
-                    io.peers
-                        .send_records(io.out, NodeId(to), Body::Raft(message), &records)
-                }
-                Err((index, error)) => on_unreadable(io, index, error.as_ref()),
-            }
+            self.appends.send(io, to, message);
         }
-    }
-}
-
-/// The bytes of a message's entries, or the first entry that cannot be read.
-fn records_of<D: Disk>(
-    store: &mut Store<D>,
-    message: &Message,
-) -> Result<Vec<Bytes>, (u64, Option<ReadError>)> {
-    let Raft::Append {
-        previous, entries, ..
-    } = &message.body
-    else {
-        return Ok(Vec::new());
-    };
-    let indices = (previous.index + 1..).take(entries.len());
-    let read = indices.map(|index| match store.replicated_log().read(index) {
-        Some(read) => read.map_err(|error| (index, Some(error))),
-        None => Err((index, None)),
-    });
-    read.collect()
-}
-
-/// Handles an entry that cannot be read for a follower. Raft retries the append. A corrupt entry is
-/// compacted away, so that the follower gets a snapshot instead.
-fn on_unreadable<D: Disk>(io: &mut Io<'_, D>, index: u64, error: Option<&ReadError>) {
-    if let Some(error) = error {
-        io.out.note(format!(
-            "a log entry cannot be read for another node: {error}; check the disk"
-        ));
-    }
-    if matches!(error, Some(ReadError::Corrupt(_))) {
-        io.store.replicated_log().compact(index);
     }
 }
 

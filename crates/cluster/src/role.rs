@@ -1,7 +1,9 @@
 //! A member's role: leader, follower or neither.
 
 use tanda_engine::{Millis, VhostId};
-use tanda_node::{BackgroundJob, BackgroundOutcome, Entries, Follower, NodeStats, Store, Tables};
+use tanda_node::{
+    BackgroundJob, BackgroundOutcome, Entries, FetchOutcome, Follower, NodeStats, Store, Tables,
+};
 use tanda_wal::{Disk, FlushOutcome};
 
 use crate::leadership::Leadership;
@@ -105,6 +107,15 @@ impl<D: Disk> Role<D> {
         match self {
             Self::Follower(it) => it.on_flushed(now, outcome),
             Self::Leader(it) => it.node.on_flushed(now, outcome),
+            Self::Closed(_) => {}
+        }
+    }
+
+    /// The log is reopened only after its reads have finished.
+    pub(crate) fn on_fetched(&mut self, now: Millis, outcome: FetchOutcome) {
+        match self {
+            Self::Follower(it) => it.on_fetched(now, outcome),
+            Self::Leader(it) => it.node.on_fetched(now, outcome),
             Self::Closed(_) => {}
         }
     }

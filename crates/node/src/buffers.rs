@@ -36,10 +36,12 @@ impl<D: Disk> Node<D> {
         self.buffers.connection_bytes = bytes;
     }
 
-    /// Connection buffers, large contents that are being sent, and data that waits for the disk.
+    /// Connection buffers, large contents that are being sent, fetched data, and data that waits
+    /// for the disk.
     pub(crate) fn buffer_bytes(&self) -> u64 {
         self.buffers.connection_bytes
             + self.engine.status().outbound_bytes()
+            + self.store.fetcher.memory_bytes() as u64
             + self.backlog_bytes() as u64
     }
 }

@@ -20,6 +20,9 @@ pub struct NodeConfig {
     /// Memory limit for the index and the log's caches, above which publishes are rejected. 0 = no
     /// limit.
     pub memory_limit_bytes: u64,
+    /// The most jobs of [`crate::Store::take_fetch`] that run at once. With 0, the node reads on
+    /// the caller's thread.
+    pub readers: usize,
 }
 
 /// Thresholds for copying contents out of segments so that the segments can be freed.
@@ -63,6 +66,7 @@ impl NodeConfig {
             reclaim_bytes_per_second: 32 << 20,
             reclaim: ReclaimThresholds::default(),
             memory_limit_bytes: 0,
+            readers: 0,
         }
     }
 }

@@ -35,6 +35,7 @@ impl<D: Disk> Store<D> {
                     refused: &mut None,
                     entries: None,
                     pages: &mut self.pages,
+                    fetcher: &mut self.fetcher,
                     delivery_journal: &mut self.delivery_journal,
                 };
                 let list = found.list();

@@ -1,9 +1,10 @@
 //! Resolves the log positions of deliveries to their contents, sharing chunks between items.
 
 use bytes::Bytes;
-use tanda_engine::{DeliveryBatch, DeliveryItem, Lsn};
+use tanda_engine::{DeliveryBatch, DeliveryItem, Event, Lsn, QueueEvent};
 
 /// Consecutive bytes of the log.
+#[derive(Clone)]
 pub(crate) struct LogChunk {
     /// The position of the first byte.
     pub(crate) base: Lsn,
@@ -14,6 +15,24 @@ pub(crate) struct LogChunk {
 /// A chunk keeps up to 1 MiB in memory. A batch may hold one, and one more for each this many bytes
 /// of its contents.
 const CONTENT_BYTES_PER_CHUNK: usize = 64 << 10;
+
+/// The messages of a delivery, or of the reply to a get.
+#[inline]
+pub(crate) fn batch_of(event: &Event) -> Option<&DeliveryBatch> {
+    if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
+        return Some(batch);
+    }
+    let Event::Queue(_, QueueEvent::Got(Ok(got))) = event else {
+        return None;
+    };
+    got.batch.as_ref()
+}
+
+/// The position and length of each content that must be read from the log.
+pub(crate) fn logged_contents(batch: &DeliveryBatch) -> impl Iterator<Item = (Lsn, u32)> {
+    let contents = batch.items.iter().map(|item| (item.at, item.len));
+    contents.filter(|(at, _)| *at != DeliveryItem::RESOLVED)
+}
 
 /// Fills [`DeliveryBatch::chunks`] and points every item into them. `read` returns a chunk that
 /// covers the requested range. Neighbouring items reuse the chunk, so they cost one reference
@@ -116,7 +135,19 @@ fn push(chunks: &mut Vec<Bytes>, chunk: Bytes) -> u32 {
     u32::try_from(chunks.len() - 1).unwrap_or(u32::MAX)
 }
 
+impl From<(Lsn, Bytes)> for LogChunk {
+    fn from((base, bytes): (Lsn, Bytes)) -> Self {
+        Self { base, bytes }
+    }
+}
+
 impl LogChunk {
+    /// The `len` bytes at `at`, or `None` if the chunk does not cover them.
+    pub(crate) fn content(&self, at: Lsn, len: u32) -> Option<&[u8]> {
+        let start = usize::try_from(at.0.checked_sub(self.base.0)?).ok()?;
+        self.bytes.get(start..)?.get(..len as usize)
+    }
+
     /// Returns the offset of the item's content, or `None` if the chunk does not cover it.
     fn start_of(&self, item: &DeliveryItem) -> Option<u32> {
         let start = u32::try_from(item.at.0.checked_sub(self.base.0)?).ok()?;

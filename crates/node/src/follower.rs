@@ -8,10 +8,12 @@ use tanda_wal::{Disk, FlushOutcome};
 
 use crate::backup::Backup;
 use crate::entries::record::{HEADER_BYTES, Header, Kind};
+use crate::entry_fetch::EntryFetch;
+use crate::fetch::FetchOutcome;
 use crate::keys::PublishedTables;
 use crate::open::recover;
 use crate::replay::apply_next;
-use crate::replay_pages::ReplayPages;
+use crate::replay_pages::{FetchedPages, ReplayPages};
 use crate::{
     BackgroundJob, BackgroundOutcome, BackupRefused, Base, Node, NodeConfig, NodeStats, OpenError,
     RecoveryProgress, Store, Tables,
@@ -28,6 +30,7 @@ const SWEEP_MS: u64 = 1_000;
 pub struct Follower<D: Disk> {
     store: Store<D>,
     replica: Replica,
+    entry_fetch: EntryFetch,
     has_records: bool,
     tables: PublishedTables,
     config: EngineConfig,
@@ -63,6 +66,7 @@ impl<D: Disk> Follower<D> {
             sweep_at: store.now,
             store,
             replica,
+            entry_fetch: EntryFetch::default(),
             has_records: true,
             tables: PublishedTables::default(),
             config,
@@ -78,6 +82,7 @@ impl<D: Disk> Follower<D> {
         config.memory_limit_bytes = node.memory.limit_bytes;
         store.backup.refuse(BackupRefused::Deposed);
         store.is_closing = true;
+        store.fetcher.drop_claims();
         store.replicated_log().append_commit();
         if let Some(entries) = &mut store.entries {
             entries.set_leading(None);
@@ -222,6 +227,8 @@ impl<D: Disk> Follower<D> {
             self.store.log.on_idle();
         }
         if self.is_deposed() || self.store.failed.is_some() {
+            // A deposed leader still reads entries for its successor.
+            self.store.fetcher.evict(self.store.now);
             return false;
         }
         let has_entries = self.apply(synced).unwrap_or_else(|problem| {
@@ -254,12 +261,15 @@ impl<D: Disk> Follower<D> {
             }
             let index = entries.applied() + 1;
             let failed = |problem: String| format!("entry {index} cannot be applied: {problem}");
-            let read = self.store.replicated_log().read(index).transpose();
-            let record = read
-                .map_err(|error| failed(error.to_string()))?
-                .unwrap_or_default();
+            let polled = self.entry_fetch.poll(&mut self.store, &self.replica, index);
+            let Some(record) = polled.map_err(|it| failed(it.message))? else {
+                return Ok(false);
+            };
             bytes += record.len() + ENTRY_BYTES;
-            let pages = &mut ReplayPages::new(&mut self.store.pages);
+            let pages = &mut FetchedPages {
+                file: &mut self.store.pages,
+                fetcher: &mut self.store.fetcher,
+            };
             let entries = self.store.entries.get_or_insert_default();
             apply_next(entries, &mut self.replica, &record, pages)
                 .map_err(|it| failed(it.problem))?;
@@ -296,9 +306,17 @@ impl<D: Disk> Follower<D> {
         self.store.on_flushed(now, outcome);
         if !self.is_deposed() && self.store.failed.is_none() {
             self.store.note_start();
-            self.store.sweep_segments(&mut self.replica);
+            self.store
+                .sweep_segments(&mut self.replica, core::iter::empty());
         }
         self.store.note_room();
+    }
+
+    /// See [`Node::on_fetched`].
+    pub fn on_fetched(&mut self, now: Millis, outcome: FetchOutcome) {
+        let store = &mut self.store;
+        store.advance(now);
+        store.fetcher.on_outcome(store.now, &mut store.log, outcome);
     }
 
     /// See [`Node::take_background`].
@@ -325,7 +343,9 @@ impl<D: Disk> Follower<D> {
     /// Whether no job is in flight.
     #[must_use]
     pub const fn is_idle(&self) -> bool {
-        !self.store.is_flushing && !self.store.is_background_running
+        !self.store.is_flushing
+            && !self.store.is_background_running
+            && !self.store.fetcher.is_running()
     }
 
     /// Whether the replica may be replaced: no snapshot or backup is reading it.
@@ -365,7 +385,8 @@ impl<D: Disk> Follower<D> {
     #[must_use]
     pub fn stats(&self) -> NodeStats {
         let mut stats = NodeStats::of(&self.store);
-        stats.memory_bytes += self.replica.memory_bytes();
+        stats.memory_bytes +=
+            self.replica.memory_bytes() + self.store.fetcher.memory_bytes() as u64;
         stats.memory_limit_bytes = self.config.memory_limit_bytes;
         stats
     }

@@ -2,7 +2,7 @@
 //!
 //! The node appends the engine's records to the log, holds effects until the log is durable, reads
 //! the contents of deliveries, returns unsent deliveries to the engine and frees dead segments. It
-//! uses no threads, clocks, sockets or protocols; the caller runs flush jobs on any thread.
+//! uses no threads, clocks, sockets or protocols; the caller runs flushes and reads on any thread.
 //!
 //! ```text
 //!  Request ─► handle ─► Engine ──records──► Log ─► take_flush ─► FlushJob ─┐ run elsewhere
@@ -26,7 +26,10 @@ mod delivery;
 mod delivery_journal;
 mod effects;
 mod entries;
+mod entry_fetch;
+mod fetch;
 mod follower;
+mod held;
 mod keys;
 mod log_journal;
 mod machine;
@@ -56,6 +59,7 @@ pub use backup::{BackupError, BackupRefused, BackupSource, SnapshotPart};
 pub use clock_anchor::{Boot, ClockAnchor, MachineTime};
 pub use config::{NodeConfig, ReclaimThresholds};
 pub use entries::{Base, Entries, Entry};
+pub use fetch::{FetchJob, FetchOutcome, ReadCounts, ReadFailure};
 pub use follower::Follower;
 pub use keys::Tables;
 pub use node::Node;

@@ -7,6 +7,7 @@ use tanda_wal::{AppendError, Disk, Log};
 use crate::delivery_journal::DeliveryJournal;
 use crate::entries::Entries;
 use crate::entries::record::Kind;
+use crate::fetch::{Fetcher, Target};
 use crate::pages::PageFile;
 
 /// Lends the log to the engine for one call. A failed append is hidden from the engine: it is
@@ -18,6 +19,7 @@ pub(crate) struct LogJournal<'a, D: Disk> {
     /// In a cluster, each record becomes an entry.
     pub(crate) entries: Option<&'a mut Entries>,
     pub(crate) pages: &'a mut PageFile<D>,
+    pub(crate) fetcher: &'a mut Fetcher,
     pub(crate) delivery_journal: &'a mut DeliveryJournal<D>,
 }
 
@@ -66,18 +68,41 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
     }
 
     fn read_content(&mut self, at: Lsn, len: u32, into: &mut Vec<u8>) -> ContentRead {
-        if let Some(bytes) = self.log.read_cached(at, len) {
-            into.extend_from_slice(&bytes);
-            return ContentRead::Cached;
-        }
-        match self.log.read(at, len) {
-            Ok(bytes) => {
-                into.extend_from_slice(&bytes);
-                ContentRead::FromDisk
+        let (read, source) = match self.fetcher.read_cached(self.log, at, len) {
+            Some(read) => (read, ContentRead::Cached),
+            None => (
+                self.fetcher.read_blocking(self.log, at, len),
+                ContentRead::FromDisk,
+            ),
+        };
+        match read.as_ref().map(|chunk| chunk.content(at, len)) {
+            Ok(Some(content)) => {
+                into.extend_from_slice(content);
+                source
             }
-            Err(tanda_wal::ReadError::Corrupt(_)) => ContentRead::Damaged,
-            Err(_) => ContentRead::Unavailable,
+            Err(failure) if failure.is_damage => ContentRead::Damaged,
+            Ok(None) | Err(_) => ContentRead::Unavailable,
         }
+    }
+
+    fn fetch_content(&mut self, at: Lsn, len: u32) -> bool {
+        self.fetcher.fetch(self.log, Target::Content { at, len })
+    }
+
+    fn fetch_page(&mut self, slot: PageSlot) -> bool {
+        self.fetcher.fetch(self.log, self.pages.target(slot))
+    }
+
+    fn prefetch_content(&mut self, at: Lsn, len: u32) {
+        self.fetcher.hint(self.log, Target::Content { at, len });
+    }
+
+    fn prefetch_page(&mut self, slot: PageSlot) {
+        self.fetcher.hint(self.log, self.pages.target(slot));
+    }
+
+    fn wants_prefetch(&self) -> bool {
+        self.fetcher.wants_hints()
     }
 
     fn write_page(&mut self, page: &[u8]) -> Option<PageSlot> {
@@ -85,7 +110,7 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
     }
 
     fn read_page(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
-        self.pages.read(slot, into).is_ok()
+        self.fetcher.read_page(self.pages, slot, into)
     }
 
     fn journal_deliveries(&mut self, record: &[u8]) {
@@ -93,6 +118,6 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
     }
 
     fn free_page(&mut self, slot: PageSlot) {
-        self.pages.free(slot);
+        self.fetcher.free_page(self.pages, slot);
     }
 }

@@ -1,6 +1,6 @@
 //! Maintenance of the log and snapshots: coordinates the state, log, pages and background jobs.
 
-use tanda_engine::{Millis, snapshot_record};
+use tanda_engine::{Lsn, Millis, snapshot_record};
 use tanda_wal::{Disk, SegmentFile};
 
 use crate::Store;
@@ -23,6 +23,7 @@ impl<D: Disk> Store<D> {
         }
         self.advance_snapshot(state);
         self.advance_reclaim(state);
+        self.fetcher.evict(self.now);
         // A sweep and a snapshot wait until recovery would apply the present state.
         if let Some(entries) = &self.entries
             && (is_idle
@@ -124,6 +125,7 @@ impl<D: Disk> Store<D> {
             self.reclaim_deadline(),
             self.snapshot_deadline(),
             backup,
+            self.fetcher.next_eviction(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -260,16 +262,20 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    /// Frees unused segments. Effects up to `durable` must be released first, because deliveries
-    /// may point into them.
-    pub(crate) fn sweep_segments(&mut self, state: &mut impl Machine) {
+    /// Frees unused segments, except those with one of the `held` contents, whose messages may be
+    /// gone before they are sent. Returns `true` if it kept such a segment, and must be repeated.
+    pub(crate) fn sweep_segments(
+        &mut self,
+        state: &mut impl Machine,
+        held: impl Iterator<Item = Lsn>,
+    ) -> bool {
         // A request since the last pass may have emptied a segment with a record that is not
         // durable yet.
         self.collect_emptied(state);
         let durable = self.recoverable();
         // The end of a backup triggers another sweep.
         if self.sweep_once_durable.is_none_or(|at| durable < at) || self.backup.keeps_all() {
-            return;
+            return false;
         }
         self.sweep_once_durable = None;
         let (mut free, retained) = (Vec::new(), self.oldest_entry_window());
@@ -285,9 +291,14 @@ impl<D: Disk> Store<D> {
             {
                 continue;
             }
-            free.push(file.index);
+            free.push(file.index..file.index + file.windows);
         }
-        for window in free {
+        let unused = free.len();
+        for at in held.take_while(|_| unused > 0) {
+            free.retain(|windows| !windows.contains(&self.log.segment_of(at).0));
+        }
+        let has_kept = free.len() < unused;
+        for window in free.into_iter().map(|windows| windows.start) {
             self.log.free_segment(window);
             self.emptied.remove(&window);
         }
@@ -295,6 +306,10 @@ impl<D: Disk> Store<D> {
             self.sweep_once_durable = Some(*later);
         }
         self.emptied.retain(|_, at| *at > durable);
+        if has_kept {
+            self.sweep_once_durable = Some(durable);
+        }
+        has_kept
     }
 
     /// Schedules a sweep, and a flush to trigger it.

@@ -9,15 +9,17 @@ use tanda_engine::{
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
 use crate::buffers::Buffers;
+use crate::delivery::{batch_of, logged_contents};
 use crate::effects::{EffectQueue, failed_answer, is_lease_traffic, is_ordered, needs_barrier};
+use crate::held::HeldOutputs;
 use crate::keys::PublishedTables;
 use crate::log_journal::LogJournal;
 use crate::memory::MemoryWatch;
 use crate::reject::storage_failed;
 use crate::returns::Unreadable;
-use crate::shared_bodies::SharedBodies;
+use crate::scripts::HeldScripts;
 use crate::stats::Counters;
-use crate::{BackgroundJob, BackgroundOutcome, Store};
+use crate::{BackgroundJob, BackgroundOutcome, FetchOutcome, Store};
 
 /// One shard of the broker: an engine, its log and the effects that wait for the log.
 ///
@@ -32,6 +34,10 @@ pub struct Node<D: Disk> {
     pub(crate) engine: Engine,
     pub(crate) store: Store<D>,
     pub(crate) effects: EffectQueue,
+    pub(crate) held: HeldOutputs,
+    pub(crate) held_scripts: HeldScripts,
+    /// An unused segment was kept for a held delivery or script job.
+    must_sweep_again: bool,
     /// The engine's outputs of the current call; empty between calls.
     outputs: Vec<Output>,
     /// Released events that the caller has not drained yet.
@@ -40,7 +46,6 @@ pub struct Node<D: Disk> {
     pub(crate) undelivered: Vec<crate::effects::Undelivered>,
     /// Leased messages whose content could not be read, in order of `due_at`.
     pub(crate) unreadable: VecDeque<Unreadable>,
-    pub(crate) shared_bodies: SharedBodies,
     pub(crate) buffers: Buffers,
     pub(crate) counters: Counters,
     clock_floor: Millis,
@@ -66,7 +71,9 @@ impl<D: Disk> Node<D> {
             released: Vec::new(),
             undelivered: Vec::new(),
             unreadable: VecDeque::new(),
-            shared_bodies: SharedBodies::default(),
+            held: HeldOutputs::default(),
+            held_scripts: HeldScripts::default(),
+            must_sweep_again: false,
             buffers: Buffers::default(),
             counters: Counters::default(),
             clock_floor: store.now,
@@ -161,8 +168,8 @@ impl<D: Disk> Node<D> {
         }
         if let Request::Conn(conn, ConnRequest::Disconnect | ConnRequest::Detach) = &request {
             self.return_of_conn(*conn);
-        } else if let Request::Sub(sub, SubRequest::Unsubscribe(_)) = &request {
-            self.return_of_sub(*sub);
+        } else if let Request::Sub(sub, SubRequest::Unsubscribe(unacked)) = &request {
+            self.return_of_sub(*sub, *unacked);
         }
         let now = self.store.engine_now();
         self.with_room_for(request.weight_bytes(), |engine, journal, out| {
@@ -219,6 +226,9 @@ impl<D: Disk> Node<D> {
         // Dead letters are stored in this pass.
         let more = self.with_room_for(0, |engine, journal, out| engine.run(now, journal, out));
         self.store.maintain_log(&mut self.engine);
+        if self.must_sweep_again && self.held.is_empty() {
+            self.sweep_segments();
+        }
         self.watch_memory();
         (more || self.store.has_work()) && self.store.failed.is_none()
     }
@@ -237,9 +247,45 @@ impl<D: Disk> Node<D> {
         }
         self.release_settled();
         self.store.note_start();
-        self.store.sweep_segments(&mut self.engine);
+        self.sweep_segments();
         self.store.note_room();
         self.note_refusal();
+    }
+
+    /// Durable effects must have left their queue first, since they may need an unused segment.
+    fn sweep_segments(&mut self) {
+        let batches = self.held.iter().filter_map(|(_, event)| batch_of(event));
+        let held = batches
+            .flat_map(logged_contents)
+            .chain(self.held_scripts.contents());
+        self.must_sweep_again = self
+            .store
+            .sweep_segments(&mut self.engine, held.map(|(at, _)| at));
+    }
+
+    /// Applies the outcome of [`Store::take_fetch`], and releases the deliveries that waited for
+    /// it. Call [`Self::run`] afterwards.
+    pub fn on_fetched(&mut self, now: Millis, outcome: FetchOutcome) {
+        let store = &mut self.store;
+        store.advance(now);
+        let woken = store.fetcher.on_outcome(store.now, &mut store.log, outcome);
+        if woken.has_engine {
+            self.engine.conditions().on_fetched();
+        }
+        for claimant in woken.claimants {
+            let Some(conn) = claimant.conn else {
+                self.held_scripts.wake(claimant);
+                continue;
+            };
+            while let Some(event) = self.held.pop_if(conn, claimant.queue, |it| {
+                self.store.claim_contents(conn, it)
+            }) {
+                self.release(conn, event);
+            }
+            for event in self.held.take_unblocked(conn) {
+                self.release_or_hold(conn, event);
+            }
+        }
     }
 
     /// In a cluster, reports the newest entries that are committed and that this node has synced.
@@ -257,7 +303,7 @@ impl<D: Disk> Node<D> {
         let settled = self.store.settled();
         self.tables.on_durable(settled);
         while let Some((conn, event)) = self.effects.pop(settled) {
-            self.release(conn, event);
+            self.release_or_hold(conn, event);
         }
     }
 
@@ -270,7 +316,7 @@ impl<D: Disk> Node<D> {
     /// Whether every output so far has been released and drained.
     #[must_use]
     pub fn is_drained(&self) -> bool {
-        self.effects.len() == 0 && self.released.is_empty()
+        self.effects.len() == 0 && self.held.is_empty() && self.released.is_empty()
     }
 
     /// Returns the next background job. Run it on any thread and pass the outcome to
@@ -286,8 +332,8 @@ impl<D: Disk> Node<D> {
     }
 
     /// Appends all released events to `out`, in sending order. The deliveries, `Subscribed` and
-    /// `SubscriptionEnded` events of a connection keep the engine's order; responses may overtake
-    /// them.
+    /// `SubscriptionEnded` events of a connection keep the engine's order, except for deliveries
+    /// from different queues. Responses may overtake them.
     pub fn drain_released(&mut self, out: &mut Vec<(ConnId, Event)>) {
         if out.is_empty() {
             // Swapping reuses both allocations.
@@ -355,6 +401,15 @@ impl<D: Disk> Node<D> {
         assert!(self.outputs.is_empty(), "outputs outside of a call");
         assert!(self.undelivered.is_empty(), "returns outside of a call");
         let waits = self.effects.len() > 0;
+        if self.store.fetcher.has_claims() {
+            let is_holding = !self.held.is_empty() || !self.held_scripts.is_empty();
+            assert!(
+                waits || is_holding || self.failed().is_some(),
+                "a claim has no claimant"
+            );
+        } else {
+            assert!(self.held.is_empty(), "outputs are held without a read");
+        }
         assert!(
             !waits || self.store.settled() < self.store.end(),
             "{} effects wait for a log that is durable up to its end",
@@ -412,8 +467,12 @@ impl<D: Disk> Node<D> {
                 for_all
             };
             output.after = output.after.max(floor);
+            if let Some(batch) = batch_of(&output.event).filter(|_| output.after > settled) {
+                // The reads overlap the sync.
+                self.store.claim_contents(output.conn, batch);
+            }
             if let Some((conn, event)) = self.effects.offer(output, settled) {
-                self.release(conn, event);
+                self.release_or_hold(conn, event);
             }
         }
         self.outputs = outputs;
@@ -421,7 +480,16 @@ impl<D: Disk> Node<D> {
         result
     }
 
-    /// Releases an event whose log position is durable.
+    /// Releases an event whose log position is durable, unless it must wait for a read.
+    pub(crate) fn release_or_hold(&mut self, conn: ConnId, event: Event) {
+        let is_ready = batch_of(&event).is_none_or(|it| self.store.claim_contents(conn, it));
+        if is_ready && !self.held.blocks(conn, &event) {
+            self.release(conn, event);
+        } else {
+            self.held.push(conn, event);
+        }
+    }
+
     fn release(&mut self, conn: ConnId, mut event: Event) {
         if let Event::Queue(token, QueueEvent::Delivery(batch)) = &mut event {
             let sub = SubId {
@@ -462,6 +530,10 @@ impl<D: Disk> Node<D> {
     /// more will become durable.
     #[cold]
     fn discard_waiting(&mut self) {
+        for (conn, event) in core::mem::take(&mut self.held).iter() {
+            self.released.extend(failed_answer(conn, event));
+        }
+        self.store.fetcher.drop_claims();
         self.effects.fail(&mut self.released);
         for output in self.outputs.drain(..) {
             self.released

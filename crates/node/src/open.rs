@@ -9,6 +9,7 @@ use tanda_engine::{Lsn, Millis, Replica, named_snapshot};
 use tanda_wal::{Disk, DiskCall, DiskError, Log};
 
 use crate::delivery_journal::DeliveryJournal;
+use crate::fetch::Fetcher;
 use crate::pages::{PageError, PageFile, PageReader};
 use crate::reclaim::Rates;
 use crate::replay::Replay;
@@ -200,7 +201,7 @@ pub(crate) fn recover<D: Disk>(
 ) -> Result<Recovered<D>, OpenError> {
     let (rates, schedule) = (Rates::of(&config), Schedule::of(&config));
     let page_bytes = tanda_engine::page_bytes(config.engine.page_messages);
-    let log_id = config.log.log_id;
+    let (log_id, fetcher) = (config.log.log_id, Fetcher::new(&config));
     let (mut replay, mut reporter) = (
         Replay::new(config.for_engine()),
         ProgressReporter::default(),
@@ -259,7 +260,7 @@ pub(crate) fn recover<D: Disk>(
     };
     let reserve = SnapshotReserve::new(Arc::clone(&disk), replica.catalog_bytes());
     let snapshots = Snapshots::new(disk, schedule, found);
-    let store = Store::new(files, snapshots, reserve, rates, now);
+    let store = Store::new(files, snapshots, reserve, rates, fetcher, now);
     Ok(Recovered {
         store,
         replica,

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use tanda_engine::PageSlot;
 use tanda_wal::{Disk, DiskCall, DiskError, DiskFile, read_up_to, write_all_at};
 
+use crate::fetch::{PageVersion, ReadFailure, Target};
+
 /// The file name in the shard's directory.
 pub(crate) const PAGE_FILE: &str = "index.pages";
 
@@ -53,6 +55,8 @@ pub(crate) struct PageFile<D: Disk> {
     file: Option<Arc<D::File>>,
     /// For every slot in the file, the newest snapshot begun when its page was written.
     written_in: Vec<u64>,
+    /// How often each slot was written. It does not shrink with the file.
+    writes: Vec<u32>,
     /// Free slots. The lowest is used first so that the file can shrink.
     free: BTreeSet<u32>,
     retired: Vec<Retired>,
@@ -101,6 +105,7 @@ impl<D: Disk> PageFile<D> {
             file: file.map(Arc::new),
             free: free.collect(),
             written_in: vec![0; end as usize],
+            writes: Vec::new(),
             retired: Vec::new(),
             unsynced: 0,
             begun,
@@ -137,10 +142,17 @@ impl<D: Disk> PageFile<D> {
         self.buffer.extend_from_slice(&len.to_be_bytes());
         self.buffer.extend_from_slice(&checksum.to_be_bytes());
         self.buffer.extend_from_slice(page);
+        // The kernel would read a partly written block first.
+        self.buffer.resize(slot_len(page.len()), 0);
         debug_assert!(self.buffer.len() <= self.slot_bytes, "a page fits its slot");
         write_all_at(&*file, self.offset(slot), &self.buffer)
             .map_err(|error| DiskError::new(DiskCall::Write, PAGE_FILE, error))?;
         self.free.remove(&slot);
+        self.writes
+            .resize(self.writes.len().max(slot as usize + 1), 0);
+        if let Some(writes) = self.writes.get_mut(slot as usize) {
+            *writes = writes.wrapping_add(1);
+        }
         self.unsynced += 1;
         if let Some(written_in) = self.written_in.get_mut(slot as usize) {
             *written_in = self.begun;
@@ -187,13 +199,20 @@ impl<D: Disk> PageFile<D> {
     /// See [`PageError`].
     pub(crate) fn read(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> Result<(), PageError> {
         let read = self.try_read(slot, into);
-        if let Err(error) = &read {
-            self.note(error);
+        read.inspect_err(|error| self.on_read_failed(error.into()))
+    }
+
+    pub(crate) fn on_read_failed(&mut self, failure: ReadFailure) {
+        self.note(&failure.message);
+        if failure.is_damage {
+            self.damage.get_or_insert(failure.message);
         }
-        if let Err(error @ PageError::Damaged(_)) = &read {
-            self.damage.get_or_insert_with(|| error.to_string());
-        }
-        read
+    }
+
+    /// Identifies the page that is in a slot now.
+    pub(crate) fn target(&self, slot: PageSlot) -> Target {
+        let writes = self.writes.get(slot.0 as usize).copied().unwrap_or(0);
+        Target::Page(PageVersion { slot, writes })
     }
 
     fn try_read(&self, slot: PageSlot, into: &mut Vec<u8>) -> Result<(), PageError> {

@@ -3,6 +3,7 @@
 use tanda_engine::{PageSlot, PageStore};
 use tanda_wal::{Disk, DiskError};
 
+use crate::fetch::Fetcher;
 use crate::pages::{PageError, PageFile};
 
 pub(crate) struct ReplayPages<'a, D: Disk> {
@@ -35,5 +36,25 @@ impl<D: Disk> PageStore for ReplayPages<'_, D> {
 
     fn free(&mut self, slot: PageSlot) {
         self.file.free(slot);
+    }
+}
+
+/// The page file of a follower, which has fetched the pages that it reads.
+pub(crate) struct FetchedPages<'a, D: Disk> {
+    pub(crate) file: &'a mut PageFile<D>,
+    pub(crate) fetcher: &'a mut Fetcher,
+}
+
+impl<D: Disk> PageStore for FetchedPages<'_, D> {
+    fn read(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
+        self.fetcher.read_page(self.file, slot, into)
+    }
+
+    fn write(&mut self, page: &[u8]) -> Option<PageSlot> {
+        self.file.write(page)
+    }
+
+    fn free(&mut self, slot: PageSlot) {
+        self.fetcher.free_page(self.file, slot);
     }
 }

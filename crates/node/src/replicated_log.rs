@@ -1,9 +1,12 @@
 //! Reading and writing the replicated log of a cluster's member.
 
+use core::task::Poll;
+
 use bytes::Bytes;
-use tanda_wal::{Disk, ReadError};
+use tanda_wal::Disk;
 
 use crate::entries::record::{Header, Kind};
+use crate::fetch::{ReadFailure, Target};
 use crate::{Entries, Store};
 
 /// The operations of consensus on a [`Store`]. They do nothing unless it belongs to a cluster. A
@@ -88,13 +91,24 @@ impl<D: Disk> ReplicatedLog<'_, D> {
         }
     }
 
-    /// Reads the bytes of an entry; `None` if it is not kept.
-    pub fn read(&mut self, index: u64) -> Option<Result<Bytes, ReadError>> {
-        let entry = self.0.entries.as_ref()?.get(index)?;
-        Some(match entry.len {
-            0 => Ok(Bytes::new()),
-            len => self.0.log.read(entry.payload_at(), len),
-        })
+    /// The bytes of an entry; `None` if it is not kept. If they are not in memory, they are fetched:
+    /// poll again after the next outcome of [`Store::take_fetch`].
+    pub fn poll(&mut self, index: u64) -> Poll<Option<Result<Bytes, ReadFailure>>> {
+        let entry = self.0.entries.as_ref().and_then(|it| it.get(index));
+        let Some(entry) = entry.filter(|it| it.len > 0) else {
+            return Poll::Ready(entry.map(|_| Ok(Bytes::new())));
+        };
+        let (at, len) = (entry.payload_at(), entry.len);
+        let (fetcher, log) = (&mut self.0.fetcher, &mut self.0.log);
+        let read = match fetcher.read_cached(log, at, len) {
+            Some(read) => read,
+            None if fetcher.fetch(log, Target::Content { at, len }) => {
+                fetcher.read_blocking(log, at, len)
+            }
+            None => return Poll::Pending,
+        };
+        let read = read.map(|chunk| Some(chunk.bytes.slice_ref(chunk.content(at, len)?)));
+        Poll::Ready(read.transpose())
     }
 
     /// Forgets applied entries up to `index`, so that their segments can be freed.

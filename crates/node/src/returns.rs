@@ -1,13 +1,15 @@
 //! Returns unsent deliveries to the engine without counting an attempt.
 
 use tanda_engine::{
-    ConnId, ConnRequest, DeliveryBatch, Event, KvInput, Millis, ReplyTo, Request, SubId, SubRequest,
+    ConnId, ConnRequest, DeliveryBatch, Event, Held, KvInput, Millis, ReplyTo, Request, SubId,
+    SubRequest,
 };
 use tanda_wal::Disk;
 
 use crate::Node;
-use crate::delivery::resolve;
+use crate::delivery::{batch_of, resolve};
 use crate::effects::{Undelivered, is_delivery_to, undelivered_of};
+use crate::fetch::Claimant;
 
 /// Delay before an unreadable delivery is requeued. Without it the engine would redeliver and fail
 /// in a tight loop.
@@ -26,18 +28,45 @@ pub(crate) struct Unreadable {
 impl<D: Disk> Node<D> {
     /// Requeues the unsent deliveries of a closed connection and drops its other effects.
     pub(crate) fn return_of_conn(&mut self, conn: ConnId) {
+        let held = self.held.take(conn).into_iter();
+        self.undelivered.extend(held.filter_map(undelivered_of));
         self.effects.remove_conn(conn, &mut self.undelivered);
+        self.drop_claims_of_undelivered(conn);
         self.take_released(|to, _| to == conn);
         self.take_unreadable(|sub| sub.conn == conn);
         self.return_undelivered(conn);
     }
 
     /// Requeues the unsent deliveries of a cancelled subscription.
-    pub(crate) fn return_of_sub(&mut self, sub: SubId) {
+    pub(crate) fn return_of_sub(&mut self, sub: SubId, unacked: Held) {
+        // Messages without a lease cannot be requeued, and the session still sends them.
+        let is_final = |batch: &DeliveryBatch| {
+            matches!(unacked, Held::Keep) && batch.items.iter().any(|item| !item.is_leased)
+        };
+        let is_returned = |event: &Event| {
+            is_delivery_to(event, sub.token) && !batch_of(event).is_some_and(is_final)
+        };
+        let mut held = self.held.take(sub.conn);
+        let returned = held.extract_if(.., |event| is_returned(event));
+        self.undelivered.extend(returned.filter_map(undelivered_of));
         self.effects.remove_sub(sub, &mut self.undelivered);
-        self.take_released(|to, event| to == sub.conn && is_delivery_to(event, sub.token));
+        self.drop_claims_of_undelivered(sub.conn);
+        self.take_released(|to, event| to == sub.conn && is_returned(event));
         self.take_unreadable(|of| of == sub);
+        for event in held {
+            self.release_or_hold(sub.conn, event);
+        }
         self.return_undelivered(sub.conn);
+    }
+
+    fn drop_claims_of_undelivered(&mut self, conn: ConnId) {
+        for undelivered in &self.undelivered {
+            if let Undelivered::Messages(batch) = undelivered {
+                self.store
+                    .fetcher
+                    .take_claim(Claimant::of_delivery(conn, batch));
+            }
+        }
     }
 
     /// Takes back events that were released but not drained yet.
@@ -71,6 +100,8 @@ impl<D: Disk> Node<D> {
 
     /// Reads the contents of a delivery and defers the unreadable items.
     pub(crate) fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
+        let claimant = Claimant::of_delivery(sub.conn, batch);
+        let claim = self.store.fetcher.take_claim(claimant);
         if self
             .engine
             .status()
@@ -84,14 +115,15 @@ impl<D: Disk> Node<D> {
         }
         let (log, counters) = (&mut self.store.log, &mut self.counters);
         // In a cluster, other nodes have intact copies, so a corrupt message waits for one of them.
-        let (shared, mut damaged) = (&mut self.shared_bodies, self.store.entries.is_none());
-        let lost = resolve(batch, |at, len| match shared.read(log, at, len) {
-            Ok(chunk) => Some(chunk),
-            Err(error) => {
-                damaged &= matches!(error, tanda_wal::ReadError::Corrupt(_));
-                counters.read_errors += 1;
-                counters.last_read_error = Some(error.to_string());
-                None
+        let (fetcher, mut damaged) = (&mut self.store.fetcher, self.store.entries.is_none());
+        let lost = resolve(batch, |at, len| {
+            match fetcher.read_claimed(log, &claim, at, len) {
+                Ok(chunk) => Some(chunk),
+                Err(failure) => {
+                    damaged &= failure.is_damage;
+                    counters.on_read_failed(failure);
+                    None
+                }
             }
         });
         if let Some(batch) = lost {

@@ -1,56 +1,93 @@
 //! Hands jobs to the script host, with message contents read from the log.
 
-use tanda_engine::{CallContent, ScriptJob, ScriptTask};
-use tanda_wal::{Disk, Log};
+use std::collections::BTreeMap;
 
+use bytes::Bytes;
+use tanda_engine::{CallContent, Lsn, ScriptJob, ScriptTask};
+use tanda_wal::Disk;
+
+use crate::fetch::{Claim, Claimant};
 use crate::node::Node;
+
+/// Smaller contents are copied, so that a long-running job does not pin a large buffer.
+const COPIED_BYTES_MAX: usize = 64 << 10;
+
+/// Script jobs whose contents are being fetched.
+#[derive(Default)]
+pub(crate) struct HeldScripts {
+    waiting: BTreeMap<Claimant, ScriptJob>,
+    woken: Vec<ScriptJob>,
+}
+
+impl HeldScripts {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.woken.is_empty()
+    }
+
+    pub(crate) fn wake(&mut self, claimant: Claimant) {
+        self.woken.extend(self.waiting.remove(&claimant));
+    }
+
+    pub(crate) fn contents(&mut self) -> impl Iterator<Item = (Lsn, u32)> {
+        let jobs = self.waiting.values_mut().chain(&mut self.woken);
+        jobs.flat_map(logged_contents)
+    }
+}
 
 impl<D: Disk> Node<D> {
     /// Appends the pending script jobs to `out`. Each must be completed with a
     /// [`tanda_engine::Request::ScriptDone`]. Call it after [`Self::handle`] and [`Self::run`].
     pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
-        let first = out.len();
-        self.engine.pickup().take_script_jobs(out);
+        let mut jobs = core::mem::take(&mut self.held_scripts.woken);
+        self.engine.pickup().take_script_jobs(&mut jobs);
         if self.failed().is_some() {
             // Their results could not be confirmed.
-            out.truncate(first);
+            return;
         }
-        for job in out.iter_mut().skip(first) {
-            for content in contents_of(&mut job.task) {
-                self.load_content(content);
+        for mut job in jobs {
+            let claimant = Claimant {
+                queue: job.queue_id,
+                conn: None,
+                number: job.ticket,
+            };
+            let (fetcher, log) = (&mut self.store.fetcher, &mut self.store.log);
+            if !fetcher.claim(log, claimant, logged_contents(&mut job)) {
+                self.held_scripts.waiting.insert(claimant, job);
+                continue;
             }
+            let claim = fetcher.take_claim(claimant);
+            for content in contents_of(&mut job.task) {
+                if let CallContent::Log { at, len } = *content {
+                    let bytes = self.read_for_script(&claim, at, len);
+                    *content = bytes.map_or(CallContent::Unreadable, CallContent::Here);
+                }
+            }
+            out.push(job);
         }
     }
 
-    fn load_content(&mut self, content: &mut CallContent) {
-        let CallContent::Log { at, len } = *content else {
-            return;
-        };
-        *content = match read(&mut self.store.log, at, len) {
-            Ok(bytes) => CallContent::Here(bytes),
-            Err(error) => {
-                self.counters.read_errors += 1;
-                self.counters.last_read_error = Some(error.to_string());
-                CallContent::Unreadable
-            }
-        };
+    fn read_for_script(&mut self, claim: &Claim, at: Lsn, len: u32) -> Option<Bytes> {
+        let (fetcher, log) = (&mut self.store.fetcher, &mut self.store.log);
+        let read = fetcher.read_claimed(log, claim, at, len);
+        let chunk = read.map_err(|it| self.counters.on_read_failed(it)).ok()?;
+        let content = chunk.content(at, len)?;
+        Some(if content.len() <= COPIED_BYTES_MAX {
+            Bytes::copy_from_slice(content)
+        } else {
+            chunk.bytes.slice_ref(content)
+        })
     }
 }
 
-/// Copies small contents, so that a long-running job does not pin a large buffer.
-fn read<D: Disk>(
-    log: &mut Log<D>,
-    at: tanda_engine::Lsn,
-    len: u32,
-) -> Result<bytes::Bytes, tanda_wal::ReadError> {
-    const COPIED_MAX: usize = 64 << 10;
-    let bytes = log.read(at, len)?;
-    let is_small = bytes.len() <= COPIED_MAX;
-    Ok(if is_small {
-        bytes::Bytes::copy_from_slice(&bytes)
-    } else {
-        bytes
-    })
+fn logged_contents(job: &mut ScriptJob) -> impl Iterator<Item = (Lsn, u32)> {
+    contents_of(&mut job.task)
+        .into_iter()
+        .filter_map(|content| {
+            let CallContent::Log { at, len } = *content else {
+                return None;
+            };
+            Some((at, len))
+        })
 }
 
 fn contents_of(task: &mut ScriptTask) -> Vec<&mut CallContent> {

@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use tanda_engine::{DeliveryItem, Lsn};
-use tanda_wal::{Disk, Log, ReadError};
 
 use crate::delivery::LogChunk;
 
@@ -16,25 +15,26 @@ pub(crate) struct SharedBodies(BTreeMap<Lsn, Weak<Bytes>>);
 struct Owner(Arc<Bytes>);
 
 impl SharedBodies {
-    /// Returns a chunk that covers a content. A large content is read only if no delivery holds it.
+    /// The buffer of a large content that a delivery holds.
     #[inline]
-    pub(crate) fn read<D: Disk>(
-        &mut self,
-        log: &mut Log<D>,
-        at: Lsn,
-        len: u32,
-    ) -> Result<LogChunk, ReadError> {
+    pub(crate) fn find(&self, at: Lsn, len: u32) -> Option<LogChunk> {
         if len < DeliveryItem::SHARED_BYTES_MIN {
-            let (base, bytes) = log.read_chunk(at, len)?;
-            return Ok(LogChunk { base, bytes });
+            return None;
         }
-        match self.0.get(&at).and_then(Weak::upgrade) {
-            Some(content) => Ok(chunk(at, content)),
-            None => Ok(self.insert(at, log.read_owned(at, len)?)),
-        }
+        let content = self.0.get(&at)?.upgrade()?;
+        (content.len() >= len as usize).then(|| chunk(at, content))
     }
 
-    fn insert(&mut self, at: Lsn, content: Bytes) -> LogChunk {
+    /// Registers a large content. The result holds little more than the content's own bytes.
+    pub(crate) fn share(&mut self, read: LogChunk, at: Lsn, len: u32) -> LogChunk {
+        if let Some(shared) = self.find(at, len) {
+            return shared;
+        }
+        let content = match read.content(at, len) {
+            Some(content) if content.len() > read.bytes.len() / 2 => read.bytes.slice_ref(content),
+            Some(content) => Bytes::copy_from_slice(content),
+            None => return read,
+        };
         // The outbound budget keeps this to a few hundred entries per GiB of the memory limit.
         self.0.retain(|_, it| it.strong_count() > 0);
         let content = Arc::new(content);

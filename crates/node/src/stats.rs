@@ -3,6 +3,7 @@
 use tanda_engine::{Lsn, SegmentUse};
 use tanda_wal::{Disk, LogStats};
 
+use crate::fetch::{ReadCounts, ReadFailure};
 use crate::{Node, Pinned, PublishedSnapshot, Store};
 
 /// Statistics of a node. Counters start at zero with the process.
@@ -24,6 +25,8 @@ pub struct NodeStats {
     pub released_messages: u64,
     /// Counter: unsent messages returned to the engine.
     pub returned_messages: u64,
+    /// Counters of the reads of contents and pages.
+    pub reads: ReadCounts,
     /// Counter: contents that could not be read back from the log.
     pub read_errors: u64,
     /// The last read error, with its position.
@@ -93,6 +96,13 @@ pub(crate) struct Counters {
     pub(crate) last_read_error: Option<String>,
 }
 
+impl Counters {
+    pub(crate) fn on_read_failed(&mut self, failure: ReadFailure) {
+        self.read_errors += 1;
+        self.last_read_error = Some(failure.message);
+    }
+}
+
 impl<D: Disk> Node<D> {
     /// Returns the node's statistics. Allocates, so do not call it on every pass.
     #[must_use]
@@ -154,6 +164,7 @@ impl NodeStats {
             note_errors,
             copy_failures
         );
+        sum!(reads.background, reads.blocking);
         sum!(pages, page_file_bytes, script_bytes, outbound_bytes);
         sum!(
             pinned.file_bytes,
@@ -199,6 +210,7 @@ impl NodeStats {
             copy_failures,
             last_copy_error,
             log: store.log.stats(),
+            reads: store.read_counts(),
             durable: store.durable(),
             end: store.end(),
             storage_full: store.is_full(),

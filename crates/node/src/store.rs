@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{Lsn, Millis};
+use tanda_engine::{ConnId, DeliveryBatch, Lsn, Millis};
 use tanda_wal::{AppendError, Disk, DiskError, FlushJob, FlushOutcome, Log};
 
 use crate::background::{CopyWork, Exported};
 use crate::backup::Backup;
+use crate::delivery::logged_contents;
 use crate::delivery_journal::DeliveryJournal;
+use crate::fetch::{Claimant, FetchJob, Fetcher, ReadCounts};
 use crate::log_journal::LogJournal;
 use crate::pages::PageFile;
 use crate::reclaim::{Rates, Reclaim};
@@ -24,6 +26,7 @@ pub struct Store<D: Disk> {
     pub(crate) entries: Option<Entries>,
     pub(crate) pages: PageFile<D>,
     pub(crate) delivery_journal: DeliveryJournal<D>,
+    pub(crate) fetcher: Fetcher,
     pub(crate) snapshots: Snapshots<D>,
     pub(crate) snapshot_reserve: SnapshotReserve<D>,
     pub(crate) reclaim: Reclaim<D>,
@@ -76,6 +79,7 @@ impl<D: Disk> Store<D> {
         snapshots: Snapshots<D>,
         snapshot_reserve: SnapshotReserve<D>,
         rates: Rates,
+        fetcher: Fetcher,
         now: Millis,
     ) -> Self {
         Self {
@@ -85,6 +89,7 @@ impl<D: Disk> Store<D> {
             entries: files.entries,
             pages: files.pages,
             delivery_journal: files.delivery_journal,
+            fetcher,
             snapshots,
             snapshot_reserve,
             reclaim: Reclaim::new(now, rates),
@@ -149,6 +154,30 @@ impl<D: Disk> Store<D> {
             (Ok(durable), Some(entries)) => entries.on_durable(durable),
             (Ok(_), None) => {}
         }
+    }
+
+    /// Returns the next job for a reader thread, with up to `reads_max` separate reads. Call it
+    /// until it returns `None`, after anything else. Jobs may finish in any order.
+    #[must_use]
+    pub fn take_fetch(&mut self, reads_max: usize) -> Option<FetchJob<D>> {
+        if self.failed.is_some() {
+            return None;
+        }
+        self.fetcher
+            .take_job(self.now, &mut self.log, &self.pages, reads_max)
+    }
+
+    /// Whether a delivery's contents are in memory. Otherwise they are fetched.
+    pub(crate) fn claim_contents(&mut self, conn: ConnId, batch: &DeliveryBatch) -> bool {
+        let claimant = Claimant::of_delivery(conn, batch);
+        self.fetcher
+            .claim(&mut self.log, claimant, logged_contents(batch))
+    }
+
+    /// The reads since the store was opened.
+    #[must_use]
+    pub const fn read_counts(&self) -> ReadCounts {
+        self.fetcher.counts
     }
 
     /// The position after the newest record.
@@ -259,6 +288,7 @@ impl<D: Disk> Store<D> {
             refused: &mut self.failed,
             entries: self.entries.as_mut(),
             pages: &mut self.pages,
+            fetcher: &mut self.fetcher,
             delivery_journal: &mut self.delivery_journal,
         }
     }

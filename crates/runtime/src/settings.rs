@@ -28,6 +28,9 @@ const TRANSACTION_OF_LIMIT: usize = 4;
 /// The log's read cache takes at most 1/N of the memory limit.
 const READ_CACHE_OF_LIMIT: u64 = 16;
 
+/// The most reader threads of one shard, which is about the queue depth that saturates an SSD.
+const READERS: usize = 32;
+
 /// The script states of each of the two threads take at most this much memory, and at most
 /// 1/`STATES_OF_LIMIT` of the memory limit.
 const STATES_BYTES_MAX: usize = 64 << 20;
@@ -77,6 +80,7 @@ pub fn node(config: &Config, log_id: u128) -> NodeConfig {
         let read_cache = usize_of(ByteSize(limit / READ_CACHE_OF_LIMIT));
         node.log.read_cache_bytes = node.log.read_cache_bytes.min(read_cache);
     }
+    node.readers = READERS;
     node.snapshot_bytes = config.snapshot_bytes.0;
     node.reclaim_bytes_per_second = config.reclaim_rate.0;
     node.log.cache_bytes = usize_of(config.memory_log_cache);

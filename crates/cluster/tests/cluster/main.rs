@@ -9,6 +9,7 @@
 
 mod catching_up;
 mod client;
+mod cold_reads;
 mod consumers;
 mod damage;
 mod early_election;

@@ -28,6 +28,7 @@ pub(crate) struct Host {
     pub(crate) is_stalled: bool,
     /// It starts no background job.
     pub(crate) is_busy: bool,
+    pub(crate) has_stuck_reads: bool,
     pub(crate) clock_ahead_ms: u64,
 }
 
@@ -60,6 +61,11 @@ impl Host {
         }
         if let Some(job) = (!self.is_busy).then(|| member.take_background()).flatten() {
             member.on_background(now, job.run());
+        }
+        while !self.has_stuck_reads
+            && let Some(job) = member.store_mut().and_then(|it| it.take_fetch(16))
+        {
+            member.on_fetched(now, job.run());
         }
         member.drain_released(&mut self.events);
         member.drain_packets(packets);
@@ -109,6 +115,7 @@ pub(crate) fn node_config(log_id: u128) -> NodeConfig {
     let mut config = NodeConfig {
         log: tanda_wal::Config::small(log_id, 0),
         snapshot_bytes: 256 << 10,
+        readers: 8,
         ..NodeConfig::new(log_id)
     };
     // Backlogs are paged almost at once.
@@ -141,6 +148,7 @@ impl Net {
                 notices: Vec::new(),
                 is_stalled: false,
                 is_busy: false,
+                has_stuck_reads: false,
                 clock_ahead_ms: 0,
             }
         };

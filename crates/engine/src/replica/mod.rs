@@ -10,6 +10,7 @@ pub(crate) mod expand;
 mod follow;
 pub(crate) mod merge;
 pub(crate) mod messages;
+mod needed_pages;
 pub(crate) mod pages;
 pub(crate) mod salvage;
 

@@ -31,6 +31,15 @@ pub(crate) struct Place {
     first: u64,
 }
 
+impl Place {
+    pub(super) fn page(self, queue: &QueueState, id: u64) -> Option<&PageRef> {
+        match self {
+            MIXED => queue.mixed.get(id),
+            Self { lane, first } => queue.keys.page_of(lane, id, first),
+        }
+    }
+}
+
 const MIXED: Place = Place {
     lane: NIL,
     first: 0,
@@ -159,10 +168,7 @@ impl PageReplay<'_> {
         place: Place,
     ) -> Result<PageSlot, ReplayError> {
         let queue = &self.messages.state.queues.at(index).state;
-        let page = match place {
-            MIXED => queue.mixed.get(id),
-            Place { lane, first } => queue.keys.page_of(lane, id, first),
-        };
+        let page = place.page(queue, id);
         let page = page.cloned().ok_or_else(|| ReplayError {
             problem: format!("page {id} overlaps another one of its lane"),
         })?;

@@ -6,6 +6,7 @@
 
 mod atomic;
 mod backup;
+mod cold_reads;
 mod crashes;
 mod delivery_journal;
 mod disk_steps;

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use parking_lot::Mutex;
 use tanda_cluster::Member;
 use tanda_engine::{GroupId, Ledger, manage::monitor::BrokerReadings};
-use tanda_node::Node;
+use tanda_node::{Node, ReadCounts, Store};
 
 use crate::disk::RealDisk;
 
@@ -21,6 +21,7 @@ pub struct CounterTotals {
     pub messages: BrokerReadings,
     /// The departures, refusals and duplicates of all queues.
     pub ledger: Ledger,
+    pub(crate) reads: ReadCounts,
     pub(crate) read_errors: u64,
     pub(crate) snapshot_failures: u64,
     /// Snapshots that other nodes have sent.
@@ -37,6 +38,8 @@ struct Counts {
     engine: Option<BrokerReadings>,
     ended_ledgers: Ledger,
     ledger: Ledger,
+    background_reads: Monotonic,
+    blocking_reads: Monotonic,
     read_errors: Monotonic,
     snapshot_failures: Monotonic,
     snapshots_received: Monotonic,
@@ -64,6 +67,8 @@ impl NodeCounters {
             }
             sum.ledger += &it.ended_ledgers;
             sum.ledger += &it.ledger;
+            sum.reads.background += it.background_reads.total;
+            sum.reads.blocking += it.blocking_reads.total;
             sum.read_errors += it.read_errors.total;
             sum.snapshot_failures += it.snapshot_failures.total;
             sum.snapshots_received += it.snapshots_received.total;
@@ -84,6 +89,9 @@ impl GroupCounters {
             let ledger = std::mem::take(&mut it.ledger);
             it.ended_ledgers += &ledger;
         }
+        let reads = member.store().map(Store::read_counts).unwrap_or_default();
+        it.background_reads.follow(reads.background);
+        it.blocking_reads.follow(reads.blocking);
         it.read_errors.follow(node.map_or(0, Node::read_errors));
         let failures = member.store().map_or(0, |it| it.snapshot_failures().0);
         it.snapshot_failures.follow(failures);

@@ -23,6 +23,7 @@ use super::{
     memory_report::MemoryReport,
     outboxes::Outboxes,
     pace::{FlushPace, Round},
+    readers::Readers,
     store_report::StoreReport,
     sync::{Finished, Worker},
     watches::Watches,
@@ -35,6 +36,7 @@ pub(super) struct Helpers<D: Disk> {
     pub(super) flusher: Worker<FlushJob<D>>,
     /// Runs low-priority disk work.
     pub(super) background: Worker<BackgroundJob<D>>,
+    pub(super) readers: Readers<D>,
     pub(super) scripts: ScriptHost,
 }
 
@@ -111,6 +113,7 @@ impl<D: Disk> Driver<D> {
                 self.work(now, began);
             }
             self.begin_background();
+            self.helpers.readers.stop_idle(began);
             self.answer();
             self.hand_over_backup();
         }
@@ -172,6 +175,11 @@ impl<D: Disk> Driver<D> {
                     // Run another pass to write any records that the outcome produced.
                     self.busy = true;
                 }
+                Finished::Fetch(completion) => {
+                    let outcome = self.helpers.readers.finish(completion);
+                    self.node.on_fetched(now, outcome);
+                    self.release();
+                }
                 // Only a cluster's node has links and groups.
                 Finished::Packet(..)
                 | Finished::PeerClosed(_)
@@ -190,7 +198,7 @@ impl<D: Disk> Driver<D> {
 
     fn is_finished(&self) -> bool {
         let handled = self.taken.requests.is_empty() && self.deferred.is_empty();
-        self.taken.stop && handled && !self.busy && !self.flushing
+        self.taken.stop && handled && !self.busy && !self.flushing && self.helpers.readers.is_idle()
     }
 
     /// Whether the write backlog is too large to take requests before the current flush ends.
@@ -286,7 +294,9 @@ impl<D: Disk> Driver<D> {
         true
     }
 
+    /// Sends the released events, and starts the reads that others wait for.
     fn release(&mut self) {
+        self.helpers.readers.begin(self.node.store_mut());
         self.watches.publish(self.node.tables());
         self.node.drain_released(&mut self.released);
         self.deferred.join(&mut self.released);

@@ -163,6 +163,7 @@ impl MemberDriver {
             self.begin_jobs();
             self.release();
             self.report(now);
+            self.helpers.readers.stop_idle(began);
         }
         if let MemberKind::Meta(it) = self.kind {
             it.replicas.stop();
@@ -192,6 +193,7 @@ impl MemberDriver {
         let is_idle = self.taken.requests.is_empty()
             && self.member.is_idle()
             && self.engine.deferred.is_empty()
+            && self.helpers.readers.is_idle()
             && !self.busy;
         (is_idle || stops_at <= Instant::now()) && !self.flushing
     }
@@ -234,6 +236,10 @@ impl MemberDriver {
                     self.member.on_flushed(now, outcome);
                 }
                 Finished::Background(outcome) => self.member.on_background(now, outcome),
+                Finished::Fetch(completion) => {
+                    let outcome = self.helpers.readers.finish(completion);
+                    self.member.on_fetched(now, outcome);
+                }
                 Finished::Packet(bytes, _memory) => self.member.on_packet(now, bytes),
                 Finished::PeerClosed(address) => self.member.on_peer_closed(now, &address),
                 Finished::Handoffs(all) => all
@@ -329,6 +335,9 @@ impl MemberDriver {
         }
         if let Some(job) = self.member.take_background() {
             self.helpers.background.begin(job);
+        }
+        if let Some(store) = self.member.store_mut() {
+            self.helpers.readers.begin(store);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The shard: the thread that owns the node, and its sync, background and script threads.
+//! The shard: the thread that owns the node, and its sync, background, reader and script threads.
 //!
 //! ```text
 //!  connection tasks ──► Inbox ──► shard thread (Node) ──► FlushJob ──► sync thread
@@ -30,6 +30,7 @@ mod monitor;
 mod outboxes;
 mod pace;
 mod pieces;
+mod readers;
 mod relay;
 mod replicas;
 mod store_report;
@@ -468,6 +469,7 @@ impl Threads {
             Helpers {
                 flusher,
                 background,
+                readers: readers::Readers::new(Arc::clone(inbox)),
                 scripts,
             },
             Self(threads.collect()),

@@ -53,6 +53,7 @@ impl NodeMonitor {
         }
         if self.shard.cluster.is_some() {
             let totals = self.totals();
+            status.node.reads = totals.reads;
             status.node.read_errors = totals.read_errors;
             status.node.snapshot_failures = totals.snapshot_failures;
         }

@@ -15,7 +15,7 @@ use tanda_node::{BackgroundJob, BackgroundOutcome};
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{ShardInbox, guard::abort_on_panic};
+use super::{ShardInbox, guard::abort_on_panic, readers::Completion};
 use crate::cluster::group_dirs::ReplicaFailure;
 use tanda_cluster::Handoff;
 use tanda_engine::GroupId;
@@ -34,6 +34,7 @@ pub(crate) enum Finished<D: Disk> {
     /// With the time that the flush took.
     Flush(FlushOutcome<D>, Duration),
     Background(BackgroundOutcome<D>),
+    Fetch(Completion),
     /// A packet from another node, with its share of the memory for such packets.
     Packet(Bytes, OwnedSemaphorePermit),
     /// The node at this address has closed its link and refuses a new one.
@@ -85,11 +86,11 @@ impl<J> Worker<J> {
     }
 }
 
-fn spawn<J: Send + 'static>(
+pub(super) fn spawn<J: Send + 'static>(
     name: &'static str,
     run: impl FnOnce(Receiver<J>) + Send + 'static,
 ) -> io::Result<(Worker<J>, JoinHandle<()>)> {
-    // At most one job of each kind is outstanding.
+    // A worker has at most one job.
     let (jobs, work) = sync_channel(1);
     let thread = std::thread::Builder::new()
         .name(format!("tanda-{name}"))

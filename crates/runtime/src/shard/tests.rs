@@ -66,6 +66,7 @@ impl Bench {
         let helpers = Helpers {
             flusher,
             background: jobs,
+            readers: super::readers::Readers::new(Arc::clone(&inbox)),
             scripts,
         };
         let mut driver = Driver::new(node, watches, clock, Arc::clone(&inbox), helpers, 1 << 20);

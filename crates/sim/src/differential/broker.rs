@@ -73,6 +73,7 @@ impl Broker {
         config.node.engine.seed = core::array::from_fn(|_| self.random.draw());
         config.seed = self.random.draw();
         config.info.shards = self.layout.shards;
+        config.node.readers = 4;
         config.init = node == 0;
         config.join.extend((node > 0).then(|| address_of(0)));
         config

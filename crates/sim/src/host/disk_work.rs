@@ -1,10 +1,11 @@
-//! The flush and background threads, paced by the disk's speed.
+//! The flush, background and reader threads, paced by the disk's speed.
 
 use tanda_engine::Millis;
 use tanda_node::{BackgroundJob, BackgroundOutcome};
 use tanda_wal::mem_disk::MemDisk;
 use tanda_wal::{DiskCall, FlushJob, FlushOutcome};
 
+use super::readers::Readers;
 use super::{Host, Process, Replica};
 use crate::disk::SimDisk;
 
@@ -19,7 +20,7 @@ pub(crate) struct Pace {
     pub(crate) background_ms: u64,
 }
 
-/// A step of the sync thread or the background thread, or the return of its result.
+/// A step of one of those threads, or the return of its result.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DiskStage {
     TakeFlush,
@@ -28,16 +29,22 @@ pub(crate) enum DiskStage {
     TakeBackground,
     RunBackground,
     FinishBackground,
+    TakeReads,
+    RunReads,
+    FinishReads,
 }
 
 impl DiskStage {
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::TakeFlush,
         Self::RunFlush,
         Self::FinishFlush,
         Self::TakeBackground,
         Self::RunBackground,
         Self::FinishBackground,
+        Self::TakeReads,
+        Self::RunReads,
+        Self::FinishReads,
     ];
 }
 
@@ -55,7 +62,8 @@ pub(crate) struct DiskWork {
     done: Option<BackgroundOutcome<SimDisk>>,
     /// The earliest end of the background job.
     background_until: Millis,
-    /// Reads so far.
+    readers: Readers,
+    /// The reads that have been charged, or that did not block the shard.
     reads: u64,
 }
 
@@ -65,6 +73,7 @@ impl DiskWork {
             && self.flushed.is_none()
             && self.background.is_none()
             && self.done.is_none()
+            && self.readers.is_idle()
     }
 
     pub(super) const fn is_flushing(&self) -> bool {
@@ -108,6 +117,13 @@ impl DiskWork {
                 let outcome = self.done.take();
                 outcome.map(|it| process.on_background(now, it)).is_some()
             }
+            DiskStage::TakeReads => self.readers.take(process, now, pace),
+            DiskStage::RunReads => {
+                let reads = self.readers.run(now);
+                self.reads += reads;
+                reads > 0
+            }
+            DiskStage::FinishReads => self.readers.finish(process, now),
             DiskStage::TakeFlush
             | DiskStage::RunFlush
             | DiskStage::TakeBackground
@@ -123,7 +139,8 @@ impl DiskWork {
         new.saturating_mul(pace.read_ms).min(READS_MS_MAX)
     }
 
-    pub(super) const fn hurry(&mut self) {
+    pub(super) fn hurry(&mut self) {
+        self.readers.hurry();
         (self.flush_until, self.background_until) = (Millis(0), Millis(0));
     }
 }

@@ -20,6 +20,7 @@ mod member;
 mod process;
 pub(crate) mod quotas;
 mod read_cache;
+mod readers;
 mod replica;
 mod scripts;
 mod settings;
@@ -292,7 +293,11 @@ impl Host {
         now: Millis,
     ) -> Result<Node<SimDisk>, OpenError> {
         let disk = Arc::new(SimDisk::new(disk.clone(), Canary::None));
-        Node::open(disk, self.config.clone(), now)
+        let config = NodeConfig {
+            readers: 0,
+            ..self.config.clone()
+        };
+        Node::open(disk, config, now)
     }
 
     /// Passes up to `most` bytes from the network to the session.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use tanda_cluster::Member;
 use tanda_engine::{ApiKeyTable, Millis, QuotaTable, ScriptJob};
-use tanda_node::{BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Node};
+use tanda_node::{
+    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, FetchJob, FetchOutcome, Node,
+};
 use tanda_wal::{FlushJob, FlushOutcome};
 
 use crate::disk::SimDisk;
@@ -84,6 +86,17 @@ impl Process {
 
     pub(super) fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<SimDisk>) {
         either!(self, it => it.on_background(now, outcome));
+    }
+
+    pub(super) fn take_fetch(&mut self, reads_max: usize) -> Option<FetchJob<SimDisk>> {
+        match self {
+            Self::Single(node) => node.store_mut().take_fetch(reads_max),
+            Self::Member(member) => member.store_mut()?.take_fetch(reads_max),
+        }
+    }
+
+    pub(super) fn on_fetched(&mut self, now: Millis, outcome: FetchOutcome) {
+        either!(self, it => it.on_fetched(now, outcome));
     }
 
     pub(super) fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {

@@ -45,7 +45,7 @@ impl Turn {
     }
 
     pub(super) const fn is_partial(self) -> bool {
-        self.skipped & 0xff != 0
+        self.skipped & ((4 << DiskStage::ALL.len()) - 1) != 0
     }
 }
 

@@ -106,6 +106,16 @@ pub(super) fn storage(out: &mut Families, status: &ShardStatus) {
         node.log.bytes_on_disk,
     );
     out.one(
+        "tanda_background_reads_total",
+        "Disk reads of messages and pages on reader threads",
+        node.reads.background,
+    );
+    out.one(
+        "tanda_blocking_reads_total",
+        "Disk reads that a shard waited for",
+        node.reads.blocking,
+    );
+    out.one(
         "tanda_log_read_errors_total",
         "Failed reads of messages",
         node.read_errors,
