@@ -6,6 +6,7 @@
     reason = "a test stops at what it does not expect"
 )]
 
+use crate::harness::late_reads::ReadMode;
 use crate::harness::{CONN, Harness, Msg, batch, delivered_ids};
 use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
@@ -69,7 +70,7 @@ struct Twins {
 }
 
 impl Twins {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, mode: ReadMode) -> Self {
         let mut random = Random(SplitMix64::seed_from_u64(seed));
         let config = EngineConfig {
             segment_shift: 12,
@@ -85,6 +86,7 @@ impl Twins {
         }
         let (mut paged, mut plain) = (Harness::with_config(small), Harness::with_config(config));
         (paged.has_unlogged_weights, plain.has_unlogged_weights) = (true, true);
+        paged.journal.reads.mode = mode;
         for name in QUEUES {
             let overflow = |overflow| build::max_length(60, overflow);
             let spec = QueueSpec {
@@ -245,7 +247,11 @@ impl Twins {
                 let credit = u32::try_from(self.random.below(9)).unwrap();
                 Step::Grant(self.subs[at], credit)
             }
-            88..=90 if !self.sliced || self.subs.is_empty() => {
+            // A read ends the slice of a redrive.
+            88..=90
+                if !self.sliced && self.paged.journal.reads.mode == ReadMode::Immediate
+                    || self.subs.is_empty() =>
+            {
                 let name = [QUEUES.as_slice(), &[CLASSIFIED]].concat()[self.random.below(5)];
                 // Few enough to fit one slice, even with paging.
                 Step::Redrive(format!("{name}.dlq"), 1 + self.random.below(8) as u64)
@@ -416,10 +422,19 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
 
 #[test]
 fn paging_has_no_observable_effect() {
+    compare(ReadMode::Immediate);
+}
+
+#[test]
+fn waiting_for_reads_has_no_observable_effect() {
+    compare(ReadMode::LateOnly);
+}
+
+fn compare(mode: ReadMode) {
     let mut pages = 0;
     for seed in 0..60 {
         let run = move || {
-            let mut twins = Twins::new(seed);
+            let mut twins = Twins::new(seed, mode);
             twins.run(250);
             twins.pages_most
         };

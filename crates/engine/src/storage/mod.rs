@@ -2,6 +2,7 @@
 //!
 //! None of it is replicated. Each node derives its own addresses as it appends or replays records.
 
+pub(crate) mod fetches;
 pub(crate) mod id_filter;
 pub(crate) mod journal;
 pub(crate) mod page;
@@ -9,6 +10,7 @@ pub(crate) mod page_ref;
 pub(crate) mod segments;
 pub(crate) mod summary;
 
+use self::fetches::Fetches;
 use self::page::PagedMessage;
 use self::page_ref::PageRef;
 use self::segments::SegmentRefs;
@@ -21,6 +23,7 @@ pub(crate) struct Storage {
     /// The id of the newest page.
     pub(crate) last_page_id: u64,
     pub(crate) page_errors: PageErrors,
+    pub(crate) fetches: Fetches,
     /// The lane page being read.
     buffer: Vec<u8>,
 }
@@ -40,6 +43,7 @@ impl Storage {
             segments: SegmentRefs::new(config.segment_shift),
             last_page_id: 0,
             page_errors: PageErrors::default(),
+            fetches: Fetches::default(),
             buffer: Vec::new(),
         }
     }

@@ -14,6 +14,7 @@ use tanda_engine::{
     ScriptJob, ScriptOutcome, ScriptTask,
 };
 
+use super::late_reads::Data;
 use super::{Harness, MemJournal};
 
 impl Harness {
@@ -29,6 +30,7 @@ impl Harness {
             };
             for content in contents {
                 if let CallContent::Log { at, len } = *content {
+                    self.journal.reads.delivered.insert(Data::Content(at));
                     *content = match self.journal.content(at, len) {
                         Some(bytes) => CallContent::Here(bytes.into()),
                         None => CallContent::Unreadable,

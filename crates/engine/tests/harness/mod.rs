@@ -9,6 +9,7 @@
 
 pub(crate) mod build;
 pub(crate) mod host;
+pub(crate) mod late_reads;
 pub(crate) mod random;
 pub(crate) mod replica;
 
@@ -23,6 +24,7 @@ use tanda_engine::{
     SubRequest, SubscribeSpec,
 };
 
+use self::late_reads::{Data, LateReads, ReadMode};
 use self::replica::ReplayPages;
 
 /// Records with their positions; a record's position is that of its first byte.
@@ -42,6 +44,7 @@ pub(crate) struct MemJournal {
     pub(crate) pages_freed: BTreeSet<PageSlot>,
     /// The original positions of relocated contents.
     pub(crate) copies: BTreeMap<Lsn, Lsn>,
+    pub(crate) reads: LateReads,
     segment_shift: u32,
 }
 
@@ -58,6 +61,7 @@ impl MemJournal {
             pages_kept: false,
             pages_freed: BTreeSet::new(),
             copies: BTreeMap::new(),
+            reads: LateReads::default(),
             segment_shift,
         }
     }
@@ -86,6 +90,7 @@ impl Journal for MemJournal {
     }
 
     fn read_content(&mut self, at: Lsn, len: u32, into: &mut Vec<u8>) -> ContentRead {
+        self.reads.on_read(Data::Content(at));
         if self.contents_unreadable {
             return ContentRead::Unavailable;
         }
@@ -119,6 +124,7 @@ impl Journal for MemJournal {
     }
 
     fn read_page(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
+        self.reads.on_read(Data::Page(slot));
         into.clear();
         let page = self.pages.get(slot.0 as usize).and_then(Option::as_ref);
         let readable = page.filter(|_| !self.pages_unreadable);
@@ -127,7 +133,28 @@ impl Journal for MemJournal {
             .is_some()
     }
 
+    fn fetch_page(&mut self, slot: PageSlot) -> bool {
+        self.reads.fetch(Data::Page(slot))
+    }
+
+    fn fetch_content(&mut self, at: Lsn, _len: u32) -> bool {
+        self.reads.fetch(Data::Content(at))
+    }
+
+    fn prefetch_page(&mut self, slot: PageSlot) {
+        self.reads.hinted.insert(Data::Page(slot));
+    }
+
+    fn prefetch_content(&mut self, at: Lsn, _len: u32) {
+        self.reads.hinted.insert(Data::Content(at));
+    }
+
+    fn wants_prefetch(&self) -> bool {
+        self.reads.mode != ReadMode::Immediate
+    }
+
     fn free_page(&mut self, slot: PageSlot) {
+        self.reads.cached.remove(&Data::Page(slot));
         let page = &mut self.pages[slot.0 as usize];
         if self.pages_kept {
             assert!(self.pages_freed.insert(slot), "{slot:?} is freed twice");
@@ -312,8 +339,10 @@ impl Harness {
     /// Handles one request without running the scheduler.
     pub(crate) fn handle(&mut self, request: Request) -> Vec<Output> {
         let mut out = Vec::new();
+        self.journal.reads.step_start = Some(self.journal.end);
         self.engine
             .handle(self.now, &mut self.journal, request, &mut out);
+        self.journal.reads.step_start = None;
         self.release_unless_held(&mut out);
         self.engine.assert_invariants();
         out
@@ -336,7 +365,11 @@ impl Harness {
                     QueueEvent::Got(Ok(Got {
                         batch: Some(batch), ..
                     })),
-                ) => self.engine.released(self.now, batch),
+                ) => {
+                    let contents = batch.items.iter().map(|it| Data::Content(it.at));
+                    self.journal.reads.delivered.extend(contents);
+                    self.engine.released(self.now, batch);
+                }
                 _ => {}
             }
         }
@@ -346,13 +379,25 @@ impl Harness {
     pub(crate) fn run(&mut self) -> Vec<Output> {
         let mut out = Vec::new();
         loop {
+            let known = out.len();
+            self.journal.reads.step_start = Some(self.journal.end);
             let more = self.engine.run(self.now, &mut self.journal, &mut out);
-            self.release_unless_held(&mut out);
+            self.journal.reads.step_start = None;
+            self.release_unless_held(&mut out[known..]);
             self.engine.assert_invariants();
-            if !more {
+            if !more && !self.complete_read() {
                 return out;
             }
         }
+    }
+
+    /// Returns false if no background read could complete.
+    pub(crate) fn complete_read(&mut self) -> bool {
+        let is_completed = self.journal.reads.complete_one();
+        if is_completed {
+            self.engine.conditions().on_fetched();
+        }
+        is_completed
     }
 
     pub(crate) fn advance(&mut self, ms: u64) -> Vec<Output> {

@@ -9,6 +9,7 @@
 mod amqp_consumers;
 mod amqp_queues;
 mod broker;
+mod cold_reads;
 mod consumer_lists;
 mod consumers;
 mod dead_letter_causes;

@@ -2,6 +2,7 @@
 //! a higher one by listing it here.
 
 mod emptied;
+pub(crate) mod gets;
 mod ledgers;
 pub(crate) mod receipts;
 
@@ -12,9 +13,11 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
 
 use self::emptied::Emptied;
+use self::gets::WaitingGets;
 use self::ledgers::UnloggedLedgers;
 use self::receipts::ReceiptAgenda;
 use crate::leader::paging::agenda::PagingAgenda;
+use crate::leader::paging::reads::ReadWait;
 use crate::leader::policy::agenda::PolicyAgenda;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
@@ -33,8 +36,7 @@ pub(crate) struct Agenda {
     /// until which other messages expire before them.
     pub(super) instant: Vec<(QueueIndex, Millis)>,
     pub(super) paging: PagingAgenda,
-    /// Background reads have completed since the last pass.
-    pub(super) has_fetched: bool,
+    pub(super) gets: WaitingGets,
     /// Queues whose wait lists need a page or can go on.
     pub(super) wait_lists: VecDeque<QueueIndex>,
     pub(super) returns: VecDeque<PendingRequeue>,
@@ -65,8 +67,8 @@ impl Agenda {
 
     /// Schedules a queue that can deliver, and arms its timer.
     #[inline]
-    pub(super) fn schedule(&mut self, index: QueueIndex, queue: &mut Queue) {
-        if queue.can_deliver() && !queue.runnable {
+    pub(super) fn schedule(&mut self, index: QueueIndex, queue: &mut Queue, wait: ReadWait) {
+        if queue.can_deliver() && !queue.runnable && wait != ReadWait::All {
             queue.runnable = true;
             self.runnable.push_back(index);
         }
@@ -77,7 +79,7 @@ impl Agenda {
         let Some(next) = queue.next_deadline() else {
             return;
         };
-        if queue.armed <= next {
+        if queue.armed <= next || wait != ReadWait::None {
             return;
         }
         let armed = core::mem::replace(&mut queue.armed, next);
@@ -105,7 +107,7 @@ impl Agenda {
     pub(super) fn has_work(&self, now: Millis) -> bool {
         self.next_timer().is_some_and(|at| at <= now)
             || !self.runnable.is_empty()
-            || !self.instant.is_empty()
+            || self.gets.has_work()
             || self.paging.has_work()
             || !self.wait_lists.is_empty()
             || !self.handovers.is_empty()

@@ -240,6 +240,7 @@ impl Connections<'_> {
     /// Ends a connection's waits and watches. Returns its consumers, which the caller must end.
     pub(crate) fn stop_serving(&mut self, conn: ConnId) -> Vec<u32> {
         self.store.state.keyspaces.forget_conn(conn);
+        self.store.agenda.gets.on_disconnect(conn);
         self.inbound.blocked.on_disconnect(conn);
         self.watches.on_disconnect(self.consumers, conn);
         let Some(it) = self.consumers.conn_mut(conn) else {

@@ -18,6 +18,7 @@ use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
 use crate::leader::watch::Watches;
+use crate::storage::fetches;
 use crate::throttle::registry::Throttles;
 
 /// Work budget of one pass. One unit is one target queue, [`WORK_BYTES`] of content,
@@ -72,7 +73,7 @@ impl DeadLetterSender<'_> {
                 continue;
             }
             let done = self.retry_next(cx, index);
-            match done.or_else(|| self.send_next(cx, index, &mut self.store.atomic_budget())) {
+            match done.or_else(|| self.send_fetched(cx, index)) {
                 Some(done) => work += done,
                 None => {
                     self.store.agenda.dead_letters.pop_front();
@@ -118,6 +119,30 @@ impl DeadLetterSender<'_> {
         {}
     }
 
+    /// Like [`Self::send_next`], but also returns `None` instead of blocking.
+    fn send_fetched(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
+        let queue = self.store.state.queues.get(index)?;
+        let (slot, _) = *queue.pending_dead_letters.line.front()?;
+        if self.is_fetching(index)
+            || !self.leaves_in_batch(index) && !self.store.messages().fetch_letter(cx, index, slot)
+        {
+            return None;
+        }
+        self.send_next(cx, index, &mut self.store.atomic_budget())
+    }
+
+    fn is_fetching(&self, index: QueueIndex) -> bool {
+        let waiter = fetches::Waiter::DeadLetters(index);
+        self.store.storage.fetches.is_waiting(waiter)
+    }
+
+    /// Whether the next new dead letter is only logged now, and read when its batch leaves.
+    fn leaves_in_batch(&self, index: QueueIndex) -> bool {
+        let queue = self.store.queue(index);
+        let is_behind = queue.pending_dead_letters.waiting.has_untried();
+        self.store.config.has_groups && (is_behind || !queue.settings().moves_dead_letters())
+    }
+
     /// Tries the next new dead letter of a queue. Returns the work done; `None` when there is none.
     fn send_next(
         &mut self,
@@ -128,8 +153,7 @@ impl DeadLetterSender<'_> {
         let queue = self.store.state.queues.get_mut(index)?;
         let (slot, reason) = queue.pending_dead_letters.line.pop_front()?;
         let waiter = queue.waiter(slot, LetterKind::DeadLetter(reason));
-        let is_behind = queue.pending_dead_letters.waiting.has_untried();
-        if self.store.config.has_groups && (is_behind || !queue.settings().moves_dead_letters()) {
+        if self.leaves_in_batch(index) {
             self.defer(cx, index, waiter);
             return Some(1);
         }
@@ -147,10 +171,11 @@ impl DeadLetterSender<'_> {
     }
 
     /// Tries the next waiting letter of a queue. Returns the work done; `None` if none is due, or
-    /// if they leave in batches.
+    /// if they wait for a read or leave in batches.
     fn retry_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
+        let is_fetching = self.is_fetching(index);
         let queue = self.store.state.queues.get_mut(index)?;
-        if !queue.pending_dead_letters.waiting.is_sending() {
+        if is_fetching || !queue.pending_dead_letters.waiting.is_sending() {
             return None;
         }
         if self.store.config.has_groups {
@@ -160,6 +185,9 @@ impl DeadLetterSender<'_> {
         let (waiting, mut work) = (&mut queue.pending_dead_letters.waiting, 1);
         if let Some(attempt) = waiting.next_attempt(cx.now, 1, Some(self.store.topology_version)) {
             let waiter = *waiting.at(*attempt.positions.first()?)?;
+            if !self.store.messages().fetch_letter(cx, index, waiter.slot) {
+                return None;
+            }
             work = self.send(
                 cx,
                 index,

@@ -4,7 +4,7 @@ use tanda_model::ids::QueueIndex;
 
 use crate::Millis;
 use crate::leader::context::Cx;
-use crate::leader::paging::READS_MAX;
+use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::expiry::Expired;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::queue::picks::{LaneWalk, Taken};
@@ -13,6 +13,7 @@ use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::Slot;
+use crate::storage::fetches::Waiter;
 use crate::throttle::registry::Throttles;
 
 /// Takes waiting messages without delivering them.
@@ -34,7 +35,7 @@ impl Evictor<'_> {
         if !self.store.queue(index).has_expired(until) {
             return;
         }
-        let mut reads = READS_MAX;
+        let reads = &mut PageReads::new(Waiter::Queue(index));
         let mut slots = Vec::new();
         let room = self.store.queue(index).pending_dead_letters.room();
         for _ in 0..budget.min(room) {
@@ -43,18 +44,20 @@ impl Evictor<'_> {
                     self.gate().unwake(cx.now, index, slot);
                     slots.push(slot);
                 }
-                Expired::InPage(lane) if reads > 0 => {
-                    reads -= 1;
-                    self.store
-                        .pager()
-                        .load_next(cx, index, lane, Subset::QueueTtl);
+                Expired::InPage(lane) => {
+                    let mut pager = self.store.pager();
+                    if !pager.load_next(cx, index, lane, Subset::QueueTtl, reads) {
+                        break;
+                    }
                 }
-                Expired::InMixedPage(page) if reads > 0 => {
-                    reads -= 1;
+                Expired::InMixedPage(page) => {
+                    if !self.store.pager().fetch_mixed(cx, index, page, reads) {
+                        break;
+                    }
                     self.store.pager().load_expired(cx, index, page);
                 }
                 Expired::NotNow => {}
-                Expired::InPage(_) | Expired::InMixedPage(_) | Expired::Nothing => break,
+                Expired::Nothing => break,
             }
         }
         let queue = self.store.queue_mut(index);
@@ -78,9 +81,9 @@ impl Evictor<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        reads: &mut u32,
+        reads: &mut PageReads,
     ) -> Option<Slot> {
-        self.store.pager().load_for_groups(cx, index, reads);
+        self.store.pager().load_group_heads(cx, index, reads);
         let queue = self.store.queue(index);
         if queue.groups.wants_page() || queue.delayed.is_indexing() {
             return None;
@@ -101,7 +104,9 @@ impl Evictor<'_> {
             let Some((_, page)) = paged else {
                 return self.store.queue_mut(index).take_oldest_delayed();
             };
-            *reads = reads.checked_sub(1)?;
+            if !self.store.pager().fetch_mixed(cx, index, page, reads) {
+                return None;
+            }
             self.store.pager().load_mixed(cx, index, page)?;
         }
     }
@@ -113,7 +118,7 @@ impl Evictor<'_> {
         index: QueueIndex,
         limit: u64,
         next: &mut Next<'_>,
-        reads: &mut u32,
+        reads: &mut PageReads,
     ) -> TakeResult {
         loop {
             let queue = self.store.queue_mut(index);
@@ -127,9 +132,10 @@ impl Evictor<'_> {
             {
                 match head {
                     Head::Message(slot) => return TakeResult::Message(slot),
-                    Head::InPage(_) if *reads == 0 => return TakeResult::OutOfReads,
                     Head::InPage(page) => {
-                        *reads -= 1;
+                        if !self.store.pager().fetch_mixed(cx, index, page, reads) {
+                            return TakeResult::OutOfReads;
+                        }
                         self.store.pager().load_mixed(cx, index, page);
                         continue;
                     }
@@ -145,10 +151,11 @@ impl Evictor<'_> {
                     return TakeResult::Message(slot);
                 }
                 Taken::Nothing => return TakeResult::Nothing,
-                Taken::InPage(_) if *reads == 0 => return TakeResult::OutOfReads,
                 Taken::InPage(lane) => {
-                    *reads -= 1;
-                    self.store.load_page(cx, index, lane);
+                    let mut pager = self.store.pager();
+                    if !pager.load_next(cx, index, lane, Subset::All, reads) {
+                        return TakeResult::OutOfReads;
+                    }
                 }
             }
         }
@@ -172,6 +179,6 @@ pub(crate) enum Next<'a> {
 pub(crate) enum TakeResult<T = Slot> {
     Message(T),
     Nothing,
-    /// A page must be read, but this step's read budget is exhausted.
+    /// A page must be read, but it is still being fetched or this step's read budget is exhausted.
     OutOfReads,
 }

@@ -6,15 +6,18 @@
 use tanda_model::ids::QueueIndex;
 
 use super::batch::{add_item, new_batch};
-use super::pop::{Pop, Pops};
+use super::pop::{Fetching, Pop, Pops};
 use super::turn_log::TurnLog;
 use super::{Delivery, Picked, Scheduler};
+use crate::leader::agenda::gets::WaitingGet;
 use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
 use crate::leader::consumers::flow::FlowControl;
 use crate::leader::consumers::options::ConsumerOptions;
 use crate::leader::consumers::turn::{PassScratch, Recipient};
 use crate::leader::context::Cx;
+use crate::leader::paging::READS_MAX;
+use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::leases::Holder;
 use crate::leader::store::QueueStore;
 use crate::leader::store::recorder::Recorder;
@@ -23,8 +26,11 @@ use crate::state::queue::entries::{Flags, Location};
 use crate::throttle::registry::Throttles;
 use crate::{
     ConnId, ConsumerState, DeliveryBatch, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode,
-    Lsn, QueueEvent, ReplyTo, SubId, Take, TopologyCode,
+    Lsn, QueueEvent, QueueRequest, ReplyTo, Request, SubId, Take, TopologyCode,
 };
+
+/// Waiting gets that one pass answers.
+const RETRIES_MAX: usize = 64;
 
 /// Answers requests for single messages.
 #[derive(derive_more::Constructor)]
@@ -35,74 +41,131 @@ pub(crate) struct Gets<'a> {
 }
 
 impl Gets<'_> {
-    pub(crate) fn on_get(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, spec: &GetSpec) {
-        let named = self
-            .store
-            .lookup()
-            .named_queue(reply.conn, (spec.vhost, &spec.queue));
-        if let (Ok(index), Take::NoAck | Take::Held { .. }) = (&named, spec.take) {
-            self.scheduler().catch_up(cx, *index);
+    pub(crate) fn on_get(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, spec: GetSpec) {
+        let Some(index) = self.find_or_refuse(cx, reply, &spec) else {
+            return;
+        };
+        if let Take::NoAck | Take::Held { .. } = spec.take {
+            self.scheduler().catch_up(cx, index);
         }
-        let (after, result) = match named {
-            Ok(index) => match spec.take {
-                Take::Leased {
+        // A blocking pop waits as a consumer, so that it can time out or be cancelled.
+        let is_behind = self.store.agenda.gets.has_any(index)
+            && !matches!(spec.take, Take::Leased { wait_ms: 1.., .. });
+        let get = WaitingGet {
+            index,
+            reply,
+            spec,
+            reads: 0,
+        };
+        if is_behind || self.answer(cx, &get).is_err() {
+            self.store.agenda.gets.push(get);
+        }
+    }
+
+    /// Answers the gets whose reads have completed. They precede consumers, which would otherwise
+    /// take all messages of each page.
+    pub(crate) fn retry_waiting(&mut self, cx: &mut Cx<'_>) {
+        for _ in 0..RETRIES_MAX {
+            let Some(mut get) = self.store.agenda.gets.pop_resumed() else {
+                break;
+            };
+            let request = Request::Queue(get.reply, QueueRequest::Get(get.spec.clone()));
+            if self.store.config.has_groups && self.store.lookup().refuse_misdirected(cx, &request)
+            {
+                continue;
+            }
+            match self.find_or_refuse(cx, get.reply, &get.spec) {
+                Some(index) if index == get.index => {
+                    let budget = self.store.config.slice();
+                    self.scheduler().evictor().expire_due(cx, index, budget);
+                    self.store
+                        .pager()
+                        .load_for_groups(cx, index, &mut { READS_MAX });
+                    self.store.touch(index);
+                    get.reads += 1;
+                    if self.answer(cx, &get).is_err() {
+                        self.store.agenda.gets.put_back(get);
+                    }
+                }
+                // The queue was deleted and created again.
+                Some(_) => self.on_get(cx, get.reply, get.spec),
+                None => {}
+            }
+        }
+    }
+
+    fn find_or_refuse(
+        &self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        spec: &GetSpec,
+    ) -> Option<QueueIndex> {
+        let name = (spec.vhost, spec.queue.as_str());
+        let error = match self.store.lookup().named_queue(reply.conn, name) {
+            Ok(index) => return Some(index),
+            Err(error) if error.code == TopologyCode::NotFound => GetError::NotFound,
+            Err(error) => GetError::Topology(error),
+        };
+        let event = Event::Queue(reply.token, QueueEvent::Got(Err(error)));
+        cx.emit(reply.conn, self.store.catalog_lsn, event);
+        None
+    }
+
+    fn answer(&mut self, cx: &mut Cx<'_>, get: &WaitingGet) -> Result<(), Fetching> {
+        let (index, reply, spec) = (get.index, get.reply, &get.spec);
+        let frame_limit = spec.frame_limit;
+        let (after, got) = match spec.take {
+            Take::Leased {
+                max,
+                lease_ms,
+                wait_ms,
+            } => {
+                let pop = Pop {
+                    frame_limit,
                     max,
                     lease_ms,
                     wait_ms,
-                } => {
-                    let frame_limit = spec.frame_limit;
-                    return self.pops().pop(
-                        cx,
-                        index,
-                        reply,
-                        Pop {
-                            frame_limit,
-                            max,
-                            lease_ms,
-                            wait_ms,
-                        },
-                    );
-                }
-                Take::PeekNext { max } => {
-                    let batch = self.pops().peek(cx, index, max);
-                    self.peek_reply(index, batch)
-                }
-                Take::Oldest => {
-                    let batch = self.pops().peek_oldest(cx, index);
-                    self.peek_reply(index, batch)
-                }
-                Take::NoAck => {
-                    // A possibly oversized message is held until its session has sent it.
-                    let may_hold = spec.frame_limit != FrameLimit::None;
-                    let getter = may_hold.then(|| self.getter(index, reply, None));
-                    let (after, got) = self.get(cx, index, reply, getter, spec);
-                    (after, Ok(got))
-                }
-                Take::Held { ack_timeout_ms } => {
-                    let getter = self.getter(index, reply, ack_timeout_ms);
-                    let (after, got) = self.get(cx, index, reply, Some(getter), spec);
-                    (after, Ok(got))
-                }
-            },
-            Err(error) if error.code == TopologyCode::NotFound => {
-                (self.store.catalog_lsn, Err(GetError::NotFound))
+                };
+                return self.pops().pop(cx, index, reply, pop);
             }
-            Err(error) => (self.store.catalog_lsn, Err(GetError::Topology(error))),
+            Take::PeekNext { max } => {
+                let batch = self.pops().peek(cx, index, max);
+                self.peek_reply(get, batch)?
+            }
+            Take::Oldest => {
+                let batch = self.pops().peek_oldest(cx, index);
+                self.peek_reply(get, batch)?
+            }
+            Take::NoAck => {
+                // A possibly oversized message is held until its session has sent it.
+                let may_hold = frame_limit != FrameLimit::None;
+                let getter = may_hold.then(|| self.getter(index, reply, None));
+                self.get(cx, index, reply, getter, spec)?
+            }
+            Take::Held { ack_timeout_ms } => {
+                let getter = self.getter(index, reply, ack_timeout_ms);
+                self.get(cx, index, reply, Some(getter), spec)?
+            }
         };
-        let token = reply.token;
-        let event = Event::Queue(token, QueueEvent::Got(result));
+        let event = Event::Queue(reply.token, QueueEvent::Got(Ok(got)));
         cx.emit(reply.conn, after, event);
+        Ok(())
     }
 
     /// The reply to a peek.
     fn peek_reply(
         &self,
-        index: QueueIndex,
+        get: &WaitingGet,
         batch: Option<DeliveryBatch>,
-    ) -> (Lsn, Result<Got, GetError>) {
-        let queue = self.store.queue(index);
+    ) -> Result<(Lsn, Got), Fetching> {
+        // The first pages of a long peek may be paged out again while it waits for the others.
+        let wants_more = batch.is_none() || get.reads < READS_MAX;
+        if wants_more && self.store.read_wait(get.index) != ReadWait::None {
+            return Err(Fetching);
+        }
+        let queue = self.store.queue(get.index);
         let remaining = queue.depth();
-        (queue.stored_lsn, Ok(Got { batch, remaining }))
+        Ok((queue.stored_lsn, Got { batch, remaining }))
     }
 
     fn get(
@@ -112,7 +175,7 @@ impl Gets<'_> {
         reply: ReplyTo,
         getter: Option<(u32, u64)>,
         spec: &GetSpec,
-    ) -> (Lsn, Got) {
+    ) -> Result<(Lsn, Got), Fetching> {
         self.store.queue_mut(index).used_at = cx.now;
         let recipient = Recipient {
             holder: Holder::UNKNOWN,
@@ -130,8 +193,11 @@ impl Gets<'_> {
         let batch = self.get_one(cx, index, reply.conn, recipient, &mut pass);
         let after = TurnLog::new(self.store, self.throttles).write_leases(cx, index, &mut pass);
         self.consumers.pass = pass;
+        self.scheduler().prefetch(cx, index);
+        let must_wait = batch.is_none() && self.store.read_wait(index) != ReadWait::None;
         let queue = self.store.state.queues.at_mut(index);
         match (&batch, spec.take) {
+            (None, _) if must_wait => {}
             (None, _) => self.store.metrics.count(queue, Counter::GetEmpty, 1),
             (Some(batch), Take::NoAck) => {
                 self.store
@@ -151,7 +217,10 @@ impl Gets<'_> {
         }
         self.store.touch(index);
         let remaining = self.store.queue(index).depth();
-        (after, Got { batch, remaining })
+        if must_wait {
+            return Err(Fetching);
+        }
+        Ok((after, Got { batch, remaining }))
     }
 
     /// Takes the next deliverable message, if the memory budgets allow it. The connection's own
@@ -171,7 +240,7 @@ impl Gets<'_> {
             return None;
         }
         for _ in 0..STEPS_MAX {
-            if !self.may_get(index, recipient) {
+            if !self.may_get(index, recipient) || self.store.read_wait(index) == ReadWait::All {
                 return None;
             }
             match self.scheduler().pick_for(cx, index, recipient, pass) {

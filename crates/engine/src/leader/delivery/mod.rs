@@ -7,7 +7,9 @@
 mod batch;
 pub(crate) mod evict;
 pub(crate) mod get;
+mod measure;
 pub(crate) mod pop;
+pub(crate) mod resume;
 pub(crate) mod trim;
 mod turn_log;
 pub(crate) mod wake;
@@ -24,6 +26,8 @@ use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::consumers::turn::{OpenBatch, PassScratch, Recipient};
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
+use crate::leader::paging::prefetch::Prefetcher;
+use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
 use crate::leader::queue::tenants::{TenantGate, Verdict};
@@ -130,6 +134,11 @@ impl Scheduler<'_> {
                 if !queue.has_expired(cx.now) || !queue.can_deliver() {
                     break;
                 }
+                if self.store.read_wait(index) == ReadWait::All {
+                    // A consumer is ready, so the messages must not expire because of the disk.
+                    self.store.agenda.instant.push((index, before));
+                    break;
+                }
                 self.serve(cx, index, before);
                 self.store.touch(index);
             }
@@ -159,7 +168,9 @@ impl Scheduler<'_> {
                 .pager()
                 .load_for_groups(cx, index, &mut { READS_MAX });
         }
-        if self.store.queue(index).has_expired(expired_by) {
+        if self.store.queue(index).has_expired(expired_by)
+            || self.store.read_wait(index) == ReadWait::All
+        {
             return;
         }
         let mut pass = core::mem::take(&mut self.consumers.pass);
@@ -168,14 +179,16 @@ impl Scheduler<'_> {
                 Served::One => {}
                 Served::InPage(lane) if pass.reads > 0 => {
                     pass.reads -= 1;
-                    self.store.load_page(cx, index, lane);
-                    if self.store.queue(index).has_expired(expired_by) {
+                    if !self.store.load_page(cx, index, lane)
+                        || self.store.queue(index).has_expired(expired_by)
+                    {
                         break;
                     }
                 }
                 Served::InPage(_) | Served::Nothing => break,
             }
         }
+        self.prefetch(cx, index);
         let after = TurnLog::new(self.store, self.throttles).write_leases(cx, index, &mut pass);
         let remaining = self.store.queue(index).depth();
         for open in pass.batches.drain(..) {
@@ -215,6 +228,14 @@ impl Scheduler<'_> {
                 .end_one_shot(cx, consumer);
         }
         self.consumers.pass.served = served;
+    }
+
+    /// Reads ahead for the next turn, unless reads are fast anyway.
+    fn prefetch(&self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let (journal, queue) = (&mut *cx.journal, self.store.queue(index));
+        if journal.wants_prefetch() || self.store.read_wait(index) == ReadWait::All {
+            Prefetcher { journal, queue }.deliveries();
+        }
     }
 
     /// Delivers one message to the consumer whose turn it is.

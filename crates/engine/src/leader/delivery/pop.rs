@@ -15,6 +15,7 @@ use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::consumers::{Consumers, Once};
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
+use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::leases::LEASE_MS_MAX;
 use crate::leader::queue::peek::PeekResult;
 use crate::leader::store::QueueStore;
@@ -44,6 +45,9 @@ pub(crate) struct Pop {
     pub(crate) wait_ms: u64,
 }
 
+/// A request cannot be answered until a background read of its queue completes.
+pub(super) struct Fetching;
+
 /// Answers pops and peeks.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Pops<'a> {
@@ -65,14 +69,15 @@ impl Pops<'_> {
             lease_ms,
             wait_ms,
         }: Pop,
-    ) {
+    ) -> Result<(), Fetching> {
         let sub = SubId {
             conn: reply.conn,
             token: reply.token,
         };
         self.store.queue_mut(index).used_at = cx.now;
         if max == 0 || self.consumers.find(sub).is_some() {
-            return self.reply_empty(cx, index, sub);
+            self.reply_empty(cx, index, sub);
+            return Ok(());
         }
         self.evictor()
             .expire_messages(cx, index, cx.now, EXPIRED_MAX);
@@ -95,11 +100,18 @@ impl Pops<'_> {
         Scheduler::new(self.store, self.consumers, self.throttles).serve(cx, index, cx.now);
         self.store.touch(index);
         if self.consumers.find(sub) != Some(consumer) {
-            return;
+            return Ok(());
+        }
+        let is_fetching = self.store.read_wait(index) != ReadWait::None;
+        if is_fetching && wait_ms == 0 {
+            Subscriptions::new(self.store, self.consumers, self.throttles)
+                .end_one_shot(cx, consumer);
+            return Err(Fetching);
         }
         let conn = self.consumers.conn(sub.conn);
         let shortage = self.consumers.at(consumer).and_then(|it| it.shortage);
-        let held_up = conn.is_some_and(|conn| !conn.has_room())
+        let held_up = is_fetching
+            || conn.is_some_and(|conn| !conn.has_room())
             || matches!(shortage, Some(Shortage::Connection | Shortage::Body))
             || self.store.queue(index).has_expired(cx.now);
         let wait_ms = if held_up {
@@ -113,6 +125,7 @@ impl Pops<'_> {
             self.flow()
                 .arm_ack_timer(consumer, cx.now.after_ms(wait_ms));
         }
+        Ok(())
     }
 
     /// Ends a one-shot consumer's wait with an empty reply.
@@ -162,8 +175,8 @@ impl Pops<'_> {
             slots.clear();
             let queue = self.store.queue(index);
             match queue.lanes.peek(queue, most, &mut slots) {
-                PeekResult::Done => break,
-                PeekResult::InPage(lane) => self.store.load_page(cx, index, lane),
+                PeekResult::InPage(lane) if self.store.load_page(cx, index, lane) => {}
+                PeekResult::InPage(_) | PeekResult::Done => break,
             }
         }
         self.store.touch(index);
@@ -185,8 +198,8 @@ impl Pops<'_> {
                     slots.push(slot);
                     break;
                 }
-                Some((lane, None)) => self.store.load_page(cx, index, lane),
-                None => break,
+                Some((lane, None)) if self.store.load_page(cx, index, lane) => {}
+                Some(_) | None => break,
             }
         }
         self.store.touch(index);

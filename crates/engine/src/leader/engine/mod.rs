@@ -26,6 +26,7 @@ use crate::leader::dead_letter::departures::Departures;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::delivery::get::Gets;
 use crate::leader::delivery::pop::Pops;
+use crate::leader::delivery::resume::Resumer;
 use crate::leader::delivery::wake::ThrottleWaker;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
@@ -152,6 +153,7 @@ impl Engine {
             self.orders().renew_lease(cx);
             return self.store.agenda.policies.is_walking();
         }
+        Resumer::new(&mut self.store, &mut self.consumers, &mut self.throttles).resume_fetched(cx);
         self.run_timers(cx);
         self.delete_closed(cx);
         if let Some(slice) = self.vhost_deletions.next_slice(&self.store) {
@@ -164,7 +166,8 @@ impl Engine {
         self.remover().clean_up_deleted(cx);
         self.requeuer().run_returns(cx);
         self.flow().run_handovers();
-        let job = self.jobs.pop_front();
+        let job = self.jobs.iter().position(|job| job.can_run(&self.store));
+        let job = job.and_then(|at| self.jobs.remove(at));
         self.run_job(cx, job);
         self.updater().continue_committing(cx);
         self.reconfigurer().retry_conflicts();
@@ -178,17 +181,18 @@ impl Engine {
         self.scheduler().deliver_instant(cx);
         self.script_runner().run_scripts(cx);
         self.flow().run_waiters(now);
+        Gets::new(&mut self.store, &mut self.consumers, &mut self.throttles).retry_waiting(cx);
         self.scheduler().deliver(cx);
         self.run_groups(cx);
         self.reconfigurer().apply_pending_policies(cx);
         ClientLog::new(&mut self.store, &self.consumers).write_clients(cx);
         self.store.run_paging(cx, WRITES_MAX);
         self.admitter().follow_pressure(cx);
-        self.store.agenda.has_work(now)
+        self.store.has_work(now)
             || self.throttles.has_work(now)
             || self.store.state.keyspaces.has_work(now)
             || !self.inbound.refused.is_empty()
-            || !self.jobs.is_empty()
+            || self.jobs.iter().any(|job| job.can_run(&self.store))
             || !self.closed.is_empty()
             || !self.vhost_deletions.is_empty()
             || !self.deleted_queues.is_empty()
@@ -292,6 +296,7 @@ impl Engine {
             .chain(of_scripts)
             .chain(of_jobs)
             .chain(of_deletions)
+            .chain(self.store.agenda.gets.replies())
     }
 
     /// Approximate memory used by queues and messages. Cheap.
@@ -381,7 +386,7 @@ impl Engine {
                 QueueRequest::Settle(batch) => self.settlements().on_settle(cx, reply, &batch),
                 QueueRequest::Get(spec) => {
                     Gets::new(&mut self.store, &mut self.consumers, &mut self.throttles)
-                        .on_get(cx, reply, &spec)
+                        .on_get(cx, reply, spec)
                 }
                 QueueRequest::Transaction(publish, settle) => {
                     self.transaction()

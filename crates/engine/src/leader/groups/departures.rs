@@ -60,6 +60,10 @@ impl DepartureSender<'_> {
             return;
         };
         let mut batch = self.read_batch(cx, index, &mut attempt);
+        if attempt.positions.is_empty() {
+            // The first letter is still being fetched.
+            return;
+        }
         if batch.items.is_empty() {
             self.waiting(index).on_answered(&attempt, cx.now, 1);
             return self.store.messages().retry_dead_letters(index, cx.now);
@@ -93,6 +97,7 @@ impl DepartureSender<'_> {
     ) -> Batch<Letter> {
         let blocked = self.waiting(index).obstacles(Some(attempt));
         let (mut batch, mut bytes) = (Batch::new(None, blocked), 0);
+        let mut is_fetched = true;
         attempt.positions.retain(|&position| {
             let Some(&waiter) = self
                 .waiting(index)
@@ -101,6 +106,10 @@ impl DepartureSender<'_> {
             else {
                 return false;
             };
+            is_fetched = is_fetched && self.store.messages().fetch_letter(cx, index, waiter.slot);
+            if !is_fetched {
+                return false;
+            }
             bytes += self.store.queue(index).entries.at(waiter.slot).len as usize;
             if let Some(paired) = PairedMove::of(self.store, index, waiter) {
                 let obstacle = paired.run(cx, &batch.blocked);

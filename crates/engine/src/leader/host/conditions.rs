@@ -61,7 +61,7 @@ impl<'a> Conditions<'a> {
 
     /// Reports that background reads have completed. Call [`crate::Engine::run`] afterwards.
     pub fn on_fetched(&mut self) {
-        self.store.agenda.has_fetched = true;
+        self.store.storage.fetches.on_fetched();
     }
 
     /// Suspends `x-expires` deletion until [`Self::on_serving`], since no client can connect yet.

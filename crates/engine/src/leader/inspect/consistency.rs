@@ -6,6 +6,7 @@ use super::Inspector;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
 use crate::leader::enqueue::Inbound;
+use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::Queue;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
@@ -85,7 +86,9 @@ impl Consistency<'_> {
     fn assert_queue(&self, index: QueueIndex, queue: &Queue) {
         queue.assert_invariants();
         self.inspector().assert_consumers(index, queue);
-        let waiting = queue.can_deliver();
+        // The end of the read schedules the queue.
+        let awaits_read = self.store.read_wait(index) != ReadWait::None;
+        let waiting = queue.can_deliver() && !awaits_read;
         let name = &queue.identity().name;
         assert!(
             queue.runnable || !waiting,
@@ -96,7 +99,7 @@ impl Consistency<'_> {
             self.store.agenda.runnable.contains(&index),
             "{name}: scheduling state"
         );
-        let awaits_page = queue.awaits_page || !queue.groups.wants_page();
+        let awaits_page = awaits_read || queue.awaits_page || !queue.groups.wants_page();
         assert!(awaits_page, "{name} needs a page but is not listed");
         let listed = queue.hooks.as_ref().is_some_and(|hooks| hooks.listed);
         assert!(
@@ -107,7 +110,10 @@ impl Consistency<'_> {
             next == crate::Millis::NEVER
                 || queue.armed <= next && self.store.agenda.timers.contains(&(queue.armed, index))
         });
-        assert!(armed, "{name} has a deadline without a timer");
+        assert!(
+            armed || awaits_read,
+            "{name} has a deadline without a timer"
+        );
     }
 
     fn inspector(&self) -> Inspector<'_> {

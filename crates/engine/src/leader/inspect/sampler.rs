@@ -14,6 +14,7 @@ use crate::manage::monitor::{
 };
 use crate::state::queues::Queues;
 use crate::storage::Storage;
+use crate::storage::page_ref::PageRef;
 use crate::{Journal, Ledger, Millis, QueueLedger, VhostId};
 
 /// The work of one slice, about a millisecond, in the units of the costs below.
@@ -250,10 +251,11 @@ impl<'a> Sampler<'a> {
         }
         // Only read the page: loading it would write a record.
         self.spent += PAGE_COST;
-        let page = match queue.lanes.next_mixed_page(lane, Subset::All) {
-            Some(id) => queue.mixed.get(id)?,
-            None => queue.keys.at(lane).pages().front()?,
-        };
+        let page = queue.page_to_load(lane, Subset::All)?;
+        if !self.journal.fetch_page(page.slot) {
+            // The oldest ready message is nearly always the oldest of its page.
+            return (page.id_times != PageRef::ANY_TIME).then_some(page.id_times.0);
+        }
         let (storage, journal) = (&mut *self.storage, &mut *self.journal);
         let found = PageReader { storage, journal }.read(queue, lane, page)?;
         let of_lane = found.iter().filter(|it| it.lane == lane);

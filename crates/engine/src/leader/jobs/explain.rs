@@ -124,11 +124,7 @@ impl Explainer<'_> {
             return self.inspector().status_of(cx, index, slot);
         }
         let queue = self.store.state.queues.at(index);
-        let pages = queue.keys.at(found.lane).pages();
-        let page = match found.mixed_page {
-            Some(id) => queue.mixed.get(id),
-            None => pages.get(pages.partition_point(|it| it.last < found.message.position)),
-        };
+        let page = found.page(queue);
         let (storage, journal) = (&mut self.store.storage, &mut *cx.journal);
         let others =
             page.and_then(|it| PageReader { storage, journal }.read(queue, found.lane, it));

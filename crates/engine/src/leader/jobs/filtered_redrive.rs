@@ -55,6 +55,8 @@ enum Stay {
     Skipped(Skip, Option<String>),
     /// The message is visited again, in this slice or the next.
     Again,
+    /// The step continues when a background read has completed.
+    Fetching,
     /// The message is visited again when other groups have answered for those before it.
     AfterRelay,
     /// The next step visits the message again.
@@ -80,7 +82,7 @@ impl Redriving {
             to_parent: Redrive::new(positions.end, request.count, request.reclassify),
             scan: Scan::open(queues.at_mut(from), owner, positions, WINDOW_MESSAGES),
             request,
-            taker: Taker::new(from),
+            taker: Taker::new(from, owner),
             batch: Candidates::default(),
             moved: 0,
             is_over: false,
@@ -161,6 +163,7 @@ impl Redriving {
                     *self.progress.skipped.entry((reason, to)).or_default() += 1;
                 }
                 Err(Stay::Again) => continue,
+                Err(Stay::Fetching) => return false,
                 Err(Stay::AfterRelay) => return self.scan.is_last_slice(),
                 Err(Stay::EndOfStep) => return true,
             }
@@ -193,6 +196,9 @@ impl Redriving {
             .is_none_or(|it| queues.at(it.0).limits_bytes())
             || Matcher(filter).needs_content()
         {
+            if !self.scan.fetch(cx, queue, &mut parts.store.storage, found) {
+                return Err(Stay::Fetching);
+            }
             let read = self.scan.read(cx, queue, found);
             bytes = read.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
         }
@@ -374,6 +380,7 @@ impl Redriving {
             self.scan.charge(why);
             match why {
                 NotTaken::Loaded | NotTaken::Walking => Stay::Again,
+                NotTaken::Fetching => Stay::Fetching,
                 NotTaken::PageLimit => Stay::EndOfStep,
                 NotTaken::InUse => Stay::Skipped(Skip::InUse, None),
                 NotTaken::Unreadable => Stay::Skipped(Skip::Unreadable, None),

@@ -47,7 +47,7 @@ impl MessageJob {
         Ok(Self {
             action: request.action,
             search: Search::open(store.queue_mut(index), owner, id),
-            taker: Taker::new(index),
+            taker: Taker::new(index, owner),
         })
     }
 }
@@ -126,7 +126,7 @@ impl MessageActions<'_> {
             return Some(match acted {
                 Ok(message) => Ok(Some(message)),
                 Err(NotTaken::Loaded) => continue,
-                Err(NotTaken::Walking) => return None,
+                Err(NotTaken::Walking | NotTaken::Fetching) => return None,
                 Err(NotTaken::InUse) => Err(MessageError::State(state())),
                 Err(NotTaken::Unreadable | NotTaken::PageLimit) => Err(UNREADABLE),
             });

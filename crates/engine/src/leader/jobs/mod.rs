@@ -33,11 +33,13 @@ use crate::leader::inspect::Inspector;
 use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::{FairnessKeyWalk, QueueWalk};
 use crate::leader::inspect::throttles::BucketWalk;
+use crate::leader::paging::reads::PageReads;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::manage::browse;
 use crate::manage::browse::BrowseError;
 use crate::manage::messages::{self, MessageError};
+use crate::storage::fetches::Waiter;
 use crate::throttle::registry::Throttles;
 use crate::{AdminReply, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
@@ -112,10 +114,11 @@ impl JobRunner<'_> {
         let Some(index) = job.queue.and_then(|id| self.store.index_of(id)) else {
             return SliceResult::done(job.abandoned());
         };
+        let reads = &mut PageReads::new(Waiter::job(job.reply));
         let reply = match &mut job.work {
             Work::Redrive(work) => {
                 let result =
-                    Redriver::new(self.store, self.throttles).redrive_slice(cx, index, work);
+                    Redriver::new(self.store, self.throttles).redrive_slice(cx, index, work, reads);
                 self.store.touch(index);
                 return result;
             }
@@ -127,7 +130,7 @@ impl JobRunner<'_> {
                 index,
             ),
             Work::Purge(work) => {
-                Purger::new(self.store, self.throttles).purge_slice(cx, index, work)
+                Purger::new(self.store, self.throttles).purge_slice(cx, index, work, reads)
             }
             Work::Explain(work) => self.explainer().slice(cx, job.reply, index, work),
             Work::Message(work) => {
@@ -171,6 +174,11 @@ impl JobRunner<'_> {
 }
 
 impl Job {
+    /// False while the job waits for a background read.
+    pub(crate) fn can_run(&self, store: &QueueStore) -> bool {
+        !store.storage.fetches.is_waiting(Waiter::job(self.reply))
+    }
+
     /// The reply of a job whose queue was deleted. Completed work is not undone.
     pub(crate) fn abandoned(&self) -> AdminReply {
         match &self.work {

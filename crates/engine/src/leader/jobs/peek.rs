@@ -53,7 +53,7 @@ impl Peeking {
     ) -> Option<AdminReply> {
         let filter = &self.request.filter;
         let filled = (self.scan).begin_slice(cx, queues.at_mut(index), storage, filter);
-        if filled == Ok(false) || (filled.is_ok() && !self.visit_some(cx, queues, index)) {
+        if filled == Ok(false) || (filled.is_ok() && !self.visit_some(cx, queues, storage, index)) {
             return None;
         }
         let next = self.scan.close(queues.at_mut(index));
@@ -69,6 +69,7 @@ impl Peeking {
         &mut self,
         cx: &mut Cx<'_>,
         queues: &mut Queues<Queue>,
+        storage: &mut Storage,
         index: QueueIndex,
     ) -> bool {
         while self.messages.len() < self.request.limit
@@ -77,6 +78,9 @@ impl Peeking {
         {
             if self.scan.is_slice_over() {
                 return self.scan.is_last_slice();
+            }
+            if !self.scan.fetch(cx, queues.at(index), storage, &found) {
+                return false;
             }
             if let Some(message) = self.copy(cx, queues, index, &found) {
                 self.bytes += message.weight_bytes();

@@ -7,6 +7,7 @@ use crate::DepartureReason;
 use crate::leader::context::Cx;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::READS_MAX;
+use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::dead_letters::waiter::Waiter;
 use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::extract::{Extracted, Extractor};
@@ -77,10 +78,11 @@ impl Purger<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         work: &mut Purge,
+        reads: &mut PageReads,
     ) -> Option<AdminReply> {
         let mut slots = Vec::new();
         work.round.slices += 1;
-        let is_over = self.find_purged(cx, index, &mut work.round, work.limit, &mut slots);
+        let is_over = self.find_purged(cx, index, work, reads, &mut slots);
         work.round.found += slots.len() as u64;
         work.done += slots.len() as u64;
         self.store
@@ -100,15 +102,16 @@ impl Purger<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        round: &mut Round,
-        limit: u64,
+        work: &mut Purge,
+        reads: &mut PageReads,
         slots: &mut Vec<Slot>,
     ) -> bool {
-        (round.groups.visits, round.lanes.visits) = (VISITS_MAX, VISITS_MAX);
-        let most = self.store.config.slice();
-        if !self.purge_mixed_pages(cx, index, round, limit, slots) {
+        if !self.purge_mixed_pages(cx, index, work, reads, slots) {
             return false;
         }
+        let (round, limit) = (&mut work.round, work.limit);
+        (round.groups.visits, round.lanes.visits) = (VISITS_MAX, VISITS_MAX);
+        let most = self.store.config.slice();
         let queue = self.store.queue_mut(index);
         while slots.len() < most
             && let Some(slot) =
@@ -118,10 +121,10 @@ impl Purger<'_> {
         {
             slots.push(slot);
         }
-        let (mut next, mut reads) = (Next::Any(&mut round.lanes), READS_MAX);
+        let mut next = Next::Any(&mut round.lanes);
         while slots.len() < most {
             match Evictor::new(self.store, self.throttles)
-                .take_ready(cx, index, limit, &mut next, &mut reads)
+                .take_ready(cx, index, limit, &mut next, reads)
             {
                 TakeResult::Message(slot) => slots.push(slot),
                 TakeResult::Nothing => break,
@@ -160,10 +163,11 @@ impl Purger<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        round: &mut Round,
-        limit: u64,
+        work: &mut Purge,
+        reads: &mut PageReads,
         slots: &mut Vec<Slot>,
     ) -> bool {
+        let (round, limit) = (&mut work.round, work.limit);
         for _ in 0..READS_MAX {
             let next = self
                 .store
@@ -174,7 +178,9 @@ impl Purger<'_> {
             let Some((id, first)) = next.map(|page| (page.id, page.first)) else {
                 return true;
             };
-            if slots.len() >= self.store.config.slice() {
+            if slots.len() >= self.store.config.slice()
+                || first < limit && !self.store.pager().fetch_mixed(cx, index, id, reads)
+            {
                 break;
             }
             round.pages_after = id;

@@ -12,10 +12,12 @@ use crate::leader::classify::{
 };
 use crate::leader::context::Cx;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
-use crate::leader::paging::READS_MAX;
+use crate::leader::paging::prefetch::Prefetcher;
+use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::Queue;
 use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::limits::body_bytes;
+use crate::leader::queue::oldest::Subset;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::manage::browse::Load;
@@ -145,6 +147,7 @@ impl Redriver<'_> {
         cx: &mut Cx<'_>,
         from: QueueIndex,
         work: &mut Redrive,
+        reads: &mut PageReads,
     ) -> SliceResult {
         let Some(to) = self.store.state.queues.source_of(from) else {
             return SliceResult::done(AdminReply::Redriven(Ok(work.done)));
@@ -153,7 +156,7 @@ impl Redriver<'_> {
             return self.end_redrive(from, work);
         }
         let (mut candidates, mut finished) = (Candidates::default(), work.left == 0);
-        let (mut reads, mut visits) = (READS_MAX, SLICE_VISITS);
+        let mut visits = SLICE_VISITS;
         for _ in 0..SLICE {
             if candidates.len() >= work.left || candidates.is_full() {
                 break;
@@ -165,7 +168,10 @@ impl Redriver<'_> {
                 finished = true;
                 break;
             }
-            let (slot, due) = match self.take_dead_letter(cx, from, work, &mut reads, &mut visits) {
+            if source.limits_bytes() && !self.fetch_oldest(cx, from, reads) {
+                break;
+            }
+            let (slot, due) = match self.take_dead_letter(cx, from, work, reads, &mut visits) {
                 TakeResult::Message(taken) => taken,
                 TakeResult::OutOfReads => break,
                 TakeResult::Nothing => {
@@ -222,13 +228,32 @@ impl Redriver<'_> {
         SliceResult::More
     }
 
+    /// Whether the content of the oldest ready dead letter can be read now.
+    fn fetch_oldest(&mut self, cx: &mut Cx<'_>, from: QueueIndex, reads: &mut PageReads) -> bool {
+        while let Some((lane, slot)) = self.store.queue_mut(from).oldest_ready() {
+            if let Some(slot) = slot {
+                let (journal, queue) = (&mut *cx.journal, self.store.state.queues.at(from));
+                let (fetches, read) = (&mut self.store.storage.fetches, queue.content_read(slot));
+                if read.is_none_or(|read| fetches.fetch(journal, read, reads.waiter)) {
+                    break;
+                }
+                Prefetcher { journal, queue }.deliveries();
+                return false;
+            }
+            if !(self.store.pager()).load_next(cx, from, lane, Subset::All, reads) {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Takes the next dead letter, with its not-before time.
     fn take_dead_letter(
         &mut self,
         cx: &mut Cx<'_>,
         from: QueueIndex,
         work: &mut Redrive,
-        reads: &mut u32,
+        reads: &mut PageReads,
         visits: &mut u32,
     ) -> TakeResult<(Slot, Option<Millis>)> {
         match Evictor::new(self.store, self.throttles).take_ready(

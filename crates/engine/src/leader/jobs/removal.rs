@@ -39,7 +39,7 @@ impl Removing {
             scan: Scan::open(queue, owner, request.positions.clone(), WINDOW_MESSAGES),
             request,
             index,
-            taker: Taker::new(index),
+            taker: Taker::new(index, owner),
             taken: Vec::new(),
             progress: RemovalProgress::default(),
             is_over: false,
@@ -92,6 +92,7 @@ impl Removing {
             {
                 Ok(is_removed) => self.progress.removed += u64::from(is_removed),
                 Err(NotTaken::Loaded | NotTaken::Walking) => continue,
+                Err(NotTaken::Fetching) => return false,
                 Err(NotTaken::PageLimit) => return true,
                 Err(NotTaken::InUse) => self.progress.in_use += 1,
                 Err(NotTaken::Unreadable) => self.progress.unreadable += 1,
@@ -110,7 +111,10 @@ impl Removing {
         throttles: &mut Throttles,
         found: &Found,
     ) -> Result<bool, NotTaken> {
-        let (queue, matcher) = (store.queue(self.index), Matcher(&self.request.filter));
+        let (queue, matcher) = (
+            store.state.queues.at(self.index),
+            Matcher(&self.request.filter),
+        );
         if !matcher.matches_metadata(
             queue,
             found.lane,
@@ -119,6 +123,9 @@ impl Removing {
             return Ok(false);
         }
         if matcher.needs_content() {
+            if !self.scan.fetch(cx, queue, &mut store.storage, found) {
+                return Err(NotTaken::Fetching);
+            }
             let bytes = self
                 .scan
                 .read(cx, queue, found)

@@ -5,7 +5,8 @@ use std::ops::Range;
 use super::filter::{Matcher, state_of};
 use super::taker::NotTaken;
 use crate::leader::context::{Cx, SLICE_SLOTS};
-use crate::leader::paging::READS_MAX;
+use crate::leader::paging::prefetch::MESSAGES_AHEAD;
+use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::{Found, PageReader, location_in};
 use crate::leader::queue::windows::Place;
@@ -13,6 +14,7 @@ use crate::manage::browse::{BrowseError, Filter};
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::storage::Storage;
+use crate::storage::fetches::Waiter;
 use crate::storage::page::PageKind;
 use crate::{ContentRead, ReplyTo};
 
@@ -34,6 +36,8 @@ pub(super) struct Scan {
     stage: Stage,
     slices: u32,
     spent_bytes: usize,
+    /// A background read has interrupted the slice, which continues with the rest of its budget.
+    is_interrupted: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +61,7 @@ impl Scan {
             stage: Stage::Memory(0),
             slices: 0,
             spent_bytes: 0,
+            is_interrupted: false,
         }
     }
 
@@ -81,8 +86,10 @@ impl Scan {
             self.stage = self.fill_from_pages(cx, queue, storage, cursor, filter)?;
         }
         let is_filled = matches!(self.stage, Stage::Filled);
-        self.slices += u32::from(is_filled);
-        self.spent_bytes = 0;
+        if !core::mem::take(&mut self.is_interrupted) {
+            self.slices += u32::from(is_filled);
+            self.spent_bytes = 0;
+        }
         Ok(is_filled)
     }
 
@@ -116,8 +123,9 @@ impl Scan {
         mut cursor: PageCursor,
         filter: &Filter,
     ) -> Result<Stage, BrowseError> {
-        let (mut visits, mut reads) = (SLICE_SLOTS, READS_MAX);
-        while reads > 0 {
+        let (mut visits, mut reads) = (SLICE_SLOTS, PageReads::new(Waiter::job(self.owner)));
+        while reads.left > 0 {
+            let before = cursor;
             let Some(page) = queue.state.next_page(&mut cursor, &mut visits, |_| true) else {
                 return Ok(match visits {
                     0 => Stage::Pages(cursor),
@@ -137,7 +145,9 @@ impl Scan {
             if !is_wanted || !window.is_some_and(|it| it.overlaps(page.first, page.last)) {
                 continue;
             }
-            reads -= 1;
+            if !reads.take(cx.journal, &mut storage.fetches, queue, lane, page) {
+                return Ok(Stage::Pages(before));
+            }
             let journal = &mut *cx.journal;
             let found = PageReader { storage, journal }.read(queue, lane, page);
             let mut found = found.ok_or(BrowseError::Unreadable)?;
@@ -167,6 +177,29 @@ impl Scan {
         }
     }
 
+    /// Whether [`Self::read`] would not block. Otherwise the caller must end the slice.
+    pub(super) fn fetch(
+        &mut self,
+        cx: &mut Cx<'_>,
+        queue: &Queue,
+        storage: &mut Storage,
+        found: &Found,
+    ) -> bool {
+        let (read, waiter) = (found.content_read(queue), Waiter::job(self.owner));
+        if read.is_none_or(|read| storage.fetches.fetch(cx.journal, read, waiter)) {
+            return true;
+        }
+        let later = queue.windows.places(self.owner).take(MESSAGES_AHEAD);
+        let reads = later.filter_map(|place| match place {
+            Place::Memory(slot) => queue.content_read(slot),
+            Place::Page(found) => found.content_read(queue),
+        });
+        reads.for_each(|read| read.prefetch(cx.journal));
+        self.charge_disk();
+        self.is_interrupted = true;
+        false
+    }
+
     /// A message's content with its attributes; `None` if it is unreadable.
     pub(super) fn read(&mut self, cx: &mut Cx<'_>, queue: &Queue, it: &Found) -> Option<Vec<u8>> {
         self.spent_bytes += it.message.len as usize;
@@ -191,6 +224,7 @@ impl Scan {
     pub(super) const fn charge(&mut self, attempt: NotTaken) {
         match attempt {
             NotTaken::Loaded | NotTaken::Unreadable => self.charge_disk(),
+            NotTaken::Fetching => self.is_interrupted = true,
             NotTaken::Walking => {
                 self.spent_bytes = SLICE_BYTES;
                 self.slices = self.slices.saturating_sub(1);

@@ -3,7 +3,7 @@
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::context::{Cx, SLICE_SLOTS};
-use crate::leader::paging::READS_MAX;
+use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::{Found, PageReader};
 use crate::leader::queue::windows::Place;
@@ -11,6 +11,7 @@ use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::storage::Storage;
+use crate::storage::fetches::Waiter;
 use crate::{MessageId, ReplyTo};
 
 /// A search in progress. Its window follows the message into and out of pages, so one pass misses
@@ -31,6 +32,7 @@ enum Stage {
 }
 
 pub(super) enum Searched {
+    /// The message, whose content is fetched.
     Found(Found),
     More,
     Absent,
@@ -73,7 +75,13 @@ impl Search {
         }
         let window = queue.windows.of(self.owner);
         match (window.and_then(|it| it.first(&queue.state)), self.stage) {
-            (Some(found), _) => Searched::Found(found),
+            (Some(found), _) => {
+                let (fetches, waiter) = (&mut store.storage.fetches, Waiter::job(self.owner));
+                match found.content_read(queue) {
+                    Some(read) if !fetches.fetch(cx.journal, read, waiter) => Searched::More,
+                    _ => Searched::Found(found),
+                }
+            }
             (None, Stage::Over) if self.has_skipped_page => Searched::Unreadable,
             (None, Stage::Over) => Searched::Absent,
             (None, _) => Searched::More,
@@ -107,7 +115,9 @@ impl Search {
     ) -> Stage {
         let (mut visits, journal) = (SLICE_SLOTS, &mut *cx.journal);
         let mut reader = PageReader { storage, journal };
-        for _ in 0..READS_MAX {
+        let mut reads = PageReads::new(Waiter::job(self.owner));
+        while reads.left > 0 {
+            let before = cursor;
             let Some(page) = queue.next_page(&mut cursor, &mut visits, |it| it.may_hold(self.id))
             else {
                 return if visits == 0 {
@@ -116,6 +126,10 @@ impl Search {
                     Stage::Over
                 };
             };
+            let fetches = &mut reader.storage.fetches;
+            if !reads.take(reader.journal, fetches, queue, cursor.lane, page) {
+                return Stage::Pages(before);
+            }
             let messages = reader.read(queue, cursor.lane, page);
             self.has_skipped_page |= messages.is_none();
             if let Some(found) = messages

@@ -2,14 +2,17 @@
 
 use tanda_model::ids::QueueIndex;
 
+use crate::ReplyTo;
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::pager::LoadedPage;
+use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::extract::{Extracted, Extractor};
 use crate::leader::queue::found::Found;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::state::queue::entries::{Location, Slot};
+use crate::storage::fetches::Waiter;
 use crate::throttle::registry::Throttles;
 
 const LOADED_PAGES_MAX: usize = 256;
@@ -18,6 +21,7 @@ const LOADED_PAGES_MAX: usize = 256;
 #[derive(Debug)]
 pub(super) struct Taker {
     index: QueueIndex,
+    owner: ReplyTo,
     extractor: Extractor,
     loaded: Vec<LoadedPage>,
 }
@@ -29,6 +33,8 @@ pub(super) enum NotTaken {
     Loaded,
     /// The walk to it continues in the next slice.
     Walking,
+    /// The job continues when a background read has completed.
+    Fetching,
     /// The request may load no more pages.
     PageLimit,
     InUse,
@@ -36,9 +42,10 @@ pub(super) enum NotTaken {
 }
 
 impl Taker {
-    pub(super) fn new(index: QueueIndex) -> Self {
+    pub(super) fn new(index: QueueIndex, owner: ReplyTo) -> Self {
         Self {
             index,
+            owner,
             extractor: Extractor::default(),
             loaded: Vec::new(),
         }
@@ -97,6 +104,16 @@ impl Taker {
         }
         if self.loaded.len() >= LOADED_PAGES_MAX {
             return Err(NotTaken::PageLimit);
+        }
+        let (queue, fetches) = (
+            store.state.queues.at(self.index),
+            &mut store.storage.fetches,
+        );
+        let mut reads = PageReads::new(Waiter::job(self.owner));
+        if let Some(page) = found.page(queue)
+            && !reads.take(cx.journal, fetches, queue, found.lane, page)
+        {
+            return Err(NotTaken::Fetching);
         }
         let mut pager = store.pager();
         let loaded = match found.mixed_page {

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::ids::QueueIndex;
 
+use super::reads::ReadWait;
 use crate::EngineConfig;
 use crate::leader::queue::Queue;
 use crate::leader::queue::residency::Residency;
@@ -38,12 +39,18 @@ impl PagingAgenda {
 
     /// Call after a queue has changed.
     #[inline]
-    pub(crate) fn note(&mut self, index: QueueIndex, queue: &mut Queue, config: &EngineConfig) {
+    pub(crate) fn note(
+        &mut self,
+        index: QueueIndex,
+        queue: &mut Queue,
+        config: &EngineConfig,
+        wait: ReadWait,
+    ) {
         if queue.lanes.has_full() && !queue.fills_pages {
             queue.fills_pages = true;
             self.long_lanes.push(index);
         }
-        if queue.groups.wants_page() && !queue.awaits_page {
+        if queue.groups.wants_page() && !queue.awaits_page && wait == ReadWait::None {
             queue.awaits_page = true;
             self.to_load.push_back(index);
         }

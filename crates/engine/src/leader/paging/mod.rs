@@ -4,6 +4,8 @@
 
 pub(crate) mod agenda;
 pub(crate) mod pager;
+pub(crate) mod prefetch;
+pub(crate) mod reads;
 pub(crate) mod recovery;
 pub(crate) mod relocate;
 

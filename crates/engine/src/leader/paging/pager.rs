@@ -3,6 +3,8 @@
 use tanda_model::ids::QueueIndex;
 
 use super::READS_MAX;
+use super::prefetch::Prefetcher;
+use super::reads::PageReads;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::Found;
@@ -13,16 +15,20 @@ use crate::leader::queue::wait_pages::WaitPages;
 use crate::record::image::Image;
 use crate::record::page::{PageWritten, encode_page_loaded};
 use crate::state::messages::MessageChange;
-use crate::state::queue::entries::Slot;
+use crate::state::queue::entries::{NIL, Slot};
 use crate::state::queue::mixed;
 use crate::state::{Change, State};
 use crate::storage::Storage;
+use crate::storage::fetches::{Read, Waiter};
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
 use crate::{EngineConfig, Millis, page_bytes};
 
 /// Retry delay for an unreadable page.
 const RETRY_MS: u64 = 1_000;
+
+/// Deliveries wait for the pages of at most this many ordering groups.
+const AWAITED_GROUPS_MAX: usize = 1024;
 
 /// The caller touches the queue afterwards.
 pub(crate) struct Pager<'a> {
@@ -41,19 +47,24 @@ pub(crate) struct LoadedPage {
 
 impl Pager<'_> {
     /// Loads the page with the next message of a subset of a lane. If the page cannot be read, the
-    /// lane loses its turns for a while.
+    /// lane loses its turns for a while. False if `reads` does not allow the read now.
     pub(crate) fn load_next(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
         lane: u32,
         subset: Subset,
-    ) {
+        reads: &mut PageReads,
+    ) -> bool {
         let queue = self.state.queues.at(index);
+        let Some(page) = queue.page_to_load(lane, subset) else {
+            return false;
+        };
+        if !reads.take(cx.journal, &mut self.storage.fetches, queue, lane, page) {
+            return false;
+        }
         let is_loaded = if let Some(page) = queue.lanes.next_mixed_page(lane, subset) {
             self.load_mixed(cx, index, page).is_some()
-        } else if queue.keys.at(lane).pages().is_empty() {
-            true
         } else if let Some(slots) = self.page_in(cx, index, lane, 0) {
             let queue = self.state.queues.at_mut(index);
             queue.lanes.take_page(&mut queue.state, lane, &slots);
@@ -66,6 +77,30 @@ impl Pager<'_> {
                 .queues
                 .at_mut(index)
                 .stall(lane, cx.now.after_ms(RETRY_MS));
+        }
+        true
+    }
+
+    /// Whether `reads` allows [`Self::load_mixed`] now.
+    pub(crate) fn fetch_mixed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        id: u64,
+        reads: &mut PageReads,
+    ) -> bool {
+        let (queue, fetches) = (self.state.queues.at(index), &mut self.storage.fetches);
+        let page = queue.mixed.get(id);
+        page.is_none_or(|page| reads.take(cx.journal, fetches, queue, NIL, page))
+    }
+
+    /// Loads a mixed page as soon as it is fetched.
+    pub(crate) fn load_for_merge(&mut self, cx: &mut Cx<'_>, index: QueueIndex, id: u64) {
+        let (queue, fetches) = (self.state.queues.at(index), &mut self.storage.fetches);
+        if let Some(page) = queue.mixed.get(id)
+            && fetches.fetch(cx.journal, Read::Page(page.slot), Waiter::Merge(index, id))
+        {
+            self.load_mixed(cx, index, id);
         }
     }
 
@@ -155,13 +190,38 @@ impl Pager<'_> {
     }
 
     /// Loads the pages that ordering groups need for their next head.
-    pub(crate) fn load_for_groups(&mut self, cx: &mut Cx<'_>, index: QueueIndex, reads: &mut u32) {
-        while *reads > 0
-            && let Some(groups) = self.state.queues.at_mut(index).groups.allocated_mut()
-            && let Some(page) = groups.take_wanted_page()
-        {
-            *reads -= 1;
-            self.load_mixed(cx, index, page);
+    pub(crate) fn load_for_groups(&mut self, cx: &mut Cx<'_>, index: QueueIndex, left: &mut u32) {
+        let waiter = match self.state.queues.at(index).groups.wanted_pages().len() {
+            0..=AWAITED_GROUPS_MAX => Waiter::Queue(index),
+            _ => Waiter::Release(index),
+        };
+        let mut reads = PageReads {
+            left: *left,
+            waiter,
+        };
+        self.load_group_heads(cx, index, &mut reads);
+        *left = reads.left;
+    }
+
+    /// Like [`Self::load_for_groups`], for work with its own `reads`.
+    pub(crate) fn load_group_heads(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        reads: &mut PageReads,
+    ) {
+        while reads.left > 0 {
+            let Some(page) = self.state.queues.at(index).groups.wanted_pages().next() else {
+                break;
+            };
+            if page.is_some_and(|id| !self.fetch_mixed(cx, index, id, reads)) {
+                let (journal, queue) = (&mut *cx.journal, self.state.queues.at(index));
+                return Prefetcher { journal, queue }.group_pages();
+            }
+            self.state.queues.at_mut(index).groups.pop_wanted_page();
+            if let Some(id) = page {
+                self.load_mixed(cx, index, id);
+            }
         }
     }
 
@@ -174,7 +234,18 @@ impl Pager<'_> {
         mut budget: usize,
     ) -> Option<Millis> {
         let mut instant = None;
-        for reads in (0..=READS_MAX).rev() {
+        let overdue = self
+            .state
+            .queues
+            .at(index)
+            .paged
+            .due_by(cx.now)
+            .nth(READS_MAX as usize);
+        let mut reads = PageReads::new(match overdue {
+            Some(_) => Waiter::Release(index),
+            None => Waiter::Queue(index),
+        });
+        for _ in 0..=READS_MAX {
             let queue = self.state.queues.at_mut(index);
             let released = queue.release_due(cx.now, &mut budget);
             instant = instant.or(released);
@@ -182,9 +253,15 @@ impl Pager<'_> {
                 .paged
                 .next_due()
                 .filter(|((due, _), _)| *due <= cx.now);
-            let Some((_, page)) = due.filter(|_| budget > 0 && reads > 0) else {
+            let Some((_, page)) = due.filter(|_| budget > 0) else {
                 break;
             };
+            let is_fetched = self.fetch_mixed(cx, index, page, &mut reads);
+            let (journal, queue) = (&mut *cx.journal, self.state.queues.at(index));
+            Prefetcher { journal, queue }.due_pages(cx.now);
+            if !is_fetched {
+                break;
+            }
             self.load_mixed(cx, index, page);
         }
         instant
@@ -334,6 +411,9 @@ impl Pager<'_> {
         if queue.policy.is_catching_up() && queue.limits_bytes() {
             return None;
         }
+        if self.storage.fetches.is_merging(index) {
+            return None;
+        }
         let (config, now) = (self.config, cx.now);
         let waiting = WaitPages(queue).choose(config, now);
         let waiting = waiting.map(|slots| Choice::Write(PageKind::Ready, slots));
@@ -341,7 +421,7 @@ impl Pager<'_> {
             Choice::Continue => Some(1),
             Choice::Merge(pages) => {
                 for page in &pages {
-                    self.load_mixed(cx, index, *page);
+                    self.load_for_merge(cx, index, *page);
                 }
                 u32::try_from(pages.len()).ok()
             }

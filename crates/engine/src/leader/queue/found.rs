@@ -6,6 +6,7 @@ use crate::record::image::Image;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::state::queue::{QueueState, mixed};
 use crate::storage::Storage;
+use crate::storage::fetches::Read;
 use crate::storage::page::{PageKind, PagedMessage};
 use crate::storage::page_ref::PageRef;
 use crate::{ContentRead, Journal, Millis};
@@ -77,6 +78,23 @@ impl Found {
         }
     }
 
+    /// What [`Self::read`] needs from the log.
+    pub(crate) fn content_read(&self, queue: &Queue) -> Option<Read> {
+        match self.slot {
+            Some(slot) => queue.content_read(slot),
+            None => Some(Read::Content(self.message.at, self.message.len)),
+        }
+    }
+
+    /// The page of a message that is not in memory.
+    pub(crate) fn page<'a>(&self, queue: &'a Queue) -> Option<&'a PageRef> {
+        let pages = queue.keys.at(self.lane).pages();
+        match self.mixed_page {
+            Some(id) => queue.mixed.get(id),
+            None => pages.get(pages.partition_point(|it| it.last < self.message.position)),
+        }
+    }
+
     pub(super) fn in_memory(queue: &QueueState, slot: Slot) -> Self {
         let entry = queue.entries.at(slot);
         Self {
@@ -131,6 +149,12 @@ impl PageReader<'_> {
 }
 
 impl Queue {
+    /// What [`Self::read_whole`] needs from the log.
+    pub(crate) fn content_read(&self, slot: Slot) -> Option<Read> {
+        let entry = self.entries.live(slot)?;
+        (!entry.flags.has(Flags::TRANSIENT)).then_some(Read::Content(entry.at, entry.len))
+    }
+
     /// Appends a message's content, with its attributes, to `into`.
     pub(crate) fn read_whole(
         &self,

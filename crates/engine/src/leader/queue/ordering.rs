@@ -232,16 +232,22 @@ impl OrderingGroups {
         !self.headless.is_empty()
     }
 
-    /// The page with the next message of a group that has no head. Each group asks once.
-    pub(crate) fn take_wanted_page(&mut self) -> Option<u64> {
-        while let Some(group) = self.headless.pop() {
-            let it = self.groups.get(group as usize);
-            if it.is_some_and(|it| it.head == NIL && it.waiting > 0) {
-                return self.tails.bookmarks.first(group).map(|(_, page)| page);
-            }
+    /// The page with the next message of each group that has asked for one; `None` if the group
+    /// no longer needs it.
+    pub(crate) fn wanted_pages(&self) -> impl ExactSizeIterator<Item = Option<u64>> {
+        self.headless.iter().rev().map(|group| {
+            let it = self.groups.get(*group as usize);
+            it.filter(|it| it.head == NIL && it.waiting > 0)?;
+            self.tails.bookmarks.first(*group).map(|(_, page)| page)
+        })
+    }
+
+    /// Removes the first of [`Self::wanted_pages`]. Each group asks once.
+    pub(crate) fn pop_wanted_page(&mut self) {
+        self.headless.pop();
+        if self.headless.is_empty() {
+            self.headless.shrink_to(64);
         }
-        self.headless.shrink_to(64);
-        None
     }
 
     /// Frees the slab once it is empty.

@@ -86,6 +86,11 @@ impl PageIndex {
         self.by_due.first().copied()
     }
 
+    /// The pages that are due by `until`, earliest first.
+    pub(crate) fn due_by(&self, until: Millis) -> impl Iterator<Item = u64> {
+        (self.by_due.iter()).map_while(move |((due, _), page)| (*due <= until).then_some(*page))
+    }
+
     /// The first position and the id of the page with the oldest delayed message.
     pub(crate) fn oldest_delayed(&self) -> Option<(u64, u64)> {
         self.delayed_pages.first().copied()

@@ -71,6 +71,12 @@ impl Windows {
         found.map(|(_, window)| window)
     }
 
+    /// The places of the messages that a window has yet to visit.
+    pub(crate) fn places(&self, owner: ReplyTo) -> impl Iterator<Item = Place> {
+        let own = self.0.iter().filter(move |(other, _)| *other == owner);
+        own.flat_map(|(_, window)| window.places.values().copied())
+    }
+
     pub(crate) fn on_paged_in(&mut self, entries: &Entries, slots: &[Slot]) {
         for (_, window) in &mut self.0 {
             for slot in slots {

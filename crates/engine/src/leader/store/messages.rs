@@ -7,6 +7,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::QueueStore;
 use crate::leader::context::Cx;
+use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::retry::RetryRules;
 use crate::leader::x_death::death::Reason;
 use crate::manage::messages::EventKind;
@@ -15,6 +16,7 @@ use crate::record::image::Image;
 use crate::record::{Kind, MOVE_HAS_DEPARTURE, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
+use crate::storage::fetches::Waiter;
 use crate::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Lsn, Millis};
 
 /// Content bytes that one move reads for a byte limit.
@@ -285,6 +287,25 @@ impl Messages<'_> {
         if has_work && !core::mem::replace(&mut pending_dead_letters.listed, true) {
             self.store.agenda.dead_letters.push_back(index);
         }
+    }
+
+    /// Whether a letter's content can be read now. Otherwise the queue's letters must wait, and the
+    /// end of the read lists the queue again.
+    pub(crate) fn fetch_letter(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot) -> bool {
+        let (journal, queue) = (&mut *cx.journal, self.store.state.queues.at(index));
+        let (fetches, waiter) = (&mut self.store.storage.fetches, Waiter::DeadLetters(index));
+        let read = queue.content_read(slot);
+        if read.is_none_or(|read| fetches.fetch(journal, read, waiter)) {
+            return true;
+        }
+        let (line, waiting) = (
+            &queue.pending_dead_letters.line,
+            &queue.pending_dead_letters.waiting,
+        );
+        let later = waiting.positions(queue.entries.at(slot).position);
+        let later = later.filter_map(|it| Some(waiting.at(it)?.slot));
+        Prefetcher { journal, queue }.contents(later.chain(line.iter().map(|(slot, _)| *slot)));
+        false
     }
 
     /// Lists the queue for a sender if waiting letters are due.

@@ -27,6 +27,7 @@ use crate::leader::history::Histories;
 use crate::leader::metrics::Metrics;
 use crate::leader::paging::PagingPass;
 use crate::leader::paging::pager::Pager;
+use crate::leader::paging::reads::{PageReads, ReadWait};
 use crate::leader::policy::lease::PolicyLease;
 use crate::leader::pressure::Pressure;
 use crate::leader::queue::Queue;
@@ -47,6 +48,7 @@ use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
 use crate::state::{Change, State};
 use crate::storage::Storage;
+use crate::storage::fetches::Waiter;
 use crate::{
     ConfigScope, DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, QueueId,
     VHOST_SCOPE_VERSION, VhostId,
@@ -280,7 +282,8 @@ impl QueueStore {
         queue.sweep();
         queue.follow_leases(self.metrics.now);
         let may_reorder = queue.awaits_empty && queue.messages() == 0;
-        self.agenda.paging.note(index, queue, &self.config);
+        let wait = ReadWait::of(&self.storage.fetches, index, queue, self.metrics.now);
+        self.agenda.paging.note(index, queue, &self.config, wait);
         if queue.hooks.is_some() {
             self.list_for_scripts(index);
         }
@@ -293,7 +296,26 @@ impl QueueStore {
             self.agenda.emptied.on_empty(index, queue, self.metrics.now);
         }
         self.count_queue(index);
-        self.agenda.schedule(index, self.state.queues.at_mut(index));
+        self.agenda
+            .schedule(index, self.state.queues.at_mut(index), wait);
+    }
+
+    #[inline]
+    pub(crate) fn read_wait(&self, index: QueueIndex) -> ReadWait {
+        self.state
+            .queues
+            .get(index)
+            .map_or(ReadWait::None, |queue| {
+                ReadWait::of(&self.storage.fetches, index, queue, self.metrics.now)
+            })
+    }
+
+    /// Whether the agenda has work that waits neither for a time nor for a read.
+    pub(crate) fn has_work(&self, now: Millis) -> bool {
+        let mut instant = self.agenda.instant.iter();
+        self.agenda.has_work(now)
+            || self.storage.fetches.has_work()
+            || instant.any(|(index, _)| self.read_wait(*index) != ReadWait::All)
     }
 
     /// Logs and applies a pause or an override.
@@ -448,9 +470,10 @@ impl QueueStore {
         }
     }
 
-    /// Loads the page with the next message of a lane.
-    pub(crate) fn load_page(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) {
-        self.pager().load_next(cx, index, lane, Subset::All);
+    /// Loads the page with the next message of a lane. False if the queue must wait for it.
+    pub(crate) fn load_page(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) -> bool {
+        let reads = &mut PageReads::new(Waiter::Queue(index));
+        self.pager().load_next(cx, index, lane, Subset::All, reads)
     }
 
     pub(crate) fn intake(&self, index: QueueIndex) -> Intake<'_> {

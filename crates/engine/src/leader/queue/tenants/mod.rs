@@ -43,6 +43,11 @@ impl Tenants {
             .map_or(0, |it| self.keys.at(it).leases)
     }
 
+    /// With time fairness: the lanes in the order of their next turns.
+    pub(super) fn ranked_lanes(&self) -> Option<impl Iterator<Item = u32>> {
+        self.ranking.as_ref().map(Ranking::lanes)
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         let keys = self.keys.memory_bytes() + self.held.len() * KEY_BYTES + self.key_bytes;
         size_of::<Self>() + keys + self.ranking.as_ref().map_or(0, Ranking::memory_bytes)

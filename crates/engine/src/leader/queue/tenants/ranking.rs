@@ -65,6 +65,10 @@ impl Ranking {
         first_in(&self.unleased).or_else(|| first_in(&self.leased))
     }
 
+    pub(super) fn lanes(&self) -> impl Iterator<Item = u32> {
+        self.unleased.iter().chain(&self.leased).map(|it| it.lane)
+    }
+
     /// The key under which a lane was last ranked, or [`NIL`].
     pub(super) fn last_key_of(&self, lane: u32) -> u32 {
         self.lane_keys.get(lane as usize).copied().unwrap_or(NIL)

@@ -1,0 +1,64 @@
+//! Resumes the work of queues whose background reads have completed.
+
+use tanda_model::ids::QueueIndex;
+
+use super::PASS_TURNS;
+use super::trim::Trimmer;
+use crate::leader::consumers::Consumers;
+use crate::leader::context::Cx;
+use crate::leader::paging::READS_MAX;
+use crate::leader::store::QueueStore;
+use crate::storage::fetches::Waiter;
+use crate::throttle::registry::Throttles;
+
+/// Reads whose completion is checked in one pass.
+const CHECKS_MAX: u32 = 256;
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct Resumer<'a> {
+    store: &'a mut QueueStore,
+    consumers: &'a mut Consumers,
+    throttles: &'a mut Throttles,
+}
+
+impl Resumer<'_> {
+    pub(crate) fn resume_fetched(&mut self, cx: &mut Cx<'_>) {
+        let mut checks = CHECKS_MAX;
+        for _ in 0..PASS_TURNS {
+            let fetches = &mut self.store.storage.fetches;
+            let Some(waiter) = fetches.take_completed(cx.journal, &mut checks) else {
+                break;
+            };
+            // A job has kept its place in the list of jobs.
+            let Some(index) = waiter.queue() else {
+                continue;
+            };
+            // Gets need an answer even if their queue is gone.
+            self.store.agenda.gets.resume(index);
+            let queue = self.store.state.queues.get(index);
+            if queue.is_some_and(|it| it.placement().is_here()) {
+                self.resume(cx, index, waiter);
+            }
+        }
+    }
+
+    fn resume(&mut self, cx: &mut Cx<'_>, index: QueueIndex, waiter: Waiter) {
+        match waiter {
+            Waiter::Queue(_) | Waiter::Release(_) => {
+                (self.store.pager()).load_for_groups(cx, index, &mut { READS_MAX });
+            }
+            Waiter::Overflow(_) => {
+                Trimmer::new(self.store, self.consumers, self.throttles).drop_overflow(cx, index);
+            }
+            Waiter::DeadLetters(_) => self.store.messages().retry_dead_letters(index, cx.now),
+            Waiter::Merge(_, page) => self.store.pager().load_for_merge(cx, index, page),
+            Waiter::Measure(_) | Waiter::Job(..) => {}
+        }
+        let queue = self.store.state.queues.at(index);
+        let backlogs = &mut self.store.agenda.policies.backlogs;
+        if queue.policy.is_catching_up() && !backlogs.contains(&queue.identity().id) {
+            backlogs.push_back(queue.identity().id);
+        }
+        self.store.touch(index);
+    }
+}
