@@ -123,6 +123,10 @@ impl Settings {
         config.snapshot_messages = random.between(50, 2000);
         config.engine.page_messages = u32::try_from(random.between(1, 12)).unwrap_or(1);
         config.engine.lane_hot = u32::try_from(random.between(1, 30)).unwrap_or(1);
+        if Random::stream(seed, "slices").one_in(4) {
+            // One queue per slice, so that requests and crashes fall between deletions.
+            config.engine.slice_messages = 16;
+        }
         let interval_ms = Random::stream(seed, "copies").pick(&[0, 500, 2_000, 5_000]);
         config.engine.copy_interval_ms = *interval_ms.unwrap_or(&0);
         let mut saving = Random::stream(seed, "mixed pages");
