@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use crate::harness::{Harness, Msg};
-use crate::harness::{build, replica::saving_memory};
+use crate::harness::{build, late_reads::ReadMode, replica::saving_memory};
 use tanda_engine::{
     AdminReply, ConnId, ConnRequest, DeliveryDurability, EngineConfig, Event, KeyKind, KeyPart,
     LeaseMode, MessageId, Millis, MissingOrderingKey, MissingThrottleKey, Ordering, Output,
@@ -90,10 +90,12 @@ impl World {
                 page_messages: 3,
                 lane_hot: 6,
                 throttled_hot: 12,
+                slice_messages: if seed % 4 < 2 { 3 } else { 1024 },
                 ..EngineConfig::default()
             },
         );
         let mut h = Harness::with_config(config);
+        h.journal.reads.mode = ReadMode::Late.for_seed(seed);
         h.holds_deliveries = true;
         for name in QUEUES {
             h.create(QueueSpec {

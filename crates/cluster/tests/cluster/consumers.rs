@@ -3,9 +3,9 @@
 use tanda_cluster::TrafficClass;
 use tanda_engine::manage::messages::{Action, OnMessage, Selector};
 use tanda_engine::{
-    AdminCall, ConnId, ConnRequest, Event, LeaseMode, MissingThrottleKey, QueueEvent, QueueRequest,
-    ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubId, SubRequest,
-    SubscribeSpec, SubscriptionEnd, ThrottleLimit, ThrottleSpec, VhostId,
+    AdminCall, ConnId, ConnRequest, Event, GetSpec, LeaseMode, MissingThrottleKey, QueueEvent,
+    QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubId,
+    SubRequest, SubscribeSpec, SubscriptionEnd, Take, ThrottleLimit, ThrottleSpec, VhostId,
 };
 
 use crate::client::QUEUE;
@@ -28,7 +28,7 @@ fn interrupt(net: &mut Net, interruption: fn(&mut Net)) {
 fn subscribe(net: &mut Net, host: usize, spec: SubscribeSpec) -> ConnId {
     let spec = SubscribeSpec {
         queue: QUEUE.to_owned(),
-        credit: Some(100),
+        credit: spec.credit.or(Some(100)),
         lease: LeaseMode::Connection,
         ..spec
     };
@@ -54,9 +54,8 @@ fn delivered(net: &Net) -> usize {
         .sum()
 }
 
-/// Returns the consumer on host 2, which has limited the queue to 3 of its 20 messages.
-fn throttled(net: &mut Net) -> ConnId {
-    let throttles = vec![ThrottleSpec {
+fn three_deliveries() -> Vec<ThrottleSpec> {
+    vec![ThrottleSpec {
         name: "api".to_owned(),
         limits: vec![ThrottleLimit {
             window_ms: 600_000,
@@ -64,7 +63,12 @@ fn throttled(net: &mut Net) -> ConnId {
         }],
         key: Vec::new(),
         missing: MissingThrottleKey::SharedBucket,
-    }];
+    }]
+}
+
+/// Returns the consumer on host 2, which has limited the queue to 3 of its 20 messages.
+fn throttled(net: &mut Net) -> ConnId {
+    let throttles = three_deliveries();
     subscribe(net, 0, SubscribeSpec::default());
     let conn = subscribe(
         net,
@@ -95,6 +99,40 @@ fn a_throttle_lasts_exactly_as_long_as_its_consumer() {
             .on_request(now, Request::Conn(conn, ConnRequest::Disconnect));
         net.pass(500);
         assert_eq!(delivered(&net), 20);
+    }
+}
+
+#[test]
+fn a_client_that_polls_slowly_gets_all_that_the_throttle_allows() {
+    for take in [
+        Take::NoAck,
+        Take::Leased {
+            max: 1,
+            lease_ms: Some(60_000),
+            wait_ms: 0,
+        },
+    ] {
+        let mut net = with_queue();
+        let spec = SubscribeSpec {
+            throttles: three_deliveries(),
+            credit: Some(0),
+            ..SubscribeSpec::default()
+        };
+        subscribe(&mut net, 2, spec);
+        net.publish(0, 0..20);
+        for poll in 0..4 {
+            net.pass(1_500);
+            let get = QueueRequest::Get(GetSpec {
+                queue: QUEUE.to_owned(),
+                take,
+                ..GetSpec::default()
+            });
+            let conn = net.send(0, |reply| Request::Queue(reply, get));
+            let Event::Queue(_, QueueEvent::Got(got)) = net.answer(0, conn) else {
+                panic!("the get has no answer");
+            };
+            assert_eq!(got.unwrap().batch.is_some(), poll < 3, "poll {poll}");
+        }
     }
 }
 

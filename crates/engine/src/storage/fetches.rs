@@ -43,6 +43,8 @@ pub(crate) enum Waiter {
     /// Making the messages of many pages ready. That takes long, so deliveries continue.
     Release(QueueIndex),
     DeadLetters(QueueIndex),
+    /// Filling the wait lists of throttles, and loading their pages.
+    WaitLists(QueueIndex),
     /// Measuring bodies for a new byte limit.
     Measure(QueueIndex),
     /// Loading the mixed page with this id for a merge.
@@ -62,6 +64,7 @@ impl Waiter {
             | Self::Overflow(index)
             | Self::Release(index)
             | Self::DeadLetters(index)
+            | Self::WaitLists(index)
             | Self::Measure(index)
             | Self::Merge(index, _) => Some(index),
             Self::Job(..) => None,

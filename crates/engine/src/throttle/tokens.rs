@@ -122,6 +122,14 @@ impl Tokens {
         false
     }
 
+    /// Whether a request for tokens is in flight or about to be sent.
+    pub(crate) fn is_asking(&self) -> bool {
+        self.asked
+            .as_ref()
+            .is_some_and(|(buckets, _)| !buckets.is_empty())
+            || !self.wanted.is_empty() && self.retry_at.is_none()
+    }
+
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let timer = self.timers.first().map(|it| it.0);
         timer.into_iter().chain(self.retry_at).min()

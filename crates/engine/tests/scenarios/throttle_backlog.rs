@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use tanda_engine::{AdminReply, EngineConfig, MessageStatus, Overflow, QueueSpec, ThrottleSpec};
 
+use crate::harness::late_reads::ReadMode;
 use crate::harness::{Harness, Msg, build};
 use crate::scenarios::broker::{Broker, job};
 use crate::scenarios::throttles::{by_header, by_key, or_free, patient, per};
@@ -19,8 +20,10 @@ fn broker_with(spec: QueueSpec) -> Broker {
         pageable_hot: 32,
         throttled_hot: 32,
         quantum: 1,
+        slice_messages: 64,
         ..EngineConfig::default()
     }));
+    b.h.journal.reads.mode = ReadMode::LateOnly;
     b.h.create(spec);
     b
 }
@@ -86,6 +89,21 @@ fn other_messages_pass_and_each_bucket_keeps_its_order_and_rate() {
 }
 
 #[test]
+fn other_keys_are_served_while_a_backlog_is_sorted_without_credit() {
+    let mut b = broker();
+    send(&mut b, 0..300, |n| message(n, 0).key("big").weight(10));
+    b.send(&[job("300").key("big").weight(10), job("301").key("small")]);
+    let worker = b.throttled("w", "jobs", Some(2), &[per_site(1)]);
+    assert_eq!(delivered(&mut b), [0, 301]);
+    assert_eq!(
+        (b.counts("jobs").throttled, b.counts("jobs").ready),
+        (299, 1)
+    );
+    b.grant(worker, 1);
+    assert_eq!(delivered(&mut b), [300]);
+}
+
+#[test]
 fn a_new_leader_sorts_the_pages_again() {
     for has_snapshot in [false, true] {
         let mut b = broker();
@@ -133,7 +151,8 @@ fn a_backlog_stays_in_its_pages_while_a_second_throttle_holds_it() {
         b.advance(15_000);
         assert_eq!(delivered(&mut b), Vec::from_iter(0..24));
         let added = b.h.journal.records.len() - records;
-        assert!(added < pages(&b), "{added} records");
+        // Moving the backlog even once would load and write each page.
+        assert!(added < 2 * pages(&b), "{added} records");
     }
 }
 
@@ -181,6 +200,7 @@ fn paged_messages_are_explained_expired_dropped_and_purged() {
         ..message(n, 0)
     });
     assert_eq!(delivered(&mut b), [0]);
+    b.h.journal.reads.mode = ReadMode::Late;
     for name in ["1", "150", "299"] {
         let AdminReply::Explained(Ok(it)) = b.admin(build::explain("jobs", Some(b.id(name))))
         else {

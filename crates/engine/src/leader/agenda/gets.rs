@@ -1,6 +1,7 @@
-//! The gets that wait for a background read of their queue. Sessions limit their number.
+//! The gets that wait for a background read or for a throttle's tokens. Sessions limit their
+//! number.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::ids::QueueIndex;
 
@@ -11,7 +12,7 @@ pub(crate) struct WaitingGet {
     pub(crate) index: QueueIndex,
     pub(crate) reply: ReplyTo,
     pub(crate) spec: GetSpec,
-    /// The reads that it has waited for.
+    /// The reads and token requests that it has waited for.
     pub(crate) reads: u32,
 }
 
@@ -21,6 +22,7 @@ pub(crate) struct WaitingGets {
     by_queue: BTreeMap<QueueIndex, VecDeque<WaitingGet>>,
     /// The queues whose read has completed.
     resumed: VecDeque<QueueIndex>,
+    awaiting_tokens: BTreeSet<QueueIndex>,
 }
 
 impl WaitingGets {
@@ -35,6 +37,17 @@ impl WaitingGets {
     pub(crate) fn resume(&mut self, index: QueueIndex) {
         if self.has_any(index) {
             self.resumed.push_back(index);
+        }
+    }
+
+    pub(crate) fn await_tokens(&mut self, index: QueueIndex) {
+        self.awaiting_tokens.insert(index);
+    }
+
+    /// Call when a request for tokens has been answered or has failed.
+    pub(crate) fn on_tokens(&mut self) {
+        while let Some(index) = self.awaiting_tokens.pop_first() {
+            self.resume(index);
         }
     }
 

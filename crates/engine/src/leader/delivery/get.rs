@@ -126,7 +126,7 @@ impl Gets<'_> {
                     lease_ms,
                     wait_ms,
                 };
-                return self.pops().pop(cx, index, reply, pop);
+                return self.pops().pop(cx, index, reply, pop, get.reads);
             }
             Take::PeekNext { max } => {
                 let batch = self.pops().peek(cx, index, max);
@@ -140,11 +140,11 @@ impl Gets<'_> {
                 // A possibly oversized message is held until its session has sent it.
                 let may_hold = frame_limit != FrameLimit::None;
                 let getter = may_hold.then(|| self.getter(index, reply, None));
-                self.get(cx, index, reply, getter, spec)?
+                self.get(cx, get, getter)?
             }
             Take::Held { ack_timeout_ms } => {
                 let getter = self.getter(index, reply, ack_timeout_ms);
-                self.get(cx, index, reply, Some(getter), spec)?
+                self.get(cx, get, Some(getter))?
             }
         };
         let event = Event::Queue(reply.token, QueueEvent::Got(Ok(got)));
@@ -171,11 +171,10 @@ impl Gets<'_> {
     fn get(
         &mut self,
         cx: &mut Cx<'_>,
-        index: QueueIndex,
-        reply: ReplyTo,
+        get: &WaitingGet,
         getter: Option<(u32, u64)>,
-        spec: &GetSpec,
     ) -> Result<(Lsn, Got), Fetching> {
+        let (index, reply, spec) = (get.index, get.reply, &get.spec);
         self.store.queue_mut(index).used_at = cx.now;
         let recipient = Recipient {
             holder: Holder::UNKNOWN,
@@ -194,7 +193,9 @@ impl Gets<'_> {
         let after = TurnLog::new(self.store, self.throttles).write_leases(cx, index, &mut pass);
         self.consumers.pass = pass;
         self.scheduler().prefetch(cx, index);
-        let must_wait = batch.is_none() && self.store.read_wait(index) != ReadWait::None;
+        let must_wait = batch.is_none()
+            && (self.store.read_wait(index) != ReadWait::None
+                || self.pops().awaits_tokens(index, get.reads));
         let queue = self.store.state.queues.at_mut(index);
         match (&batch, spec.take) {
             (None, _) if must_wait => {}

@@ -22,6 +22,7 @@ use crate::leader::store::QueueStore;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::Slot;
 use crate::throttle::registry::Throttles;
+use crate::throttle::tokens::Tokens;
 use crate::{
     ConsumerState, DeliveryBatch, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, ReplyTo,
     SubId,
@@ -45,7 +46,7 @@ pub(crate) struct Pop {
     pub(crate) wait_ms: u64,
 }
 
-/// A request cannot be answered until a background read of its queue completes.
+/// A request cannot be answered until a background read or a request for tokens completes.
 pub(super) struct Fetching;
 
 /// Answers pops and peeks.
@@ -57,6 +58,24 @@ pub(crate) struct Pops<'a> {
 }
 
 impl Pops<'_> {
+    /// Whether a request that found no message waits for the tokens that it may have asked for.
+    /// They would go back to the grantor before a polling client asks again.
+    pub(super) fn awaits_tokens(&mut self, index: QueueIndex, attempts: u32) -> bool {
+        /// A message asks for the tokens of its buckets one after another.
+        const ATTEMPTS_MAX: u32 = 8;
+        let waits = attempts < ATTEMPTS_MAX
+            && self
+                .throttles
+                .tokens
+                .as_deref()
+                .is_some_and(Tokens::is_asking)
+            && self.store.queue(index).counts().throttled > 0;
+        if waits {
+            self.store.agenda.gets.await_tokens(index);
+        }
+        waits
+    }
+
     /// Replies immediately or registers a one-shot consumer.
     pub(super) fn pop(
         &mut self,
@@ -69,6 +88,7 @@ impl Pops<'_> {
             lease_ms,
             wait_ms,
         }: Pop,
+        attempts: u32,
     ) -> Result<(), Fetching> {
         let sub = SubId {
             conn: reply.conn,
@@ -103,7 +123,7 @@ impl Pops<'_> {
             return Ok(());
         }
         let is_fetching = self.store.read_wait(index) != ReadWait::None;
-        if is_fetching && wait_ms == 0 {
+        if wait_ms == 0 && (is_fetching || self.awaits_tokens(index, attempts)) {
             Subscriptions::new(self.store, self.consumers, self.throttles)
                 .end_one_shot(cx, consumer);
             return Err(Fetching);

@@ -52,6 +52,7 @@ impl Resumer<'_> {
             }
             Waiter::DeadLetters(_) => self.store.messages().retry_dead_letters(index, cx.now),
             Waiter::Merge(_, page) => self.store.pager().load_for_merge(cx, index, page),
+            Waiter::WaitLists(_) => self.store.queue_mut(index).throttled.is_fetching = false,
             Waiter::Measure(_) | Waiter::Job(..) => {}
         }
         let queue = self.store.state.queues.at(index);

@@ -6,10 +6,13 @@ use crate::Millis;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
+use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::namespace::{configured, current};
+use crate::leader::throttle::sorter::Sorter;
+use crate::storage::fetches::Waiter;
 use crate::throttle::registry::Throttles;
 
 /// Queues that one pass of [`migrate`] visits.
@@ -69,7 +72,7 @@ impl ThrottleWaker<'_> {
             .log_released(&mut cx.writer(&mut self.store.record));
     }
 
-    /// Loads pages for the wait lists of one queue, and lets the lists go on.
+    /// Loads pages for the wait lists of one queue, sorts its lanes, and lets the lists go on.
     fn serve_wait_lists(&mut self, cx: &mut Cx<'_>) {
         let Some(index) = self.store.agenda.wait_lists.pop_front() else {
             return;
@@ -79,10 +82,16 @@ impl ThrottleWaker<'_> {
         };
         queue.throttled.is_scheduled = false;
         let pages = queue.throttled.lists.wanted().take(READS_MAX as usize);
+        let reads = &mut PageReads::new(Waiter::WaitLists(index));
         for page in pages.collect::<Vec<_>>() {
-            self.store.pager().load_mixed(cx, index, page);
+            if self.store.pager().fetch_mixed(cx, index, page, reads) {
+                self.store.pager().load_mixed(cx, index, page);
+            }
         }
+        Sorter::new(self.store, self.throttles, index).run(cx, reads);
+        let is_fetching = self.store.storage.fetches.is_waiting(reads.waiter);
         let throttled = &mut self.store.queue_mut(index).throttled;
+        throttled.is_fetching = is_fetching;
         for bucket in core::iter::from_fn(|| throttled.to_wake.pop_first()).take(WAKE_BUCKETS) {
             self.throttles.follow(bucket, cx.now);
         }

@@ -223,5 +223,6 @@ impl Granting<'_> {
             None
         };
         self.throttles.on_granted(now, answer);
+        self.store.agenda.gets.on_tokens();
     }
 }

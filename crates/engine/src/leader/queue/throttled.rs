@@ -33,6 +33,12 @@ pub(crate) struct Throttled {
     pub(super) unreserved: BTreeMap<(u32, Slot), u32>,
     /// Buckets with a list that can go on, although their capacity has not changed.
     pub(crate) to_wake: BTreeSet<u32>,
+    /// The throttled messages that the scheduler has met in a row.
+    pub(crate) skipped: usize,
+    /// Lanes that are blocked while their throttled messages move to wait lists; may be stale.
+    pub(crate) sorting: VecDeque<u32>,
+    /// Whether the lists or the sorter wait for a background read.
+    pub(crate) is_fetching: bool,
     /// Whether the queue is in the agenda for its wait lists.
     pub(crate) is_scheduled: bool,
     /// Messages waiting individually.
@@ -120,7 +126,8 @@ impl Throttled {
 
     #[inline]
     pub(crate) fn has_work(&self) -> bool {
-        self.is_any() && (!self.to_wake.is_empty() || self.lists.wanted().next().is_some())
+        let has_reads = !self.sorting.is_empty() || self.lists.wanted().len() > 0;
+        !self.to_wake.is_empty() || has_reads && !self.is_fetching
     }
 
     pub(crate) fn declare(&mut self, throttle: u32, scope: Scope) {

@@ -307,7 +307,7 @@ impl WaitLists {
         }
     }
 
-    pub(crate) fn wanted(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn wanted(&self) -> impl ExactSizeIterator<Item = u64> {
         self.wanted.iter().copied()
     }
 

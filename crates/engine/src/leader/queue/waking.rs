@@ -330,6 +330,7 @@ impl Queue {
         for (lane, _) in self.lanes.blocked() {
             let waits = self.lanes.at(lane).held
                 || waits().any(|it| it.lanes.contains(&lane))
+                || it.sorting.contains(&lane)
                 || it.held.iter().any(|(_, held)| *held == lane);
             assert!(waits, "{name}: lane {lane} is blocked without a waker");
         }

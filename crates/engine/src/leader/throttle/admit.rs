@@ -5,15 +5,18 @@
 
 use tanda_model::ids::QueueIndex;
 
+use super::limits::ThrottleLimits;
 use super::namespace;
 use super::wanted::{BucketFinder, Scratch, Subject, Wanted};
 use crate::leader::context::Cx;
+use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
 use crate::state::queues::Queues;
+use crate::storage::fetches::{Fetches, Waiter};
 use crate::throttle::capacity::Capacity;
 use crate::throttle::registry::{Scope, Throttles};
 use crate::{ContentRead, EngineConfig, FrameLimit, Millis, ThrottleSpec};
@@ -27,7 +30,7 @@ pub(crate) enum Admission {
     Again,
     /// The next message is in the first page of this lane.
     InPage(u32),
-    /// There is no message, or the read budget is exhausted.
+    /// There is no message, the read budget is exhausted, or a header is being fetched.
     Nothing,
 }
 
@@ -37,19 +40,12 @@ pub(crate) const CONTENT_READS_MAX: u32 = 64;
 /// Retry delay for a lane waiting for memory or an unreadable content.
 const RETRY_MS: u64 = 1_000;
 
-/// The limit of wait lists and of their unpaged messages, as a multiple of `throttled_hot`.
-const KEPT_PER_HOT: u64 = 4;
-/// That limit leaves room for the messages of a few turns, since pages are written afterwards.
-const KEPT_MIN: u64 = 4096;
-
-/// A throttle is small if it has fewer than 1/`SMALL_SHARE` of the bucket limit.
-const SMALL_SHARE: usize = 1024;
-
 /// Decides whether throttles let the next message of a queue go, and charges it.
 pub(crate) struct ThrottleGate<'a> {
     config: &'a EngineConfig,
     queues: &'a mut Queues<Queue>,
     throttles: &'a mut Throttles,
+    fetches: &'a mut Fetches,
     vhosts: usize,
 }
 
@@ -59,6 +55,7 @@ impl<'a> ThrottleGate<'a> {
             config: &store.config,
             queues: &mut store.state.queues,
             throttles,
+            fetches: &mut store.storage.fetches,
             vhosts: store.state.topology.vhosts().len(),
         }
     }
@@ -104,8 +101,7 @@ impl<'a> ThrottleGate<'a> {
         limit: FrameLimit,
         scratch: &mut Scratch,
     ) -> Admission {
-        scratch.wanted.clear();
-        scratch.bytes.clear();
+        scratch.clear();
         if self.close_queue(cx.now, index, scratch) {
             return Admission::Nothing;
         }
@@ -126,9 +122,33 @@ impl<'a> ThrottleGate<'a> {
         let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
         match queue.lanes.head_of(&queue.state.entries, lane) {
             Taken::Message(_) if !by_message => Admission::Go,
-            Taken::Message(slot) => self.admit_message(cx, index, lane, slot, scratch),
+            Taken::Message(slot) => {
+                let admission = self.admit_message(cx, index, slot, Waiter::Queue(index), scratch);
+                match admission {
+                    Some(Admission::Go) => self.queues.at_mut(index).throttled.skipped = 0,
+                    Some(Admission::Again) => self.count_skipped(cx.now, index, lane, scratch),
+                    Some(Admission::InPage(_) | Admission::Nothing) | None => {}
+                }
+                admission.unwrap_or(Admission::Again)
+            }
             Taken::InPage(lane) => Admission::InPage(lane),
             Taken::Nothing => Admission::Nothing,
+        }
+    }
+
+    /// After a slice of throttled messages in a row, leaves the lane to the background sorter.
+    fn count_skipped(&mut self, now: Millis, index: QueueIndex, lane: u32, scratch: &mut Scratch) {
+        let queue = self.queues.at_mut(index);
+        queue.throttled.skipped = queue.throttled.skipped.saturating_add(1);
+        let has_more = queue.lanes.head_of(&queue.entries, lane) != Taken::Nothing;
+        let skipped_max = self.config.slice().min(self.config.throttled_hot as usize);
+        if queue.throttled.skipped >= skipped_max && has_more {
+            queue.lanes.block(lane);
+            queue.throttled.sorting.push_back(lane);
+            self.unwake_lane(now, index, lane, scratch);
+        }
+        if self.queues.at(index).ready() == 0 {
+            self.queues.at_mut(index).throttled.skipped = 0;
         }
     }
 
@@ -241,7 +261,7 @@ impl<'a> ThrottleGate<'a> {
     ) -> bool {
         let first = scratch.wanted.len();
         self.finder(index).want_lane(lane, scratch);
-        if self.lacks_memory(scratch) {
+        if self.limits().lacks_memory(scratch) {
             self.hold_lane(now, index, lane, scratch);
             return true;
         }
@@ -286,41 +306,8 @@ impl<'a> ThrottleGate<'a> {
         scratch.holds = woken;
     }
 
-    /// Whether the bucket count or memory limit prevents this charge.
-    fn lacks_memory(&self, scratch: &Scratch) -> bool {
-        let limits = &self.config.limits;
-        let buckets = &self.throttles.buckets;
-        let fresh = scratch.wanted.iter().any(|it| it.bucket.is_none());
-        let is_over = |times: usize| {
-            buckets.memory_bytes() / times >= limits.throttle_bytes_max
-                || fresh && buckets.len() / times >= limits.throttle_buckets_max
-        };
-        // Small throttles get twice the limit, so that one large throttle cannot stop them all.
-        let is_large = |it: &Wanted| {
-            let few = limits.throttle_buckets_max / SMALL_SHARE;
-            let throttle = self.throttles.at(it.throttle);
-            throttle.is_some_and(|it| it.buckets as usize >= few)
-        };
-        // A virtual host can always use an equal part, whatever the others hold.
-        let is_in_reserve = |it: &Wanted| {
-            let vhost = self.throttles.at(it.throttle).and_then(|it| it.vhost);
-            let (count, bytes) = buckets.usage_of(vhost);
-            self.vhosts > 1
-                && count < limits.throttle_buckets_max / self.vhosts
-                && bytes < limits.throttle_bytes_max / self.vhosts
-        };
-        let must_wait = |it| (is_large(it) || is_over(2)) && !is_in_reserve(it);
-        is_over(1) && scratch.wanted.iter().any(must_wait)
-    }
-
-    /// Whether there are too many wait lists, or their pages cannot be written.
-    fn wait_lists_are_full(&self, index: QueueIndex) -> bool {
-        let queue = self.queues.at(index);
-        let lists = &queue.throttled.lists;
-        let unwritten =
-            lists.surplus().saturating_sub(self.config.pageable_hot) * u64::from(queue.is_hot);
-        lists.kept() + unwritten
-            >= (KEPT_PER_HOT * u64::from(self.config.throttled_hot)).max(KEPT_MIN)
+    fn limits(&self) -> ThrottleLimits<'_> {
+        ThrottleLimits::new(self.config, self.throttles, self.vhosts)
     }
 
     /// Blocks a lane until memory may be available.
@@ -333,35 +320,25 @@ impl<'a> ThrottleGate<'a> {
     }
 
     /// Checks throttles keyed by header or attribute; a throttled message waits individually.
-    fn admit_message(
+    /// `None` if its lane must wait for memory.
+    pub(super) fn admit_message(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        lane: u32,
         slot: Slot,
+        waiter: Waiter,
         scratch: &mut Scratch,
-    ) -> Admission {
+    ) -> Option<Admission> {
         let first = scratch.wanted.len();
         let message = Subject::in_memory(self.queues.at(index), slot);
-        match self.finder(index).read_headers(cx, message, scratch) {
-            Some(ContentRead::Cached) => {}
-            Some(ContentRead::FromDisk) => scratch.reads = scratch.reads.saturating_sub(1),
-            Some(ContentRead::Unavailable) => {
-                let queue = self.queues.at_mut(index);
-                queue.lanes.take_first(&queue.state.entries, lane);
-                self.unwake(cx.now, index, slot);
-                let due = cx.now.after_ms(RETRY_MS);
-                self.queues.at_mut(index).postpone(slot, due);
-                return Admission::Again;
-            }
-            // The delivery path detects the corruption and lets the lease expire.
-            Some(ContentRead::Damaged) => return Admission::Go,
-            None => return Admission::Nothing,
+        let lane = self.queues.at(index).entries.at(slot).lane;
+        if let Err(admission) = self.read_headers(cx, index, slot, waiter, scratch) {
+            return Some(admission);
         }
         self.finder(index).want_message(message, scratch);
-        if self.lacks_memory(scratch) {
+        if self.limits().lacks_memory(scratch) {
             self.hold_lane(cx.now, index, lane, scratch);
-            return Admission::Again;
+            return None;
         }
         self.add_first_missing(cx.now, first, scratch);
         let queue = self.queues.at(index);
@@ -381,12 +358,12 @@ impl<'a> ThrottleGate<'a> {
             waits.then_some((hold, available))
         });
         let Some((hold, available)) = full else {
-            return Admission::Go;
+            return Some(Admission::Go);
         };
         // Only messages that come from pages add to the memory.
-        if woken_from.is_none() && queue.paged() > 0 && self.wait_lists_are_full(index) {
+        if woken_from.is_none() && queue.paged() > 0 && self.limits().wait_lists_are_full(queue) {
             self.hold_lane(cx.now, index, lane, scratch);
-            return Admission::Again;
+            return None;
         }
         let queue = self.queues.at_mut(index);
         queue.lanes.take_first(&queue.state.entries, lane);
@@ -400,7 +377,47 @@ impl<'a> ThrottleGate<'a> {
             queue.throttled.suspend_for(list, hold, signature);
         }
         self.register_waiter(cx.now, index, priority, hold, is_new);
-        Admission::Again
+        Some(Admission::Again)
+    }
+
+    /// Reads what the keys need of a lane's first message, or says what happens instead.
+    fn read_headers(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slot: Slot,
+        waiter: Waiter,
+        scratch: &mut Scratch,
+    ) -> Result<(), Admission> {
+        let queue = self.queues.at(index);
+        let (message, lane) = (Subject::in_memory(queue, slot), queue.entries.at(slot).lane);
+        if self.finder(index).needs_content(message)
+            && let Some(read) = queue.content_read(slot)
+            && !self.fetches.fetch(cx.journal, read, waiter)
+        {
+            // The scheduler prefetches for deliveries, which take turns among the lanes.
+            if queue.throttled.skipped > 0 || queue.lanes.at(lane).blocked {
+                let journal = &mut *cx.journal;
+                Prefetcher { journal, queue }.contents(queue.lanes.upcoming(&queue.entries, lane));
+            }
+            return Err(Admission::Nothing);
+        }
+        match self.finder(index).read_headers(cx, message, scratch) {
+            Some(ContentRead::Cached) => {}
+            Some(ContentRead::FromDisk) => scratch.reads = scratch.reads.saturating_sub(1),
+            Some(ContentRead::Unavailable) => {
+                let queue = self.queues.at_mut(index);
+                queue.lanes.take_first(&queue.state.entries, lane);
+                self.unwake(cx.now, index, slot);
+                let due = cx.now.after_ms(RETRY_MS);
+                self.queues.at_mut(index).postpone(slot, due);
+                return Err(Admission::Again);
+            }
+            // The delivery path detects the corruption and lets the lease expire.
+            Some(ContentRead::Damaged) => return Err(Admission::Go),
+            None => return Err(Admission::Nothing),
+        }
+        Ok(())
     }
 
     /// Call when a message leaves its lane: if it was woken, its bucket may wake another.

@@ -14,7 +14,7 @@ use crate::throttle::buckets::{BucketKey, Buckets};
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::{Scope, Throttles};
 use crate::throttle::values;
-use crate::{Content, ContentRead, Form, KeyKind, Lsn, MissingThrottleKey};
+use crate::{Content, ContentRead, Form, KeyKind, KeyPart, Lsn, MissingThrottleKey};
 
 /// Size of the content prefix read first to find the headers.
 const HEADER_BYTES: u32 = 4096;
@@ -159,6 +159,22 @@ impl BucketFinder<'_> {
         }
     }
 
+    pub(super) fn needs_content(&self, message: Subject) -> bool {
+        self.key_parts().any(|it| it.header_name().is_some()) || self.needs_attributes(message)
+    }
+
+    fn needs_attributes(&self, message: Subject) -> bool {
+        message.flags.has(Flags::ATTRIBUTES)
+            && self.key_parts().any(|it| it.kind == KeyKind::Attribute)
+    }
+
+    fn key_parts(&self) -> impl Iterator<Item = &KeyPart> {
+        let applying = self.queue.throttled.applying();
+        applying
+            .filter_map(|(throttle, _)| self.throttles.at(throttle))
+            .flat_map(|it| it.key.iter())
+    }
+
     /// Reads the headers and attributes that the throttle keys need; `None` if the read budget is
     /// exhausted.
     pub(crate) fn read_headers(
@@ -169,16 +185,10 @@ impl BucketFinder<'_> {
     ) -> Option<ContentRead> {
         let queue = self.queue;
         let form = message.flags.form();
-        let asks = |needs: fn(&crate::KeyPart) -> bool| {
-            let applying = queue.throttled.applying();
-            let mut keys = applying.filter_map(|(throttle, _)| self.throttles.at(throttle));
-            keys.any(|it| it.key.iter().any(needs))
-        };
-        let attributes =
-            message.flags.has(Flags::ATTRIBUTES) && asks(|it| it.kind == KeyKind::Attribute);
+        let attributes = self.needs_attributes(message);
         scratch.content.clear();
         scratch.attributes.clear();
-        if !attributes && !asks(|it| it.header_name().is_some()) {
+        if !self.needs_content(message) {
             return Some(ContentRead::Cached);
         }
         if let Some(slot) = message.slot.filter(|_| message.flags.has(Flags::TRANSIENT)) {
@@ -264,6 +274,12 @@ impl BucketFinder<'_> {
 }
 
 impl Scratch {
+    /// Forgets the buckets of the previous message.
+    pub(super) fn clear(&mut self) {
+        self.wanted.clear();
+        self.bytes.clear();
+    }
+
     /// A hash of the message's buckets from `first` on, if there are several.
     pub(super) fn signature(&self, first: usize, hasher: &impl BuildHasher) -> Option<u64> {
         let wanted = self.wanted.get(first..).filter(|it| it.len() > 1)?;

@@ -1,0 +1,98 @@
+//! Moves a long run of throttled messages from their lane to wait lists in the background. The lane
+//! is blocked meanwhile, so that the other lanes wait neither for that work nor for its reads.
+
+use tanda_model::ids::QueueIndex;
+
+use super::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
+use super::wanted::Scratch;
+use crate::leader::context::Cx;
+use crate::leader::paging::reads::PageReads;
+use crate::leader::queue::oldest::Subset;
+use crate::leader::queue::picks::Taken;
+use crate::leader::store::QueueStore;
+use crate::throttle::registry::Throttles;
+
+/// The messages of one lane's turn, and the turns of one pass.
+const TURN_MESSAGES: usize = 64;
+const PASS_TURNS: usize = 16;
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct Sorter<'a> {
+    store: &'a mut QueueStore,
+    throttles: &'a mut Throttles,
+    index: QueueIndex,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    Done,
+    More,
+    OutOfReads,
+}
+
+impl Sorter<'_> {
+    pub(crate) fn run(&mut self, cx: &mut Cx<'_>, reads: &mut PageReads) {
+        let scratch = &mut Scratch {
+            reads: CONTENT_READS_MAX,
+            ..Scratch::default()
+        };
+        for _ in 0..PASS_TURNS {
+            let Some(&lane) = self.store.queue(self.index).throttled.sorting.front() else {
+                return;
+            };
+            let turn = self.sort_lane(cx, lane, reads, scratch);
+            let sorting = &mut self.store.queue_mut(self.index).throttled.sorting;
+            match turn {
+                Turn::Done => _ = sorting.pop_front(),
+                Turn::More => sorting.rotate_left(1),
+                Turn::OutOfReads => return,
+            }
+        }
+    }
+
+    fn sort_lane(
+        &mut self,
+        cx: &mut Cx<'_>,
+        lane: u32,
+        reads: &mut PageReads,
+        scratch: &mut Scratch,
+    ) -> Turn {
+        let index = self.index;
+        for moved in 0..TURN_MESSAGES {
+            let queue = self.store.queue(index);
+            let Some(it) = queue.lanes.lane(lane).filter(|it| it.blocked && !it.held) else {
+                return Turn::Done;
+            };
+            let is_fetched = match queue.lanes.head_of(&queue.entries, lane) {
+                Taken::Message(slot) => {
+                    scratch.clear();
+                    let mut gate = ThrottleGate::new(self.store, self.throttles);
+                    match gate.admit_message(cx, index, slot, reads.waiter, scratch) {
+                        None => return Turn::Done,
+                        Some(Admission::Go) => return self.release(lane),
+                        Some(admission) => admission == Admission::Again,
+                    }
+                }
+                Taken::InPage(_) if !it.is_stalled() => {
+                    self.store
+                        .pager()
+                        .load_next(cx, index, lane, Subset::All, reads)
+                }
+                Taken::InPage(_) | Taken::Nothing => return self.release(lane),
+            };
+            if !is_fetched {
+                return if moved == 0 {
+                    Turn::OutOfReads
+                } else {
+                    Turn::More
+                };
+            }
+        }
+        Turn::More
+    }
+
+    fn release(&mut self, lane: u32) -> Turn {
+        self.store.queue_mut(self.index).lanes.unblock(lane);
+        Turn::Done
+    }
+}
