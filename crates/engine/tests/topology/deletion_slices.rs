@@ -123,9 +123,9 @@ impl World {
         }
     }
 
-    fn bind_owned(&mut self, exchange: &str) {
+    fn bind_owned(&mut self, exchange: &str, key: &str) {
         for name in owned_names() {
-            let request = AdminRequest::Bind(binding(exchange, &name, "1", &[]));
+            let request = AdminRequest::Bind(binding(exchange, &name, key, &[]));
             assert_eq!(self.request_as(OWNER, request), [AdminReply::Bound(Ok(()))]);
         }
     }
@@ -218,14 +218,15 @@ fn messages_are_routed_as_if_closed_queues_were_deleted() {
             ..durable("x", kind)
         })
         .unwrap();
-        w.bind_owned("x");
+        let key = if kind == "x-local-random" { "" } else { "1" };
+        w.bind_owned("x", key);
         w.close_owner();
         let to = |exchange, key| world::Msg {
             exchange,
             key,
             ..world::Msg::default()
         };
-        for message in [to("x", "1"), to("", "q-0")] {
+        for message in [to("x", key), to("", "q-0")] {
             assert_eq!(w.publish(&message).0, PublishResult::Unroutable, "{kind}");
         }
         let by_name = QueueRequest::Publish(batch(&[Msg::to("q-0")]));
@@ -236,8 +237,8 @@ fn messages_are_routed_as_if_closed_queues_were_deleted() {
             matches!(&out[0].event, Event::Queue(_, QueueEvent::Published(it)) if *it == refused)
         );
         for (exchange, queue) in [("amq.fanout", "q1"), ("x", "q2")] {
-            w.step(AdminRequest::Bind(binding(exchange, queue, "1", &[])));
-            w.publish(&to("x", "1"));
+            w.step(AdminRequest::Bind(binding(exchange, queue, key, &[])));
+            w.publish(&to("x", key));
         }
         assert!(w.exclusive_count() > 30);
         assert_eq!(w.depths(), [1, 1, 0, 0], "{kind}");
@@ -255,7 +256,7 @@ fn an_auto_delete_exchange_that_is_declared_again_outlives_the_closed_queues() {
         w.declare(spec("inner")).unwrap();
         w.declare(spec("outer")).unwrap();
         w.bind("outer", "inner", "");
-        w.bind_owned("inner");
+        w.bind_owned("inner", "");
         w.close_owner();
         w.declare(spec(name)).unwrap();
         w.h.run();
