@@ -7,6 +7,9 @@ use super::{Kind, begin, put_long, put_positions, put_short};
 use crate::{DeadLetterReason, Form, MessageId, Millis, QueueId, ReplayError, VhostId};
 use tanda_model::call::{Address, Letter, Message};
 
+const HAS_ROUTING_KEY: u8 = 1;
+const AT_LEAST_ONCE: u8 = 2;
+
 #[derive(Clone, Debug)]
 pub(crate) enum OrphanRecord {
     Added(Box<Orphan>),
@@ -27,6 +30,8 @@ pub(crate) struct Orphan {
     pub(crate) queue_name: String,
     pub(crate) exchange: String,
     pub(crate) routing_key: Option<String>,
+    /// A full `reject-publish-dlx` target does not dead-letter such a letter.
+    pub(crate) at_least_once: bool,
     pub(crate) content: Bytes,
 }
 
@@ -41,7 +46,10 @@ impl OrphanRecord {
                 out.extend_from_slice(&[it.form.byte(), it.priority, it.reason as u8]);
                 put_short(out, it.queue_name.as_bytes());
                 put_short(out, it.exchange.as_bytes());
-                out.push(u8::from(it.routing_key.is_some()));
+                out.push(
+                    (u8::from(it.routing_key.is_some()) * HAS_ROUTING_KEY)
+                        | (u8::from(it.at_least_once) * AT_LEAST_ONCE),
+                );
                 if let Some(key) = &it.routing_key {
                     put_short(out, key.as_bytes());
                 }
@@ -58,6 +66,7 @@ impl OrphanRecord {
         queue: QueueId,
         reader: &mut Reader<'_>,
     ) -> Result<Self, ReplayError> {
+        let flags;
         Ok(Self::Added(Box::new(Orphan {
             queue,
             position: reader.u64()?,
@@ -68,7 +77,11 @@ impl OrphanRecord {
             reason: decode_reason(reader)?,
             queue_name: reader.short()?.to_owned(),
             exchange: reader.short()?.to_owned(),
-            routing_key: match reader.u8()? {
+            at_least_once: {
+                flags = reader.u8()?;
+                flags & AT_LEAST_ONCE != 0
+            },
+            routing_key: match flags & HAS_ROUTING_KEY {
                 0 => None,
                 _ => Some(reader.short()?.to_owned()),
             },
@@ -100,8 +113,7 @@ impl Orphan {
                 source: self.queue_name.clone(),
                 exchange: self.exchange.clone(),
                 routing_key: self.routing_key.clone(),
-                // As on a single node, the wait for a route or for room ends with the queue.
-                at_least_once: false,
+                at_least_once: self.at_least_once,
             },
         }
     }

@@ -1,7 +1,9 @@
 //! Dead letters and redrives have the same results on one node and between groups.
 
+use tanda_engine::manage::monitor::ReadLedger;
 use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, Event, QueueEvent, QueueRequest, Request, VhostId,
+    AdminCall, AdminReply, AdminRequest, DepartureReason, Event, QueueEvent, QueueRequest, Request,
+    VhostId,
 };
 use tanda_wire::amqp::Value;
 
@@ -10,14 +12,15 @@ use crate::dead_letters::network::Network;
 use crate::dead_letters::world::{REJECT, dead_to};
 use crate::harness::{Msg, build, settle_batch};
 
-const TO_FANOUT: (&str, Value<'_>) = ("x-dead-letter-exchange", Value::text("amq.fanout"));
+pub(super) const TO_FANOUT: (&str, Value<'_>) =
+    ("x-dead-letter-exchange", Value::text("amq.fanout"));
 const SHORT_WINDOW: (&str, Value<'_>) = ("x-dedup-window", Value::I32(1));
 
-fn numbers(count: usize) -> Vec<String> {
+pub(super) fn numbers(count: usize) -> Vec<String> {
     (0..count).map(|it| format!("{it:03}")).collect()
 }
 
-fn fill(net: &mut Network, queue: &str, count: usize, shape: impl Fn(Msg) -> Msg) {
+pub(super) fn fill(net: &mut Network, queue: &str, count: usize, shape: impl Fn(Msg) -> Msg) {
     let messages: Vec<_> = numbers(count)
         .iter()
         .map(|it| shape(Msg::to(queue).payload(it)))
@@ -38,7 +41,7 @@ fn reject_next(net: &mut Network, queue: &str) {
 }
 
 /// Empties a limited queue until it gets no more, and returns what it has had.
-fn drain(net: &mut Network, queue: &str) -> Vec<String> {
+pub(super) fn drain(net: &mut Network, queue: &str) -> Vec<String> {
     let mut all = Vec::new();
     loop {
         net.advance(1_100);
@@ -135,6 +138,62 @@ fn the_receipts_for_a_deleted_source_end_with_its_last_letter() {
             (numbers(5), 0),
             "seed {seed}"
         );
+    }
+}
+
+#[test]
+fn a_deletion_does_not_change_what_a_full_target_does_with_letters() {
+    let overflow = ("x-overflow", Value::text("reject-publish-dlx"));
+    for (strategy, passed_on) in [(&[AT_LEAST_ONCE][..], 0), (&[], 3)] {
+        for wait_ms in [0, 500] {
+            for net in &mut Network::both() {
+                net.queue(
+                    "source",
+                    &[&dead_to("small")[..], &[NO_TTL], strategy].concat(),
+                );
+                net.queue(
+                    "small",
+                    &[dead_to("rest"), vec![max_length(2), overflow]].concat(),
+                );
+                net.queue("rest", &[]);
+                fill(net, "source", 5, |it| it);
+                net.advance(wait_ms);
+                let home = net.home("source");
+                net.begin(home, build::remove_queue("source"));
+                net.restart(home);
+                net.advance(5_000);
+                assert_eq!(net.payloads("small"), numbers(2));
+                assert_eq!((net.counts("rest").depth, net.receipts()), (passed_on, 0));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_refused_letter_has_the_same_ledger_entry_when_it_is_repeated() {
+    let full = vec![
+        max_length(0),
+        ("x-overflow", Value::text("reject-publish-dlx")),
+    ];
+    for (route, dropped) in [(vec![], 3), (dead_to("rest"), 0)] {
+        for net in &mut Network::both() {
+            net.queue("source", &[dead_to("full"), vec![NO_TTL]].concat());
+            net.queue("full", &[&route[..], &full].concat());
+            net.queue("rest", &[]);
+            net.timeouts = 100;
+            fill(net, "source", 3, |it| it);
+            net.advance(10_000);
+            net.timeouts = 0;
+            net.advance(5_000);
+            let (vhost, name) = (VhostId::DEFAULT, "source".to_owned());
+            let ledger = net
+                .ask("source", ReadLedger { vhost, name })
+                .unwrap()
+                .unwrap()
+                .ledger;
+            assert_eq!(ledger.departed(DepartureReason::DeadLetterDropped), dropped);
+            assert_eq!(net.counts("rest").depth, 3 - dropped);
+        }
     }
 }
 

@@ -24,7 +24,7 @@ use crate::leader::x_death::copies::marks_one_of_several;
 use crate::manage::browse::Load;
 use crate::record::relay::{Receipt, RelayRecord};
 use crate::throttle::registry::Throttles;
-use crate::{AmqpOverflow, DeadLetterProblem, Limit, PublishError, idempotency_hash};
+use crate::{DeadLetterProblem, Limit, PublishError, idempotency_hash};
 
 /// A routed letter, as this engine's queues get it.
 pub(crate) struct Offer<'a> {
@@ -49,7 +49,7 @@ pub(crate) enum Origin {
 pub(crate) struct Plan {
     pub(crate) outcome: Outcome,
     targets: Vec<Target>,
-    /// The targets that refuse the letter for good.
+    /// The targets that refuse the letter, and dead-letter it in turn.
     refusals: Vec<(QueueIndex, PublishError)>,
     /// The targets that have the letter from an earlier attempt.
     repeats: Vec<QueueIndex>,
@@ -233,7 +233,11 @@ impl Receiver<'_> {
                     true => DeadLetterProblem::Limit,
                     false => DeadLetterProblem::Refused,
                 });
-                return plan.refusals.push((index, error));
+                if !is_redrive && self.store.queue(index).dead_letters_refusal(error) {
+                    plan.outcome.is_stored = true;
+                    plan.refusals.push((index, error));
+                }
+                return;
             }
             Err(PublishError::Limited(Limit::KeyLength(..))) => key.unwrap_or(whole),
             Err(PublishError::QueueFull | PublishError::Limited(_)) if can_ever_fit => whole,
@@ -291,11 +295,8 @@ impl Receiver<'_> {
         };
         let mut takers = plan.repeats;
         for (index, error) in plan.refusals {
-            let overflow = self.store.queue(index).settings().overflow;
-            if overflow == AmqpOverflow::RejectDeadLetter && !offer.arrival.is_redrive {
-                self.admitter().refuse(index, new, error);
-                takers.push(index);
-            }
+            self.admitter().refuse(index, new, error);
+            takers.push(index);
         }
         for target in &mut plan.targets {
             takers.extend(stamp.map(|_| target.index));

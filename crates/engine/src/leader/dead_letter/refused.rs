@@ -35,7 +35,10 @@ impl RefusedSender<'_, '_> {
         let is_paired = self.0.store.queue(index).settings().moves_dead_letters();
         let mut work = refused.content.len() / WORK_BYTES;
         let sent = match self.0.store.config.has_groups || is_paired {
-            true => self.store(cx, index, refused),
+            true => self.store(cx, index, refused).inspect_err(|_| {
+                let reason = DepartureReason::DeadLetterDropped;
+                self.0.store.ledgers().on_passed_through(index, reason);
+            }),
             false => self.route(cx, index, refused, &mut work),
         };
         if let Err(problem) = sent {

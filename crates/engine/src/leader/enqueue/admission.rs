@@ -5,7 +5,6 @@ use tanda_model::relay::RECEIPTS_VERSION;
 
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
-use crate::AmqpOverflow;
 use crate::leader::context::Cx;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
 use crate::leader::quota::PlannedBytes;
@@ -13,8 +12,8 @@ use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::unclassified::Unclassified;
 use crate::{
-    DeadLetterFate, DeadLetterProblem, Limit, MessageId, PublishBatch, PublishError, PublishResult,
-    QueueId, Reasons,
+    DeadLetterFate, DeadLetterProblem, DepartureReason, Limit, MessageId, PublishBatch,
+    PublishError, PublishResult, QueueId, Reasons,
 };
 
 /// Maximum rejected publishes awaiting dead-lettering; the rest are dropped. Otherwise queues that
@@ -247,14 +246,13 @@ impl Admitter<'_> {
 
     /// Queues a rejected publish for dead-lettering if the queue is configured for it.
     pub(crate) fn refuse(&mut self, index: QueueIndex, new: &Incoming<'_>, error: PublishError) {
-        let settings = self.store.queue(index).settings();
-        let takes = settings.overflow == AmqpOverflow::RejectDeadLetter
-            && settings.dead_letters_all
-            && settings.has_dead_letter_target();
-        if error != PublishError::QueueFull || !takes {
+        if !self.store.queue(index).dead_letters_refusal(error) {
             return;
         }
         if self.inbound.refused.len() >= REFUSED_MAX {
+            self.store
+                .ledgers()
+                .on_passed_through(index, DepartureReason::DeadLetterDropped);
             return self.store.messages().report(
                 index,
                 DeadLetterProblem::Limit,

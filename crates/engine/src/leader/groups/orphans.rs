@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::call::{Letter, ReturnKind};
 use tanda_model::ids::QueueIndex;
-use tanda_model::relay::{Batch, LetterOptions, RECEIPTS_VERSION};
+use tanda_model::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
 
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
@@ -122,7 +122,9 @@ impl OrphanKeeper<'_> {
         let (id, count) = (queue.identity().id, orphans.len());
         let bytes = orphans.iter().map(Orphan::memory_bytes).sum();
         let may_log = self.store.config.cluster_version >= 2 && cx.journal.has_room_for(bytes);
-        for orphan in orphans {
+        for mut orphan in orphans {
+            // Release 0.1.2 cannot read the flag.
+            orphan.at_least_once &= self.store.config.cluster_version >= RECEIPTS_VERSION;
             let record = OrphanRecord::Added(Box::new(orphan));
             if may_log {
                 self.store.commit(cx, CatalogRecord::Orphan(record));
@@ -166,9 +168,13 @@ impl OrphanKeeper<'_> {
         let (sent, mut positions) = (batch.len(), Vec::new());
         let outcomes = ReturnKind::outcomes(result, &options_of(&batch));
         for (orphan, outcome) in batch.into_iter().zip(outcomes) {
-            let Some(outcome) = outcome.filter(|it| it.waits.is_empty()) else {
+            let Some(mut outcome) = outcome.filter(|it| !it.waits_for_storage()) else {
                 continue;
             };
+            // As on a single node, the wait for a route or for room ends with the queue.
+            if !outcome.waits.is_empty() {
+                outcome = Outcome::failed(DeadLetterProblem::QueueDeleted);
+            }
             positions.push(orphan.position);
             let reason = match outcome.failure.is_some() && !outcome.is_stored {
                 true => DepartureReason::DeadLetterDropped,
@@ -206,6 +212,7 @@ impl OrphanKeeper<'_> {
 fn options_of(orphans: &[Orphan]) -> Vec<LetterOptions> {
     let options = |it: &Orphan| LetterOptions {
         position: it.position,
+        waits_for_room: it.at_least_once,
         is_in_doubt: true,
         ..LetterOptions::default()
     };
@@ -242,6 +249,7 @@ fn read(cx: &mut Cx<'_>, queue: &Queue, position: u64) -> Option<Orphan> {
             queue_name: identity.name.to_string(),
             exchange: rules.exchange.to_string(),
             routing_key: rules.routing_key.as_deref().map(str::to_owned),
+            at_least_once: Outgoing(queue).options(*waiter).waits_for_room,
             content: message.content,
         })
 }

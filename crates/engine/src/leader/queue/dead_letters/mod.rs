@@ -12,9 +12,9 @@ use tanda_model::policy::delayed_retry::RequeueCause;
 use self::backlog::PENDING_MAX;
 use self::waiter::{LetterKind, Waiter, WaiterState};
 use super::Queue;
-use crate::Millis;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::{Entry, Location, NIL, Slot};
+use crate::{AmqpOverflow, Millis, PublishError};
 
 impl Queue {
     /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.
@@ -39,6 +39,15 @@ impl Queue {
     /// Whether dead-lettering is at-least-once.
     pub(crate) fn keeps_dead_letters(&self) -> bool {
         self.settings().dead_letters_at_least_once && self.settings().has_dead_letter_target()
+    }
+
+    /// Whether a message that the queue refuses with this error becomes its dead letter.
+    pub(crate) fn dead_letters_refusal(&self, error: PublishError) -> bool {
+        let settings = self.settings();
+        error == PublishError::QueueFull
+            && settings.overflow == AmqpOverflow::RejectDeadLetter
+            && settings.dead_letters_all
+            && settings.has_dead_letter_target()
     }
 
     /// The dead letters of a fairness key that nothing has held up yet. They take no room, because
