@@ -13,6 +13,7 @@ mod hops;
 mod letters;
 mod limits;
 mod network;
+mod order;
 mod random;
 mod sizes;
 mod turns;

@@ -8,9 +8,12 @@ use super::receiver::{Offer, Origin, Receiver};
 use super::refused::RefusedSender;
 use super::router::LetterRouter;
 use super::source::Source;
+use crate::Ordering;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::delivery::trim::Trimmer;
 use crate::leader::enqueue::Inbound;
+use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
 use crate::leader::queue::dead_letters::waiting::Attempt;
@@ -18,6 +21,7 @@ use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
 use crate::leader::watch::Watches;
+use crate::leader::x_death::death::Reason;
 use crate::storage::fetches;
 use crate::throttle::registry::Throttles;
 
@@ -100,10 +104,13 @@ impl DeadLetterSender<'_> {
         let (mut bytes, mut work) = (0, 0);
         while bytes < TRANSACTION_BYTES
             && work < TRANSACTION_WORK
-            && let Some(queue) = self.store.state.queues.get(index)
+            && let Some(queue) = self.store.state.queues.get_mut(index)
             && let Some((slot, _)) = queue.pending_dead_letters.line.front()
         {
             bytes += queue.entries.at(*slot).len as usize;
+            if next_letter_holds_overflow(queue) {
+                self.store.agenda.scan_later(queue);
+            }
             work += self.send_next(cx, index, room).unwrap_or(1);
         }
     }
@@ -119,7 +126,7 @@ impl DeadLetterSender<'_> {
         {}
     }
 
-    /// Like [`Self::send_next`], but also returns `None` instead of blocking.
+    /// Like [`Self::send_and_trim`], but also returns `None` instead of blocking.
     fn send_fetched(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
         let queue = self.store.state.queues.get(index)?;
         let (slot, _) = *queue.pending_dead_letters.line.front()?;
@@ -128,7 +135,7 @@ impl DeadLetterSender<'_> {
         {
             return None;
         }
-        self.send_next(cx, index, &mut self.store.atomic_budget())
+        self.send_and_trim(cx, index)
     }
 
     fn is_fetching(&self, index: QueueIndex) -> bool {
@@ -141,6 +148,17 @@ impl DeadLetterSender<'_> {
         let queue = self.store.queue(index);
         let is_behind = queue.pending_dead_letters.waiting.has_untried();
         self.store.config.has_groups && (is_behind || !queue.settings().moves_dead_letters())
+    }
+
+    /// [`Self::send_next`], followed by the overflow that has waited for that letter.
+    fn send_and_trim(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
+        let must_trim = next_letter_holds_overflow(self.store.state.queues.get(index)?);
+        let work = self.send_next(cx, index, &mut self.store.atomic_budget());
+        if must_trim {
+            Trimmer::new(self.store, self.consumers, self.throttles).drop_overflow(cx, index);
+            self.store.touch(index);
+        }
+        work
     }
 
     /// Tries the next new dead letter of a queue. Returns the work done; `None` when there is none.
@@ -265,4 +283,12 @@ impl DeadLetterSender<'_> {
     pub(super) fn router(&mut self) -> LetterRouter<'_> {
         LetterRouter::new(self.store, self.consumers, self.routes, self.watches)
     }
+}
+
+/// An ordered queue dead-letters its overflow one message at a time.
+fn next_letter_holds_overflow(queue: &Queue) -> bool {
+    matches!(
+        queue.pending_dead_letters.line.front(),
+        Some((_, Reason::MaxLength))
+    ) && queue.settings().ordering != Ordering::None
 }

@@ -3,7 +3,7 @@
 use tanda_model::ids::QueueIndex;
 
 use crate::Millis;
-use crate::leader::context::Cx;
+use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::expiry::Expired;
 use crate::leader::queue::oldest::Subset;
@@ -35,6 +35,8 @@ impl Evictor<'_> {
         if !self.store.queue(index).has_expired(until) {
             return;
         }
+        // Under a new TTL, ready messages would otherwise expire before older ones that wait.
+        self.store.queue_mut(index).index_backlog(SLICE_SLOTS);
         let reads = &mut PageReads::new(Waiter::Queue(index));
         let mut slots = Vec::new();
         let room = self.store.queue(index).pending_dead_letters.room();

@@ -68,7 +68,14 @@ impl Trimmer<'_> {
                 .min(queue.pending_dead_letters.room()),
             false => usize::MAX,
         };
-        loop {
+        // A dead letter holds its ordering group until it is sent, and its sender then continues.
+        while !(one_by_one
+            && self
+                .store
+                .queue(index)
+                .pending_dead_letters
+                .ends_with_overflow())
+        {
             let mut bytes = 0;
             while left > 0 && self.store.queue(index).is_over(dropped.len() as u64, bytes) {
                 let Some(slot) = self.evictor().take_head(cx, index, &mut reads) else {

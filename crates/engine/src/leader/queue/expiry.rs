@@ -221,8 +221,11 @@ impl Queue {
                 for ((due, _), slot) in &some {
                     self.list_delayed(*slot, *due);
                 }
-                let last = some.last().map(|(key, _)| *key);
-                Some(last.map_or(Indexing::SlotsFrom(0), |_| Indexing::DelayedAfter(last)))
+                if some.len() < budget as usize / 16 {
+                    self.expiry.indexing = Some(Indexing::SlotsFrom(0));
+                    return self.index_backlog(budget);
+                }
+                Some(Indexing::DelayedAfter(some.last().map(|(key, _)| *key)))
             }
             Some(Indexing::SlotsFrom(from)) => {
                 use Location::{Behind, Parked, Ready, Stopped, Throttled};

@@ -82,6 +82,9 @@ impl Queue {
         if before.expires_ms != self.settings().expires_ms {
             self.used_at = now;
         }
+        if self.pending_dead_letters.is_allocated() {
+            self.pending_dead_letters.waiting.on_settings_changed();
+        }
         let has_new_ttl =
             self.expiry.ttl_ms.is_some() && before.message_ttl_ms != self.expiry.ttl_ms;
         let has_new_byte_limit = self.limits_bytes() && before.max_bytes.is_none();

@@ -50,6 +50,11 @@ impl PendingDeadLetters {
         PENDING_MAX.saturating_sub(self.line.len())
     }
 
+    /// Whether a length limit has displaced the newest message of the line.
+    pub(crate) fn ends_with_overflow(&self) -> bool {
+        matches!(self.line.back(), Some((_, Reason::MaxLength)))
+    }
+
     pub(crate) fn reason_of(&self, slot: Slot, entry: &Entry) -> Option<&'static str> {
         let waiting = self
             .waiting

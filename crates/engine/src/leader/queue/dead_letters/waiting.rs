@@ -40,6 +40,28 @@ struct Probes {
     /// Failed probes since one succeeded or the topology changed.
     failed: usize,
     topology_version: Option<u64>,
+    /// The last round had the lower budget.
+    is_idle: bool,
+}
+
+impl Probes {
+    fn begin_round(&mut self, now: Millis, version: Option<u64>, letter_count: usize) {
+        if core::mem::replace(&mut self.topology_version, version) != version || version.is_none() {
+            self.failed = 0;
+        }
+        let was_idle = core::mem::replace(&mut self.is_idle, self.failed >= letter_count);
+        // A new target gets the oldest letter first. To start again at every change would never
+        // reach the end of a long backlog.
+        if was_idle && !self.is_idle {
+            self.next_position = 0;
+        }
+        self.work_left = if self.is_idle {
+            PROBES_WORK_MIN
+        } else {
+            PROBES_WORK
+        };
+        self.due = now.after_ms(RETRY_MS_MAX);
+    }
 }
 
 #[derive(Debug, Default)]
@@ -227,18 +249,7 @@ impl Waiting {
         }
         let probes = &mut self.probes;
         if probes.due <= now {
-            if core::mem::replace(&mut probes.topology_version, version) != version
-                || version.is_none()
-            {
-                probes.failed = 0;
-            }
-            let have_all_failed = probes.failed >= self.by_position.len();
-            probes.work_left = if have_all_failed {
-                PROBES_WORK_MIN
-            } else {
-                PROBES_WORK
-            };
-            probes.due = now.after_ms(RETRY_MS_MAX);
+            probes.begin_round(now, version, self.by_position.len());
             // If all letters have gained a route, they leave in order.
             self.blocked.schedule(Obstacle::Other, now);
         }
@@ -279,6 +290,11 @@ impl Waiting {
                 };
             }
         }
+    }
+
+    /// The queue's new settings may give any letter another route.
+    pub(crate) const fn on_settings_changed(&mut self) {
+        (self.probes.failed, self.probes.next_position) = (0, 0);
     }
 
     /// Pauses all attempts, because the meta group did not answer one.
