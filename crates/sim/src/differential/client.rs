@@ -132,8 +132,16 @@ impl Client {
             Counter::Expire,
         ];
         let readings = self.broker.engines().map(|it| it.readings().queues);
+        // A waiting letter can leave its source without entering a queue.
+        let departures = self.broker.engines().map(|it| {
+            it.ledger_totals()
+                .departures()
+                .map(|(_, count)| count)
+                .sum::<u64>()
+        });
         readings
             .flat_map(|all| counters.map(|it| all[it].total))
+            .chain(departures)
             .collect()
     }
 
