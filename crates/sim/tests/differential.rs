@@ -9,8 +9,9 @@ const SEEDS: u64 = 20;
 #[test]
 fn one_node_and_groups_agree() {
     let mut totals = Ledger::default();
-    // In the last two, a full target holds back more than one batch of letters.
-    for seed in (0..SEEDS).chain([120, 195]) {
+    // In 120 and 195, a full target holds back more than one batch of letters. 430 has a race, and
+    // in 656 a move repeats a refused letter.
+    for seed in (0..SEEDS).chain([120, 195, 430, 656]) {
         match run(seed, &Options::default()) {
             Ok(ledger) => totals += &ledger,
             Err(failure) => panic!("{}\n{failure}", failure.log.join("\n")),

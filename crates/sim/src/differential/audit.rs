@@ -9,6 +9,7 @@ use tanda_engine::settings::Setting;
 use super::ledger::Change;
 use super::message::Tag;
 use super::observation::{Observation, QueueState};
+use super::races::Races;
 use super::script::{Action, Step};
 use super::topology::{Route, SINK, Topology};
 use crate::failure::{Check, ensure};
@@ -25,6 +26,8 @@ const HANDED_OVER: [Reason; 5] = [
 pub(super) struct Audit<'a> {
     topology: &'a Topology,
     pub(super) last: Observation,
+    /// The result of the last step may depend on timing.
+    pub(super) had_race: bool,
     /// How often each message was published, settled or redriven. Each may add a copy to a queue.
     journeys: BTreeMap<Tag, usize>,
     /// The arrivals of each queue while it had a `dedup-key`.
@@ -36,6 +39,7 @@ impl<'a> Audit<'a> {
         Self {
             topology,
             last: Observation::default(),
+            had_race: false,
             journeys: BTreeMap::new(),
             derived_keys: BTreeMap::new(),
         }
@@ -77,6 +81,8 @@ impl<'a> Audit<'a> {
         if seen.queues.len() >= last.queues.len() {
             accounted_for(&seen, &changes)?;
         }
+        let (before, after) = (&last, &seen);
+        self.had_race = Races { before, after }.any(self.topology);
         self.last = seen;
         Ok(())
     }

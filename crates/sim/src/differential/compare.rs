@@ -9,7 +9,7 @@ use crate::failure::{Check, ensure};
 
 const NAME: &str = "same_fate";
 
-pub(super) fn check(single: &Observation, groups: &Observation) -> Check {
+pub(super) fn replies(single: &Observation, groups: &Observation) -> Check {
     let replies = [&single.replies, &groups.replies];
     same("the refusal", replies.map(|it| &it.refusal))?;
     same_list("the settings", replies.map(|it| &it.settings))?;
@@ -22,7 +22,10 @@ pub(super) fn check(single: &Observation, groups: &Observation) -> Check {
     same(
         "the number of redriven messages",
         replies.map(|it| it.redriven),
-    )?;
+    )
+}
+
+pub(super) fn queues(single: &Observation, groups: &Observation) -> Check {
     let queues = || single.queues.iter().zip(groups.queues.values());
     for ((name, single), groups) in queues() {
         let messages = [single, groups].map(|queue| {

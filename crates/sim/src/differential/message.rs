@@ -67,8 +67,14 @@ impl Tag {
     }
 
     pub(super) fn headers(self) -> [(&'static str, String); 2] {
-        let group = self.pick("g", &["0", "1", "2"]);
-        [(JOB_HEADER, self.job()), (GROUP_HEADER, group.to_owned())]
+        [
+            (JOB_HEADER, self.job()),
+            (GROUP_HEADER, self.group().to_owned()),
+        ]
+    }
+
+    pub(super) fn group(self) -> &'static str {
+        self.pick("g", &["0", "1", "2"])
     }
 
     fn job(self) -> String {

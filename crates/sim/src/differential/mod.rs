@@ -9,6 +9,7 @@ mod compare;
 mod ledger;
 mod message;
 mod observation;
+mod races;
 mod script;
 mod side;
 mod topology;
@@ -120,6 +121,7 @@ impl Scenario {
         )?;
         let mut groups = start(self.layout, self.canary)?;
         let [mut of_single, mut of_groups] = [&self.topology; 2].map(Audit::new);
+        let mut have_diverged = false;
         for step in steps {
             for (place, side, audit) in [
                 ("on one node", &mut single, &mut of_single),
@@ -131,7 +133,13 @@ impl Scenario {
                     ..it
                 })?;
             }
-            compare::check(&of_single.last, &of_groups.last)?;
+            if !have_diverged {
+                compare::replies(&of_single.last, &of_groups.last)?;
+                match compare::queues(&of_single.last, &of_groups.last) {
+                    Err(_) if of_single.had_race && of_groups.had_race => have_diverged = true,
+                    result => result?,
+                }
+            }
             *done += 1;
         }
         let mut totals = Ledger::default();

@@ -1,12 +1,12 @@
 //! Runs the steps of a script on one broker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::admin_call::{Bind, DeclareExchange};
 use tanda_engine::manage::browse::{Filter, MessageState, OpenRedrive, RedriveSource, RedriveStep};
 use tanda_engine::manage::messages::RemovalStep;
 use tanda_engine::manage::settings::ShowSettings;
-use tanda_engine::settings::Values;
+use tanda_engine::settings::{Setting, Values};
 use tanda_engine::{
     AdminReply, BindingSpec, Destination, Event, ExchangeSpec, GroupRequest, PublishResult,
     QueueEvent, QueueRequest, Reclassify, Request, VhostId,
@@ -37,6 +37,8 @@ pub(super) struct Side<'a> {
     confirmed: Confirmed,
     /// The unsettled deliveries of each queue.
     held: BTreeMap<String, Vec<Delivery>>,
+    /// The queues that had no `dedup-key` at such a delivery, which therefore has no marker.
+    unmarked: BTreeSet<String>,
     replies: Replies,
 }
 
@@ -67,6 +69,7 @@ impl<'a> Side<'a> {
             topology,
             confirmed: Confirmed::default(),
             held: BTreeMap::new(),
+            unmarked: BTreeSet::new(),
             replies: Replies::default(),
         })
     }
@@ -255,6 +258,9 @@ impl<'a> Side<'a> {
         held.append(&mut self.client.channel.deliveries);
         // The turns of fairness keys depend on when the messages arrived.
         held.sort_by_key(|it| it.tag);
+        if !self.confirmed.has(name, Setting::DedupKey) {
+            self.unmarked.insert(name.to_owned());
+        }
         Ok(())
     }
 
@@ -276,10 +282,12 @@ impl<'a> Side<'a> {
 
     fn settle(&mut self, name: &str, verdicts: &[Verdict]) -> Check {
         let held = self.held.remove(name).unwrap_or_default();
+        let lacks_marker =
+            self.unmarked.remove(name) && self.confirmed.has(name, Setting::DedupKey);
         // An AMQP delivery of a Fila message does not have all its fields.
         let is_retried =
             |tag: Tag| tag.pick(name, verdicts) == Verdict::Republish && !tag.is_fila();
-        if verdicts.contains(&Verdict::Republish) {
+        if verdicts.contains(&Verdict::Republish) && !lacks_marker {
             for it in held.iter().filter(|it| is_retried(it.tag)) {
                 self.client
                     .channel

@@ -1,0 +1,67 @@
+//! Recognizes the steps whose result depends on timing, on a single node too.
+
+use std::collections::BTreeSet;
+
+use tanda_engine::settings::Setting;
+
+use super::message::Tag;
+use super::observation::{Message, Observation};
+use super::topology::Topology;
+
+/// One broker before and after a step.
+pub(super) struct Races<'a> {
+    pub(super) before: &'a Observation,
+    pub(super) after: &'a Observation,
+}
+
+impl Races<'_> {
+    pub(super) fn any(&self, topology: &Topology) -> bool {
+        topology.0.iter().any(|source| {
+            let mut targets = source.targets.iter().filter(|it| self.has_arrivals(it));
+            targets.any(|it| self.keys_compete(source.name, it) || self.fills_with_overflow(it))
+        })
+    }
+
+    fn has_arrivals(&self, name: &str) -> bool {
+        let arrived = |seen: &Observation| seen.queues.get(name).map_or(0, |it| it.ledger.arrived);
+        arrived(self.after) > arrived(self.before)
+    }
+
+    /// The letters for each full fairness key have their own timer.
+    fn keys_compete(&self, source: &str, target: &str) -> bool {
+        let has = |setting| self.before.confirmed.has(target, setting);
+        let keys: BTreeSet<_> = letters(self.before, source)
+            .map(|it| {
+                (
+                    &it.fairness_key,
+                    has(Setting::FairnessKey).then(|| it.tag.group()),
+                )
+            })
+            .collect();
+        has(Setting::MaxLengthPerKey) && keys.len() > 1
+    }
+
+    /// A `drop-head` queue accepts letters until it learns that its own overflow cannot leave.
+    fn fills_with_overflow(&self, name: &str) -> bool {
+        let confirmed = &self.after.confirmed;
+        let count = letters(self.after, name).count() + 1;
+        let loads = [
+            (Setting::MaxLength, count),
+            (Setting::MaxLengthBytes, count * size_of::<Tag>()),
+        ];
+        let is_full = loads.into_iter().any(|(limit, load)| {
+            let mut values = confirmed
+                .values(name, limit)
+                .filter_map(|it| it.as_integer());
+            values.any(|max| usize::try_from(max).is_ok_and(|max| load > max))
+        });
+        confirmed.may_be(name, Setting::Overflow, "drop-head") && is_full
+    }
+}
+
+fn letters<'a>(seen: &'a Observation, name: &str) -> impl Iterator<Item = &'a Message> {
+    seen.queues
+        .get(name)
+        .into_iter()
+        .flat_map(|it| it.waiting_letters())
+}
