@@ -1,5 +1,5 @@
-//! Runs one random history with and without paging, and with minimal work slices. Deliveries,
-//! replies and counters must be identical.
+//! Runs one random history with and without paging, with minimal work slices and with late reads.
+//! Deliveries, replies and counters must be identical.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -70,7 +70,7 @@ struct Twins {
 }
 
 impl Twins {
-    fn new(seed: u64, mode: ReadMode) -> Self {
+    fn new(seed: u64) -> Self {
         let mut random = Random(SplitMix64::seed_from_u64(seed));
         let config = EngineConfig {
             segment_shift: 12,
@@ -86,7 +86,7 @@ impl Twins {
         }
         let (mut paged, mut plain) = (Harness::with_config(small), Harness::with_config(config));
         (paged.has_unlogged_weights, plain.has_unlogged_weights) = (true, true);
-        paged.journal.reads.mode = mode;
+        paged.journal.reads.mode = ReadMode::LateOnly.for_seed(seed);
         for name in QUEUES {
             let overflow = |overflow| build::max_length(60, overflow);
             let spec = QueueSpec {
@@ -422,24 +422,15 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
 
 #[test]
 fn paging_has_no_observable_effect() {
-    compare(ReadMode::Immediate);
-}
-
-#[test]
-fn waiting_for_reads_has_no_observable_effect() {
-    compare(ReadMode::LateOnly);
-}
-
-fn compare(mode: ReadMode) {
     let mut pages = 0;
-    for seed in 0..60 {
+    for seed in 0..90 {
         let run = move || {
-            let mut twins = Twins::new(seed, mode);
+            let mut twins = Twins::new(seed);
             twins.run(250);
             twins.pages_most
         };
         let outcome = std::panic::catch_unwind(run);
         pages += outcome.unwrap_or_else(|_| panic!("seed {seed}"));
     }
-    assert!(pages > 600, "{pages} pages are too few to say anything");
+    assert!(pages > 900, "{pages} pages are too few to say anything");
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::harness::late_reads::ReadMode;
 use crate::harness::random::Random;
 use crate::harness::{Harness, Msg, delivered_ids, deliveries};
 use crate::harness::{build, replica::saving_memory};
@@ -82,6 +83,7 @@ impl World {
                 ..EngineConfig::default()
             },
         ));
+        h.journal.reads.mode = ReadMode::Late.for_seed(seed);
         for spec in specs() {
             h.create(spec);
         }

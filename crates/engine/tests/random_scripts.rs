@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::harness::late_reads::ReadMode;
 use crate::harness::random::Random;
 use crate::harness::{CONN, Harness, Msg, batch, settle_batch};
 use crate::harness::{build, replica::saving_memory};
@@ -82,6 +83,7 @@ impl World {
                 ..tanda_engine::EngineConfig::default()
             },
         ));
+        h.journal.reads.mode = ReadMode::Late.for_seed(seed);
         h.journal.pages_kept = true;
         for name in QUEUES {
             h.create(spec(name));

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::harness::late_reads::ReadMode;
 use crate::harness::random::Random;
 use crate::harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
 use crate::harness::{build, replica::saving_memory};
@@ -477,12 +478,16 @@ impl World {
         let (mut cursor, mut survivors) = (SurvivorCursor::default(), Vec::new());
         let (engine, journal) = (&mut self.h.engine, &mut self.h.journal);
         let budget = u32::try_from(1 + self.random.below(9)).unwrap();
+        journal.reads.mode = ReadMode::Late;
         while !engine.relocator(journal).survivors_slice(
             &victims,
             &mut cursor,
             budget,
             &mut survivors,
-        ) {}
+        ) {
+            assert_eq!(cursor.is_fetching(), journal.reads.complete_one());
+        }
+        journal.reads.mode = ReadMode::Immediate;
         let mut moved = Vec::new();
         // The target segment must not be one of those being emptied.
         self.next_cold += 1 << 12;

@@ -44,10 +44,13 @@ impl<D: Disk> Store<D> {
                     .survivors_slice(segments, cursor, SLICE, list)
                 {
                     self.reclaim.on_searched(self.log.reader());
+                } else if cursor.is_fetching() {
+                    self.reclaim.wait_for_page(now);
                 }
             }
             ReclaimStep::Copy(found) => {
                 let piece = found.take_piece();
+                state.relocator(&mut self.journal()).fetch_pages(&piece);
                 self.copy_piece(piece);
             }
         }

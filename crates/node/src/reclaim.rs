@@ -278,6 +278,11 @@ impl<D: Disk> Reclaim<D> {
         }
     }
 
+    /// Pauses the search briefly, because its next page is being fetched.
+    pub(crate) const fn wait_for_page(&mut self, now: Millis) {
+        self.not_before = now.after_ms(1);
+    }
+
     /// Switches from searching to copying. The survivors are in log order for sequential reads, and
     /// those of one page are adjacent.
     pub(crate) fn on_searched(&mut self, reader: LogReader<D>) {

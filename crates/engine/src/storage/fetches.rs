@@ -9,6 +9,12 @@ use tanda_model::ids::QueueIndex;
 
 use crate::{ConnId, Journal, Lsn, PageSlot, ReplyTo};
 
+/// The completed reads that are remembered to detect repetitions.
+const RECENT_MAX: usize = 64;
+/// A scan needs a page and a content together, and a large content can evict the page from the
+/// cache every time. After this many fetches of one page, the scan reads it blocking.
+const REPEATS_MAX: usize = 3;
+
 /// Data that may have to come from the disk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Read {
@@ -79,16 +85,29 @@ pub(crate) struct Fetches {
     waiters: VecDeque<Waiter>,
     /// How many of `waiters`, from the front, may have completed.
     unchecked: usize,
+    /// The pages that were last fetched for scans.
+    recent: VecDeque<(Waiter, PageSlot)>,
 }
 
 impl Fetches {
     /// Whether `read` would not block. Otherwise `waiter` must stop until it is resumed.
     pub(crate) fn fetch(&mut self, journal: &mut dyn Journal, read: Read, waiter: Waiter) -> bool {
-        let is_fetched = read.fetch(journal);
+        let is_fetched = read.fetch(journal) || self.is_repeated(waiter, read);
         if !is_fetched {
             self.wait(waiter, read);
         }
         is_fetched
+    }
+
+    fn is_repeated(&self, waiter: Waiter, read: Read) -> bool {
+        let Read::Page(slot) = read else {
+            return false;
+        };
+        self.recent
+            .iter()
+            .filter(|it| **it == (waiter, slot))
+            .count()
+            >= REPEATS_MAX
     }
 
     /// Makes `waiter` wait for the same read as `other`. False if that waits for none.
@@ -145,7 +164,12 @@ impl Fetches {
             self.unchecked = self.unchecked.checked_sub(1)?;
             let waiter = self.waiters.pop_front()?;
             if self.reads.get(&waiter)?.fetch(journal) {
-                self.reads.remove(&waiter);
+                if let (Waiter::Measure(_) | Waiter::Job(..), Some(Read::Page(slot))) =
+                    (waiter, self.reads.remove(&waiter))
+                {
+                    self.recent.push_front((waiter, slot));
+                    self.recent.truncate(RECENT_MAX);
+                }
                 return Some(waiter);
             }
             self.waiters.push_back(waiter);

@@ -10,6 +10,7 @@ use tanda_engine::{
 };
 
 use super::{containing, paging, payload, payloads, peek_all, peek_request, redrive};
+use crate::harness::late_reads::ReadMode;
 use crate::harness::{CONN, Harness, Msg, batch, build, delivered_ids, settle_batch};
 
 #[derive(Clone, Debug)]
@@ -95,6 +96,7 @@ impl Run {
 
     fn pass(&mut self) -> Vec<MessageId> {
         let mut out = Vec::new();
+        self.h.complete_read();
         let _more = self.h.engine.run(self.h.now, &mut self.h.journal, &mut out);
         self.h.engine.assert_invariants();
         let ids = delivered_ids(&out);
@@ -199,6 +201,7 @@ proptest! {
     #[test]
     fn a_redrive_takes_exactly_its_matches_and_keeps_the_order_of_the_rest(ops in ops(false)) {
         let mut run = Run::new();
+run.h.journal.reads.mode = ReadMode::LateOnly.for_seed(ops.len() as u64);
         let first = redrive(&mut run.h, "q", &["to"]);
         let step = |digit: u8| RedriveStep {
             positions: 0..u64::MAX,

@@ -15,6 +15,7 @@ use tanda_wire::amqp::Value;
 
 use crate::browse::{payload, peek_request};
 use crate::dead_letters::world::{binding, table};
+use crate::harness::late_reads::ReadMode;
 use crate::harness::random::Random;
 use crate::harness::{CONN, Harness, Msg, batch, build};
 
@@ -69,6 +70,9 @@ impl Network {
             replies: BTreeMap::new(),
             last_token: 1 << 20,
         };
+        for h in &mut net.groups {
+            h.journal.reads.mode = ReadMode::Late.for_seed(seed);
+        }
         net.set_leaderless(None);
         net
     }

@@ -9,6 +9,7 @@ use tanda_wire::amqp::Value;
 
 use crate::dead_letters::at_least_once::AT_LEAST_ONCE;
 use crate::dead_letters::world::{Msg, REJECT, REQUEUE, World, dead_to};
+use crate::harness::late_reads::ReadMode;
 use crate::harness::random::Random;
 
 const QUEUES: [&str; 4] = ["in", "short", "wait", "dead"];
@@ -117,6 +118,7 @@ fn nothing_confirmed_is_lost_and_nothing_is_doubled() {
     for seed in 0..120 {
         let mut random = Random(SplitMix64::seed_from_u64(seed));
         let mut w = world(seed % 2 == 1);
+        w.h.journal.reads.mode = ReadMode::LateOnly.for_seed(seed);
         let mut known = Known::default();
         let begun = w.h.journal.records.len();
         for _ in 0..60 {

@@ -33,7 +33,9 @@ pub(crate) struct LateReads {
     pub(crate) is_paused: bool,
     /// Hints start no read, so that every path has to wait.
     pub(crate) hinted: BTreeSet<Data>,
-    pub(crate) completed: usize,
+    /// Each completed read evicts all others.
+    pub(crate) caches_one: bool,
+    completed: usize,
     /// The end of the log when the running step began.
     pub(super) step_start: Option<Lsn>,
     /// A node has read these for their deliveries or scripts.
@@ -71,6 +73,9 @@ impl LateReads {
             self.cached.clear();
             return false;
         };
+        if self.caches_one {
+            self.cached.clear();
+        }
         self.cached.insert(data);
         self.completed += 1;
         true

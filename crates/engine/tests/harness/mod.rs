@@ -94,6 +94,7 @@ impl Journal for MemJournal {
         if self.contents_unreadable {
             return ContentRead::Unavailable;
         }
+        let is_fetched = self.reads.cached.contains(&Data::Content(at));
         // Relocated content is read from its original position.
         let at = self.copies.get(&at).copied().unwrap_or(at);
         let after = self.records.partition_point(|(start, _)| *start <= at);
@@ -106,7 +107,11 @@ impl Journal for MemJournal {
             return ContentRead::Unavailable;
         };
         into.extend_from_slice(found);
-        ContentRead::FromDisk
+        if is_fetched {
+            ContentRead::Cached
+        } else {
+            ContentRead::FromDisk
+        }
     }
 
     fn write_page(&mut self, page: &[u8]) -> Option<PageSlot> {

@@ -201,6 +201,14 @@ impl Broker {
         let mut out = self
             .h
             .handle(Request::Queue(reply, QueueRequest::Get(spec)));
+        if self.h.engine.waiting_replies().any(|it| it == reply) {
+            self.run();
+            let answers = self.out.extract_if(
+                ..,
+                |it| matches!(it.event, Event::Queue(of, _) if of == token),
+            );
+            out.extend(answers);
+        }
         match out.pop().map(|output| output.event) {
             Some(Event::Queue(_, QueueEvent::Got(result))) => result,
             other => panic!("{other:?}"),

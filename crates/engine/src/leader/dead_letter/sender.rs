@@ -204,6 +204,11 @@ impl DeadLetterSender<'_> {
         if let Some(attempt) = waiting.next_attempt(cx.now, 1, Some(self.store.topology_version)) {
             let waiter = *waiting.at(*attempt.positions.first()?)?;
             if !self.store.messages().fetch_letter(cx, index, waiter.slot) {
+                self.store
+                    .queue_mut(index)
+                    .pending_dead_letters
+                    .waiting
+                    .postpone(&attempt);
                 return None;
             }
             work = self.send(

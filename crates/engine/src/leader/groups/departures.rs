@@ -62,7 +62,7 @@ impl DepartureSender<'_> {
         let mut batch = self.read_batch(cx, index, &mut attempt);
         if attempt.positions.is_empty() {
             // The first letter is still being fetched.
-            return;
+            return self.waiting(index).postpone(&attempt);
         }
         if batch.items.is_empty() {
             self.waiting(index).on_answered(&attempt, cx.now, 1);

@@ -249,12 +249,15 @@ impl<'a> Sampler<'a> {
         if let Some(slot) = slot {
             return Some(queue.entries.at(slot).id.enqueued_at());
         }
+        let page = queue.page_to_load(lane, Subset::All)?;
+        if page.id_times != PageRef::ANY_TIME {
+            // The oldest ready message is also the oldest of its page.
+            return Some(page.id_times.0);
+        }
         // Only read the page: loading it would write a record.
         self.spent += PAGE_COST;
-        let page = queue.page_to_load(lane, Subset::All)?;
         if !self.journal.fetch_page(page.slot) {
-            // The oldest ready message is nearly always the oldest of its page.
-            return (page.id_times != PageRef::ANY_TIME).then_some(page.id_times.0);
+            return None;
         }
         let (storage, journal) = (&mut *self.storage, &mut *self.journal);
         let found = PageReader { storage, journal }.read(queue, lane, page)?;

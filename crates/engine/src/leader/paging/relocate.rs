@@ -59,6 +59,15 @@ pub struct SurvivorCursor {
     /// The queue's in-memory messages have been scanned.
     among_pages: bool,
     page: PageCursor,
+    is_fetching: bool,
+}
+
+impl SurvivorCursor {
+    /// Whether the last slice has stopped at a page that is being fetched.
+    #[must_use]
+    pub const fn is_fetching(&self) -> bool {
+        self.is_fetching
+    }
 }
 
 /// Slots scanned per unit of budget.
@@ -120,8 +129,9 @@ impl Relocator<'_> {
         out: &mut Vec<Survivor>,
     ) -> bool {
         let mut left = budget.max(1);
+        cursor.is_fetching = false;
         while cursor.queue < self.queues.end() {
-            if left == 0 {
+            if left == 0 || cursor.is_fetching {
                 return false;
             }
             left -= 1;
@@ -187,7 +197,7 @@ impl Relocator<'_> {
                 return true;
             };
             let mut visits = left.saturating_add(1);
-            let before = visits;
+            let (before, start) = (visits, cursor.page);
             let is_wanted = |page: &PageRef| page.segments.iter().any(|it| victims.contains(&it.0));
             let found = queue
                 .next_page(&mut cursor.page, &mut visits, is_wanted)
@@ -196,6 +206,10 @@ impl Relocator<'_> {
             let Some(page) = found else {
                 return visits > 0;
             };
+            if !self.journal.fetch_page(page.slot) {
+                (cursor.page, cursor.is_fetching) = (start, true);
+                return false;
+            }
             *left = left.saturating_sub(page.count);
             let lane = cursor.page.lane;
             self.page_survivors(cursor.queue, lane, &page, victims, out);
@@ -238,6 +252,27 @@ impl Relocator<'_> {
                     len: message.len,
                 });
             }
+        }
+    }
+
+    /// Starts to fetch the pages that [`Self::relocate`] will rewrite for these messages. Call it
+    /// before copying them, which takes longer.
+    pub fn fetch_pages(&mut self, survivors: &[Survivor]) {
+        let pages = survivors
+            .chunk_by(|a, b| a.location == b.location)
+            .filter_map(|same| {
+                let survivor = same.first()?;
+                let queue = self.queues.get(self.queues.index_of(survivor.queue)?)?;
+                match survivor.location {
+                    SurvivorLocation::Memory(_) => None,
+                    SurvivorLocation::Page { lane: NIL, id, .. } => queue.mixed.get(id),
+                    SurvivorLocation::Page { lane, id, first } => {
+                        queue.keys.page_of(lane, id, first)
+                    }
+                }
+            });
+        for page in pages {
+            self.journal.fetch_page(page.slot);
         }
     }
 

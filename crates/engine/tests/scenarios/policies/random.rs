@@ -8,6 +8,7 @@ use tanda_wire::amqp::Value;
 
 use super::{VHOST, int, policy, small, throttled};
 use crate::harness::build;
+use crate::harness::late_reads::ReadMode;
 use crate::scenarios::broker::{Broker, CLIENT, job};
 use crate::scenarios::declared::{ACK, REJECT, REQUEUE, args, durable};
 
@@ -48,6 +49,7 @@ proptest! {
     #[test]
     fn a_byte_limit_is_exact_after_any_changes(
         steps in prop::collection::vec((0..10_u8, any::<u16>(), any::<u16>()), 1..50),
+        mode in prop::sample::select(&[ReadMode::Immediate, ReadMode::Late, ReadMode::LateOnly]),
     ) {
         let mut b = small();
         b.declared(CLIENT, durable("jobs"));
@@ -81,6 +83,8 @@ let message = job(&format!("{n:04}")).header("tenant", &tenant);
         b.clear_policy("p");
         b.advance(1_000_000);
         let depth = b.counts("jobs").depth;
+        b.h.journal.reads.mode = mode;
+        b.h.journal.reads.caches_one = mode == ReadMode::Late;
         b.define(&[("max-length-bytes", int(4 * 7))]);
         prop_assert_eq!(b.counts("jobs").depth, depth.min(7));
         b.h.assert_replicated();

@@ -11,6 +11,7 @@ use tanda_engine::{EngineConfig, LeaseMode, Reclassify, Request};
 
 use super::each::CASES;
 use super::messages::{CANCEL, FORCE, SHOW};
+use crate::harness::late_reads::ReadMode;
 use crate::harness::random::Random;
 use crate::harness::replica::saving_memory;
 use crate::harness::{Harness, build};
@@ -41,6 +42,7 @@ fn no_sequence_of_updates_loses_a_message() {
             Broker::over(Harness::with_config(saving_memory(seed, config))),
             Random(SeedableRng::seed_from_u64(seed)),
         );
+        b.h.journal.reads.mode = ReadMode::LateOnly.for_seed(seed);
         println!("seed {seed}");
         let sharing = random.pick(&["", "fairness=time fairness-key=t max-in-flight-per-key=2"]);
         let queue_type = random.pick(&["classic", "quorum", "fila"]);

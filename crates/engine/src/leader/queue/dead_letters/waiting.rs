@@ -243,6 +243,11 @@ impl Waiting {
         attempt
     }
 
+    /// Makes the next attempt of the same kind, so that it uses the content being fetched.
+    pub(crate) const fn postpone(&mut self, attempt: &Attempt) {
+        self.prefers_retry = !matches!(attempt.kind, AttemptKind::First);
+    }
+
     fn next_retry(&mut self, now: Millis, most: usize, version: Option<u64>) -> Option<Attempt> {
         if self.blocked.is_empty() {
             return None;
