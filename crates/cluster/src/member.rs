@@ -399,12 +399,9 @@ impl<D: Disk> Member<D> {
     /// # Errors
     /// Another backup, or a snapshot for another node, is in progress.
     pub fn begin_backup(&mut self) -> Result<(), BackupRefused> {
-        if self.backup != BackupState::None
-            || self
-                .stage
-                .membership()
-                .is_some_and(|it| it.sender.uses_backup())
-        {
+        let membership = self.stage.membership();
+        let is_sending = membership.is_some_and(|it| it.sender.uses_backup());
+        if is_sending || self.backup != BackupState::None {
             return Err(BackupRefused::Busy);
         }
         // Start at the next millisecond: a lease request from this one may predate the backup.

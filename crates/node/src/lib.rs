@@ -40,6 +40,7 @@ mod open;
 mod pages;
 mod reclaim;
 mod reject;
+mod release;
 mod replay;
 mod replay_pages;
 mod replicated_log;

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use tanda_engine::{
-    ConnId, ConnRequest, DeliveryBatch, Engine, Event, Journal, Lsn, Millis, Output, PublishBatch,
-    QueueEvent, ReplayError, Replica, Request, SubId, SubRequest, WallOffset,
+    ConnId, ConnRequest, Engine, Event, Journal, Lsn, Millis, Output, PublishBatch, ReplayError,
+    Replica, Request, SubRequest, WallOffset,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -16,6 +16,7 @@ use crate::keys::PublishedTables;
 use crate::log_journal::LogJournal;
 use crate::memory::MemoryWatch;
 use crate::reject::storage_failed;
+use crate::release::Releaser;
 use crate::returns::Unreadable;
 use crate::scripts::HeldScripts;
 use crate::stats::Counters;
@@ -273,17 +274,9 @@ impl<D: Disk> Node<D> {
             self.engine.conditions().on_fetched();
         }
         for claimant in woken.claimants {
-            let Some(conn) = claimant.conn else {
-                self.held_scripts.wake(claimant);
-                continue;
-            };
-            while let Some(event) = self.held.pop_if(conn, claimant.queue, |it| {
-                self.store.claim_contents(conn, it)
-            }) {
-                self.release(conn, event);
-            }
-            for event in self.held.take_unblocked(conn) {
-                self.release_or_hold(conn, event);
+            match claimant.conn {
+                Some(conn) => self.releaser().resume(conn, claimant.queue),
+                None => self.held_scripts.wake(claimant),
             }
         }
     }
@@ -303,7 +296,7 @@ impl<D: Disk> Node<D> {
         let settled = self.store.settled();
         self.tables.on_durable(settled);
         while let Some((conn, event)) = self.effects.pop(settled) {
-            self.release_or_hold(conn, event);
+            self.releaser().release_or_hold(conn, event);
         }
     }
 
@@ -472,7 +465,7 @@ impl<D: Disk> Node<D> {
                 self.store.claim_contents(output.conn, batch);
             }
             if let Some((conn, event)) = self.effects.offer(output, settled) {
-                self.release_or_hold(conn, event);
+                self.releaser().release_or_hold(conn, event);
             }
         }
         self.outputs = outputs;
@@ -480,50 +473,15 @@ impl<D: Disk> Node<D> {
         result
     }
 
-    /// Releases an event whose log position is durable, unless it must wait for a read.
-    pub(crate) fn release_or_hold(&mut self, conn: ConnId, event: Event) {
-        let is_ready = batch_of(&event).is_none_or(|it| self.store.claim_contents(conn, it));
-        if is_ready && !self.held.blocks(conn, &event) {
-            self.release(conn, event);
-        } else {
-            self.held.push(conn, event);
+    pub(crate) const fn releaser(&mut self) -> Releaser<'_, D> {
+        Releaser {
+            engine: &mut self.engine,
+            store: &mut self.store,
+            held: &mut self.held,
+            released: &mut self.released,
+            unreadable: &mut self.unreadable,
+            counters: &mut self.counters,
         }
-    }
-
-    fn release(&mut self, conn: ConnId, mut event: Event) {
-        if let Event::Queue(token, QueueEvent::Delivery(batch)) = &mut event {
-            let sub = SubId {
-                conn,
-                token: *token,
-            };
-            self.fill(sub, batch);
-            if batch.items.is_empty() {
-                return;
-            }
-            self.note_released(batch);
-        } else if let Event::Queue(token, QueueEvent::Got(result)) = &mut event
-            && let Ok(got) = result
-            && let Some(batch) = &mut got.batch
-        {
-            let sub = SubId {
-                conn,
-                token: *token,
-            };
-            self.fill(sub, batch);
-            self.note_released(batch);
-            if batch.items.is_empty() {
-                got.batch = None;
-            }
-        }
-        self.counters.released_events += 1;
-        self.released.push((conn, event));
-    }
-
-    fn note_released(&mut self, batch: &mut DeliveryBatch) {
-        if batch.throttled {
-            self.engine.released(self.store.engine_now(), batch);
-        }
-        self.counters.released_messages += batch.items.len() as u64;
     }
 
     /// Fails all waiting requests after a log failure: the engine is ahead of the disk, and nothing

@@ -91,7 +91,7 @@ impl<D: Disk> ReplicatedLog<'_, D> {
         }
     }
 
-    /// The bytes of an entry; `None` if it is not kept. If they are not in memory, they are fetched:
+    /// The bytes of an entry; `None` if it is not kept. Bytes that are not cached are fetched:
     /// poll again after the next outcome of [`Store::take_fetch`].
     pub fn poll(&mut self, index: u64) -> Poll<Option<Result<Bytes, ReadFailure>>> {
         let entry = self.0.entries.as_ref().and_then(|it| it.get(index));

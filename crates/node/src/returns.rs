@@ -7,13 +7,9 @@ use tanda_engine::{
 use tanda_wal::Disk;
 
 use crate::Node;
-use crate::delivery::{batch_of, resolve};
+use crate::delivery::batch_of;
 use crate::effects::{Undelivered, is_delivery_to, undelivered_of};
 use crate::fetch::Claimant;
-
-/// Delay before an unreadable delivery is requeued. Without it the engine would redeliver and fail
-/// in a tight loop.
-const UNREADABLE_PAUSE_MS: u64 = 1_000;
 
 /// Leased messages of one delivery whose contents could not be read. They still count against their
 /// connection's outbound budget, which bounds their number.
@@ -22,7 +18,7 @@ pub(crate) struct Unreadable {
     pub(crate) sub: SubId,
     pub(crate) batch: DeliveryBatch,
     /// The content is corrupt, so a retry cannot succeed.
-    damaged: bool,
+    pub(crate) damaged: bool,
 }
 
 impl<D: Disk> Node<D> {
@@ -54,7 +50,7 @@ impl<D: Disk> Node<D> {
         self.take_released(|to, event| to == sub.conn && is_returned(event));
         self.take_unreadable(|of| of == sub);
         for event in held {
-            self.release_or_hold(sub.conn, event);
+            self.releaser().release_or_hold(sub.conn, event);
         }
         self.return_undelivered(sub.conn);
     }
@@ -95,56 +91,6 @@ impl<D: Disk> Node<D> {
             } else {
                 self.unreadable.push_back(unreadable);
             }
-        }
-    }
-
-    /// Reads the contents of a delivery and defers the unreadable items.
-    pub(crate) fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
-        let claimant = Claimant::of_delivery(sub.conn, batch);
-        let claim = self.store.fetcher.take_claim(claimant);
-        if self
-            .engine
-            .status()
-            .is_overdue(self.store.engine_now(), batch)
-        {
-            let late = DeliveryBatch {
-                items: core::mem::take(&mut batch.items),
-                ..batch.clone()
-            };
-            return self.defer_unreadable(sub, late, false);
-        }
-        let (log, counters) = (&mut self.store.log, &mut self.counters);
-        // In a cluster, other nodes have intact copies, so a corrupt message waits for one of them.
-        let (fetcher, mut damaged) = (&mut self.store.fetcher, self.store.entries.is_none());
-        let lost = resolve(batch, |at, len| {
-            match fetcher.read_claimed(log, &claim, at, len) {
-                Ok(chunk) => Some(chunk),
-                Err(failure) => {
-                    damaged &= failure.is_damage;
-                    counters.on_read_failed(failure);
-                    None
-                }
-            }
-        });
-        if let Some(batch) = lost {
-            self.defer_unreadable(sub, batch, damaged);
-        }
-    }
-
-    /// Holds an unreadable delivery until its retry is due.
-    fn defer_unreadable(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
-        let pause_ms = if damaged { 0 } else { UNREADABLE_PAUSE_MS };
-        let unreadable = Unreadable {
-            due_at: self.store.now.after_ms(pause_ms),
-            sub,
-            batch,
-            damaged,
-        };
-        // Keeps the queue sorted by `due_at`.
-        if damaged {
-            self.unreadable.push_front(unreadable);
-        } else {
-            self.unreadable.push_back(unreadable);
         }
     }
 

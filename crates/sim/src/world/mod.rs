@@ -42,7 +42,6 @@ use crate::faults::Plan;
 use crate::history::amaquet::{Amaquet, AmaquetCounts};
 use crate::history::amqp::{Amqp, AmqpCounts};
 use crate::history::{Counts, History, Keys, QueueGroups};
-use crate::host::DiskStage;
 use crate::host::{Death, GroupBackup, Hosts};
 use crate::invariants::one_moment::Span;
 use crate::random::Random;
@@ -393,15 +392,7 @@ impl World {
                 self.trace.event(now, "run", 0, &[]);
                 return Ok(host.run_node(now));
             }
-            Step::TakeFlush => usize::from(host.run_disk(DiskStage::TakeFlush, now)),
-            Step::RunFlush => usize::from(host.run_disk(DiskStage::RunFlush, now)),
-            Step::FinishFlush => usize::from(host.run_disk(DiskStage::FinishFlush, now)),
-            Step::TakeBackground => usize::from(host.run_disk(DiskStage::TakeBackground, now)),
-            Step::RunBackground => usize::from(host.run_disk(DiskStage::RunBackground, now)),
-            Step::FinishBackground => usize::from(host.run_disk(DiskStage::FinishBackground, now)),
-            Step::TakeReads => usize::from(host.run_disk(DiskStage::TakeReads, now)),
-            Step::RunReads => usize::from(host.run_disk(DiskStage::RunReads, now)),
-            Step::FinishReads => usize::from(host.run_disk(DiskStage::FinishReads, now)),
+            Step::Disk(stage) => usize::from(host.run_disk(stage, now)),
             Step::Release => host.release(now, &mut self.trace),
             Step::Timers => host.session_timers(now),
             Step::Clock if self.history.leaders.exist => self.pass_cluster_time().map(|()| 1)?,

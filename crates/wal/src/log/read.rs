@@ -35,22 +35,6 @@ impl<D: Disk> Log<D> {
         self.find(at, len).map(Run::into_chunk)
     }
 
-    /// Like [`Self::read`], for a large range that the caller keeps for long. The result holds
-    /// little more than its own bytes, and the read cache does not keep it beyond its limit.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
-    pub fn read_owned(&mut self, at: Lsn, len: u32) -> Result<Bytes, ReadError> {
-        let found = self.find(at, len)?;
-        let is_most = len as usize > found.bytes.len() / 2;
-        let bytes = found.into_range(at.0, len);
-        if !is_most {
-            return Ok(Bytes::copy_from_slice(&bytes));
-        }
-        self.read_cache.trim();
-        Ok(bytes)
-    }
-
     /// Like [`Self::read`], but returns `None` on a cache miss.
     pub fn read_cached(&mut self, at: Lsn, len: u32) -> Option<Bytes> {
         let found = self.find_cached(at, len)?;

@@ -1,0 +1,138 @@
+//! Releases durable events, once the contents of their deliveries are in memory.
+
+use std::collections::VecDeque;
+
+use tanda_engine::{ConnId, DeliveryBatch, Engine, Event, QueueEvent, QueueId, SubId};
+use tanda_wal::Disk;
+
+use crate::Store;
+use crate::delivery::{batch_of, resolve};
+use crate::fetch::Claimant;
+use crate::held::HeldOutputs;
+use crate::returns::Unreadable;
+use crate::stats::Counters;
+
+/// Delay before an unreadable delivery is requeued. Without it the engine would redeliver and fail
+/// in a tight loop.
+const UNREADABLE_PAUSE_MS: u64 = 1_000;
+
+/// Borrows the parts of a node that releasing needs.
+pub(crate) struct Releaser<'a, D: Disk> {
+    pub(crate) engine: &'a mut Engine,
+    pub(crate) store: &'a mut Store<D>,
+    pub(crate) held: &'a mut HeldOutputs,
+    pub(crate) released: &'a mut Vec<(ConnId, Event)>,
+    pub(crate) unreadable: &'a mut VecDeque<Unreadable>,
+    pub(crate) counters: &'a mut Counters,
+}
+
+impl<D: Disk> Releaser<'_, D> {
+    /// Releases what has waited for the contents of a delivery from `queue` to `conn`.
+    pub(crate) fn resume(&mut self, conn: ConnId, queue: QueueId) {
+        while let Some(event) = self
+            .held
+            .pop_if(conn, queue, |it| self.store.claim_contents(conn, it))
+        {
+            self.release(conn, event);
+        }
+        for event in self.held.take_unblocked(conn) {
+            self.release_or_hold(conn, event);
+        }
+    }
+
+    /// Releases an event whose log position is durable, unless it must wait for a read.
+    pub(crate) fn release_or_hold(&mut self, conn: ConnId, event: Event) {
+        let is_ready = batch_of(&event).is_none_or(|it| self.store.claim_contents(conn, it));
+        if is_ready && !self.held.blocks(conn, &event) {
+            self.release(conn, event);
+        } else {
+            self.held.push(conn, event);
+        }
+    }
+
+    fn release(&mut self, conn: ConnId, mut event: Event) {
+        if let Event::Queue(token, QueueEvent::Delivery(batch)) = &mut event {
+            let sub = SubId {
+                conn,
+                token: *token,
+            };
+            self.fill(sub, batch);
+            if batch.items.is_empty() {
+                return;
+            }
+            self.note_released(batch);
+        } else if let Event::Queue(token, QueueEvent::Got(result)) = &mut event
+            && let Ok(got) = result
+            && let Some(batch) = &mut got.batch
+        {
+            let sub = SubId {
+                conn,
+                token: *token,
+            };
+            self.fill(sub, batch);
+            self.note_released(batch);
+            if batch.items.is_empty() {
+                got.batch = None;
+            }
+        }
+        self.counters.released_events += 1;
+        self.released.push((conn, event));
+    }
+
+    fn note_released(&mut self, batch: &mut DeliveryBatch) {
+        if batch.throttled {
+            self.engine.released(self.store.engine_now(), batch);
+        }
+        self.counters.released_messages += batch.items.len() as u64;
+    }
+
+    /// Reads the contents of a delivery and defers the unreadable items.
+    fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
+        let claimant = Claimant::of_delivery(sub.conn, batch);
+        let claim = self.store.fetcher.take_claim(claimant);
+        if self
+            .engine
+            .status()
+            .is_overdue(self.store.engine_now(), batch)
+        {
+            let late = DeliveryBatch {
+                items: core::mem::take(&mut batch.items),
+                ..batch.clone()
+            };
+            return self.defer_unreadable(sub, late, false);
+        }
+        let (log, counters) = (&mut self.store.log, &mut self.counters);
+        // In a cluster, other nodes have intact copies, so a corrupt message waits for one of them.
+        let (fetcher, mut damaged) = (&mut self.store.fetcher, self.store.entries.is_none());
+        let lost = resolve(batch, |at, len| {
+            match fetcher.read_claimed(log, &claim, at, len) {
+                Ok(chunk) => Some(chunk),
+                Err(failure) => {
+                    damaged &= failure.is_damage;
+                    counters.on_read_failed(failure);
+                    None
+                }
+            }
+        });
+        if let Some(batch) = lost {
+            self.defer_unreadable(sub, batch, damaged);
+        }
+    }
+
+    /// Holds an unreadable delivery until its retry is due.
+    fn defer_unreadable(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
+        let pause_ms = if damaged { 0 } else { UNREADABLE_PAUSE_MS };
+        let unreadable = Unreadable {
+            due_at: self.store.now.after_ms(pause_ms),
+            sub,
+            batch,
+            damaged,
+        };
+        // Keeps the queue sorted by `due_at`.
+        if damaged {
+            self.unreadable.push_front(unreadable);
+        } else {
+            self.unreadable.push_back(unreadable);
+        }
+    }
+}
