@@ -48,6 +48,8 @@ pub(crate) struct Bucket {
 #[derive(Debug)]
 pub(crate) struct Buckets {
     slots: Chunks<Bucket>,
+    /// Former `slots`, which are freed in slices.
+    retired: Vec<Chunks<Bucket>>,
     free: Vec<u32>,
     table: IncrementalTable<u32>,
     hasher: RandomState,
@@ -63,6 +65,7 @@ impl Buckets {
     pub(crate) fn new(hasher: &RandomState) -> Self {
         Self {
             slots: Chunks::new(),
+            retired: Vec::new(),
             free: Vec::new(),
             table: IncrementalTable::new(),
             hasher: hasher.clone(),
@@ -253,7 +256,8 @@ impl Buckets {
         self.table.remove(hash, |at| *at == bucket);
         self.free.push(bucket);
         if self.free.len() == self.slots.len() {
-            self.slots = Chunks::new();
+            self.retired.push(core::mem::take(&mut self.slots));
+            self.free_retired();
             self.free = Vec::new();
             self.table = IncrementalTable::new();
             self.open.clear();
@@ -281,6 +285,16 @@ impl Buckets {
             }
         }
         None
+    }
+
+    pub(crate) fn free_retired(&mut self) {
+        const SLICE_BUCKETS: usize = 4096;
+        self.retired
+            .pop_if(|slots| (0..SLICE_BUCKETS).any(|_| slots.pop().is_none()));
+    }
+
+    pub(super) const fn has_retired(&self) -> bool {
+        !self.retired.is_empty()
     }
 
     pub(crate) fn has_open(&self) -> bool {

@@ -42,6 +42,7 @@ impl ThrottleWaker<'_> {
         if !self.throttles.has_work(cx.now) {
             return;
         }
+        self.throttles.buckets.free_retired();
         self.migrate_throttles(cx.now);
         self.recheck_buckets(cx.now);
         self.drain_queues(cx.now);
