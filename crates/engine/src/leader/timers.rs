@@ -75,7 +75,7 @@ impl Timers<'_> {
         queue.parking.release_timed(cx.now, TIMER_STEPS);
         queue.end_holds(cx.now);
         if let Some(due) = instant {
-            self.store.note_instant(index, due);
+            self.store.agenda.note_instant(index, due);
         }
         self.settlements().expire_leases(cx, index, TIMER_STEPS);
         Evictor::new(self.store, self.throttles).expire_due(cx, index, TIMER_STEPS);

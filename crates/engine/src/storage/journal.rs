@@ -41,9 +41,9 @@ pub trait Journal {
     fn read_page(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool;
 
     /// Whether [`Self::read_page`] would return without blocking, with the page or with a failure.
-    /// If so, that holds until the engine's step ends. Otherwise the page is
-    /// read in the background, and the node calls
-    /// [`Conditions::on_fetched`](crate::Conditions::on_fetched) when it is worth asking again.
+    /// If so, that holds until the engine's step ends. Otherwise the page is read in the
+    /// background, and the node calls [`crate::Conditions::on_fetched`] when it is
+    /// worth asking again.
     fn fetch_page(&mut self, _slot: PageSlot) -> bool {
         true
     }

@@ -89,6 +89,26 @@ impl Agenda {
         self.timers.insert((next, index));
     }
 
+    /// Adds a queue to the script work list if it has work.
+    #[inline]
+    pub(super) fn list_for_scripts(&mut self, index: QueueIndex, queue: &mut Queue) {
+        if queue.hooks.as_ref().is_some_and(|it| !it.listed)
+            && queue.wants_script()
+            && let Some(hooks) = &mut queue.hooks
+        {
+            hooks.listed = true;
+            self.scripts.push_back(index);
+        }
+    }
+
+    /// Registers a message published at `at` that must be delivered immediately or expire.
+    pub(crate) fn note_instant(&mut self, index: QueueIndex, at: Millis) {
+        let instant = (index, Millis(at.0.saturating_sub(1)));
+        if self.instant.last() != Some(&instant) {
+            self.instant.push(instant);
+        }
+    }
+
     pub(super) fn next_timer(&self) -> Option<Millis> {
         let queue = self.timers.first().map(|(at, _)| *at);
         let ack_timer = self.ack_timers.first().map(|(at, _)| *at);

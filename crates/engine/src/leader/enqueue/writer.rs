@@ -111,7 +111,7 @@ impl Writer<'_> {
         };
         let may_record = Recorder::may_record_all(queue);
         if new.delay_ms == 0 && [ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
-            self.store.note_instant(index, id.enqueued_at());
+            self.store.agenda.note_instant(index, id.enqueued_at());
         }
         let slot = self.store.apply(
             index,

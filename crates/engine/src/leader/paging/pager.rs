@@ -195,10 +195,8 @@ impl Pager<'_> {
             0..=AWAITED_GROUPS_MAX => Waiter::Queue(index),
             _ => Waiter::Release(index),
         };
-        let mut reads = PageReads {
-            left: *left,
-            waiter,
-        };
+        let mut reads = PageReads::new(waiter);
+        reads.left = *left;
         self.load_group_heads(cx, index, &mut reads);
         *left = reads.left;
     }
@@ -234,13 +232,8 @@ impl Pager<'_> {
         mut budget: usize,
     ) -> Option<Millis> {
         let mut instant = None;
-        let overdue = self
-            .state
-            .queues
-            .at(index)
-            .paged
-            .due_by(cx.now)
-            .nth(READS_MAX as usize);
+        let paged = &self.state.queues.at(index).paged;
+        let overdue = paged.due_by(cx.now).nth(READS_MAX as usize);
         let mut reads = PageReads::new(match overdue {
             Some(_) => Waiter::Release(index),
             None => Waiter::Queue(index),

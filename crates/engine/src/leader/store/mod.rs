@@ -284,9 +284,7 @@ impl QueueStore {
         let may_reorder = queue.awaits_empty && queue.messages() == 0;
         let wait = ReadWait::of(&self.storage.fetches, index, queue, self.metrics.now);
         self.agenda.paging.note(index, queue, &self.config, wait);
-        if queue.hooks.is_some() {
-            self.list_for_scripts(index);
-        }
+        self.agenda.list_for_scripts(index, queue);
         if may_reorder {
             self.note_emptied(index);
         }
@@ -302,12 +300,9 @@ impl QueueStore {
 
     #[inline]
     pub(crate) fn read_wait(&self, index: QueueIndex) -> ReadWait {
-        self.state
-            .queues
-            .get(index)
-            .map_or(ReadWait::None, |queue| {
-                ReadWait::of(&self.storage.fetches, index, queue, self.metrics.now)
-            })
+        let (fetches, now) = (&self.storage.fetches, self.metrics.now);
+        let queue = self.state.queues.get(index);
+        queue.map_or(ReadWait::None, |it| ReadWait::of(fetches, index, it, now))
     }
 
     /// Whether the agenda has work that waits neither for a time nor for a read.
@@ -366,14 +361,6 @@ impl QueueStore {
         queue.used_at = queue.used_at.max(until);
     }
 
-    /// Registers a message published at `at` that must be delivered immediately or expire.
-    pub(crate) fn note_instant(&mut self, index: QueueIndex, at: Millis) {
-        let instant = (index, Millis(at.0.saturating_sub(1)));
-        if self.agenda.instant.last() != Some(&instant) {
-            self.agenda.instant.push(instant);
-        }
-    }
-
     /// Call when a queue's subscriptions, or its exclusive or active consumer, have changed.
     pub(crate) fn note_clients(&mut self, index: QueueIndex) {
         if self.config.is_replicated {
@@ -390,23 +377,8 @@ impl QueueStore {
             .with_dead_letters(source)
             .all(|it| self.queue(it).messages() == 0)
         {
-            self.agenda
-                .policies
-                .emptied
-                .insert(self.queue(source).identity().id);
-        }
-    }
-
-    /// Adds a queue to the script work list if it has work.
-    fn list_for_scripts(&mut self, index: QueueIndex) {
-        let queue = self.state.queues.at_mut(index);
-        let wants = queue.wants_script();
-        if let Some(hooks) = &mut queue.hooks
-            && wants
-            && !hooks.listed
-        {
-            hooks.listed = true;
-            self.agenda.scripts.push_back(index);
+            let id = self.queue(source).identity().id;
+            self.agenda.policies.emptied.insert(id);
         }
     }
 
