@@ -74,10 +74,7 @@ impl<F: DiskFile> Extent<F> {
         if self.lacks_table {
             return Ok(None);
         }
-        // A bad sector in the table must not make intact records unreadable.
-        let Ok(table) = self.read_table(cells.start) else {
-            return Ok(None);
-        };
+        let table = self.read_table(cells.start).map_err(ReadError::Disk)?;
         // Without this probe, a large record of a segment without a table would be read twice.
         let first = cells.start..cells.start + CELL_BYTES;
         if wanted.end - wanted.start > SMALL_RECORD_BYTES_MAX
