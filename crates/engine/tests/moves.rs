@@ -16,6 +16,7 @@ use tanda_engine::{
     Resource, Settlement, SubId, SubRequest, Subject, VhostId, describe_snapshot, expand_state,
 };
 
+use crate::harness::late_reads::ReadMode;
 use crate::harness::random::Random;
 use crate::harness::replica::saving_memory;
 use crate::harness::{CONN, Harness, Msg, batch, build, delivered_ids, settle_batch};
@@ -318,6 +319,70 @@ fn a_copy_equals_a_queue_that_changes_meanwhile() {
         }
         counted.arrived = counted.departed_total() + last.progress.messages;
         assert_eq!(moved, counted);
+    }
+}
+
+#[test]
+fn a_copy_reads_each_page_and_content_once() {
+    // These seeds give lane pages, both ways to fill mixed pages, and ordering groups.
+    for seed in [0, 1, 3, 6] {
+        let mut w = World::new(seed, LEDGER_VERSION);
+        w.publish(400);
+        w.settle();
+        let pages = w.groups[w.source].engine.status().page_slots().count();
+        let once = w.messages()[w.source] + pages;
+        w.groups[w.source].journal.reads.count = 0;
+        w.begin_move();
+        w.ask(0, GroupRequest::Hold(true));
+        w.settle();
+        let [_, source, target] = w.groups.each_ref().map(|it| it.journal.reads.count);
+        // A page can span two chunks.
+        assert!(
+            (once..=once + w.chunks.len()).contains(&source),
+            "{source} for {once}"
+        );
+        assert!(pages > 50 && target == 0, "{target} for {pages}");
+    }
+}
+
+#[test]
+fn a_queue_keeps_changing_while_its_copy_waits_for_the_disk() {
+    for seed in 0..6 {
+        let mut w = World::new(seed, LEDGER_VERSION);
+        let reads = &mut w.groups[w.source].journal.reads;
+        (reads.mode, reads.is_paused) = (ReadMode::LateOnly, true);
+        w.begin_move();
+        w.copy_chunk();
+        assert!(w.chunks.is_empty());
+        while w.answers.is_empty() {
+            for _ in 0..8 {
+                let source = &mut w.groups[w.source];
+                source.journal.reads.is_paused = false;
+                if source.journal.reads.is_busy() {
+                    source.complete_read();
+                }
+                source.journal.reads.is_paused = true;
+                // With the slower disks, chunks leave before they are full.
+                w.advance(seed * 10);
+                w.copy_chunk();
+            }
+            w.change();
+        }
+        assert_eq!(w.answers, [Ok(())], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_deletion_ends_a_copy_that_waits_for_the_disk() {
+    for seed in [1, 2] {
+        let mut w = World::new(seed, LEDGER_VERSION);
+        let reads = &mut w.groups[w.source].journal.reads;
+        (reads.mode, reads.is_paused) = (ReadMode::Late, true);
+        w.begin_move();
+        w.copy_chunk();
+        w.ask(w.source, build::delete_queue("q"));
+        w.copy_chunk();
+        w.assert_refused("was deleted");
     }
 }
 

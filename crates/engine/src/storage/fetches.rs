@@ -24,7 +24,7 @@ pub(crate) enum Read {
 }
 
 impl Read {
-    fn fetch(self, journal: &mut dyn Journal) -> bool {
+    pub(crate) fn fetch(self, journal: &mut dyn Journal) -> bool {
         match self {
             Self::Page(slot) => journal.fetch_page(slot),
             Self::Content(at, len) => journal.fetch_content(at, len),

@@ -36,6 +36,8 @@ pub(crate) struct LateReads {
     /// Each completed read evicts all others.
     pub(crate) caches_one: bool,
     completed: usize,
+    /// The pages and contents that the engine has read.
+    pub(crate) count: usize,
     /// The end of the log when the running step began.
     pub(super) step_start: Option<Lsn>,
     /// A node has read these for their deliveries or scripts.
@@ -53,12 +55,17 @@ impl LateReads {
         is_fetched
     }
 
-    pub(super) fn on_read(&self, data: Data) {
+    pub(super) fn on_read(&mut self, data: Data) {
+        self.count += usize::from(self.step_start.is_some());
         if let (ReadMode::LateOnly, Some(start)) = (self.mode, self.step_start) {
             let is_new = matches!(data, Data::Content(at) if at >= start);
             let is_cached = self.cached.contains(&data) || self.delivered.contains(&data);
             assert!(is_new || is_cached, "reading {data:?} blocks the shard");
         }
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.started.is_empty()
     }
 
     /// Completes the oldest and the newest read in turn. After the last, it empties the cache and

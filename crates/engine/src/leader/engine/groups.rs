@@ -10,7 +10,7 @@ use crate::leader::admin::vhost_deletion::VhostSlice;
 use crate::leader::context::Cx;
 use crate::leader::groups::balance::Balancer;
 use crate::leader::groups::calls::CallPurpose;
-use crate::leader::groups::copy::source::CopySource;
+use crate::leader::groups::copy::source::{ChunkOrder, CopySource};
 use crate::leader::groups::directory::Placements;
 use crate::leader::groups::export::Exporter;
 use crate::leader::groups::frozen::{FreezeCheck, Freezer};
@@ -227,7 +227,7 @@ impl Engine {
             Order::Check(id) => index_of(id).map_or(ReturnKind::Missing, |_| ReturnKind::Done),
             Order::Create(record) => self.on_create_order(cx, &record),
             Order::Export { queue, .. } | Order::ReadCopy(CopyRequest { queue, .. }) => {
-                self.export(cx, queue, &order, QueuePlacement::Frozen)
+                self.export(cx, queue, &order, QueuePlacement::Frozen, Some(to))?
             }
             Order::Import(chunk) => self.import(cx, Chunk::Frozen(&chunk)),
             Order::StoreCopy(chunk) => self.import(cx, Chunk::Copy(&chunk)),
@@ -288,21 +288,23 @@ impl Engine {
     }
 
     /// Reads a chunk of a queue. If the order freezes the queue, it gets the placement `frozen`.
+    /// `None` if the answer waits for the disk.
     fn export(
         &mut self,
         cx: &mut Cx<'_>,
         id: QueueId,
         order: &Order,
         frozen: QueuePlacement,
-    ) -> ReturnKind {
+        reply: Option<ReplyTo>,
+    ) -> Option<ReturnKind> {
         let Some(index) = self.store.index_of(id) else {
-            return ReturnKind::Missing;
+            return Some(ReturnKind::Missing);
         };
         let check = FreezeCheck::new(&self.store, &self.inbound, &self.jobs, &self.calls);
         let is_busy = check.check_freeze(index, u64::MAX).is_some();
         let freezes = match check.check_order(index, order, &self.transfers.outgoing) {
             Ok(freezes) => freezes,
-            Err(refusal) => return refusal,
+            Err(refusal) => return Some(refusal),
         };
         if freezes {
             Freezer {
@@ -318,18 +320,13 @@ impl Engine {
             }
             .freeze(cx, index, frozen);
         }
-        if let Order::ReadCopy(request) = order {
-            CopySource::new(&mut self.store, &mut self.transfers.outgoing).read(
-                cx,
-                index,
-                request,
-                self.calls.epoch,
-                is_busy,
-            )
+        if let Order::ReadCopy(request) = *order {
+            let order = ChunkOrder::new(request, reply, self.calls.epoch, is_busy);
+            CopySource::new(&mut self.store, &mut self.transfers.outgoing).read(cx, index, order)
         } else if let Order::Export { from, .. } = order {
-            Exporter::new(&mut self.store).export_chunk(cx, index, *from)
+            Some(Exporter::new(&mut self.store).export_chunk(cx, index, *from))
         } else {
-            ReturnKind::Missing
+            Some(ReturnKind::Missing)
         }
     }
 
@@ -370,7 +367,11 @@ impl Engine {
             return;
         }
         self.departure_sender().run_departures(cx);
-        CopySource::new(&mut self.store, &mut self.transfers.outgoing).end_idle(cx.now);
+        let mut source = CopySource::new(&mut self.store, &mut self.transfers.outgoing);
+        source.end_idle(cx.now);
+        for (id, result) in source.resume(cx) {
+            self.mover().on_exported(cx, id, Some(result));
+        }
         if self.store.is_data_group() {
             self.granting().run_tokens(cx);
             self.orders().answer_applied(cx);
@@ -396,8 +397,9 @@ impl Engine {
                     CopySource::new(&mut self.store, &mut self.transfers.outgoing).end(id)
                 }
                 LocalStep::Read(id, order, frozen) => {
-                    let result = self.export(cx, id, &order, frozen);
-                    self.mover().on_exported(cx, id, Some(result));
+                    if let Some(result) = self.export(cx, id, &order, frozen, None) {
+                        self.mover().on_exported(cx, id, Some(result));
+                    }
                 }
                 LocalStep::Thaw(index, graces) => self.activator().thaw(cx, index, graces),
             }

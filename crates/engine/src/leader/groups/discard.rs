@@ -61,11 +61,15 @@ impl Discarder {
         index: QueueIndex,
     ) -> bool {
         let (queue, mut lanes) = (store.queue(index), SLICE);
-        let mut slots = Vec::new();
+        let (mut slots, cursor) = (Vec::new(), self.page);
         if queue.entries.len() > 0 {
             slots.extend(queue.entries.live_slots(self.slot, SLICE));
             self.slot = self.slot.saturating_add(SLICE);
         } else if let Some(page) = queue.next_page(&mut self.page, &mut lanes, |_| true) {
+            if !cx.journal.fetch_page(page.slot) {
+                (self.page, self.next_at) = (cursor, cx.now.after_ms(1));
+                return false;
+            }
             let page = (self.page.lane, page.id, page.first);
             match store.pager().load_unscheduled(cx, index, page) {
                 Some(loaded) => slots = loaded,

@@ -16,6 +16,7 @@ use crate::state::queue::keys::PageCursor;
 use crate::state::queue::mixed;
 use crate::state::queue::tracker::{CopyTracker, Update};
 use crate::storage::Storage;
+use crate::storage::fetches::Read;
 use crate::storage::page::{PageKind, PagedMessage};
 use crate::storage::page_ref::PageRef;
 use crate::{Millis, QueueId};
@@ -27,12 +28,17 @@ const UPDATE_COST: u64 = 32;
 const VISIT_COST: u64 = 8;
 /// The lanes, pages or keys that a walk visits between two checks of the budget.
 const VISITS: u32 = 64;
+/// The contents that are fetched together with a missing one.
+const CONTENTS_AHEAD: usize = 512;
 
 /// The position of the walk over what a queue had when its copy began.
 #[derive(Debug, Default)]
 pub(super) struct Walk {
     page: PageCursor,
     has_all_pages: bool,
+    /// The page whose contents are being fetched. The walk does not wait for it a second time,
+    /// because a small cache might never hold both.
+    fetched_page: Option<u64>,
     /// The slots of deduplication keys and of messages that remain.
     keys: core::ops::Range<usize>,
     slots: core::ops::Range<Slot>,
@@ -49,6 +55,14 @@ impl Walk {
         }
     }
 
+    fn slots_left(&self, tracker: &CopyTracker) -> impl Iterator<Item = Slot> {
+        self.slots.clone().chain(tracker.new_slots.iter().copied())
+    }
+
+    fn next_slot(&self, tracker: &CopyTracker) -> Option<Slot> {
+        self.slots_left(tracker).next()
+    }
+
     /// The approximate cost of what the target lacks.
     pub(super) fn backlog(&self, queue: &Queue, tracker: &CopyTracker) -> u64 {
         (queue.messages() - tracker.messages) * MESSAGE_COST
@@ -59,10 +73,12 @@ impl Walk {
 }
 
 /// The records of a chunk. If it still has room after a step, that step has sent everything.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct ChunkBuilder {
     records: Vec<Bytes>,
     budget: u64,
+    /// The background read without which the chunk takes no more records.
+    pub(super) awaited: Option<Read>,
     /// The open `Image` record, and its number of messages.
     images: Vec<u8>,
     count: u32,
@@ -77,7 +93,11 @@ impl ChunkBuilder {
     }
 
     pub(super) const fn has_room(&self) -> bool {
-        self.budget > 0
+        self.budget > 0 && self.awaited.is_none()
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.records.is_empty() && self.count == 0
     }
 
     pub(super) fn push(&mut self, record: Vec<u8>) {
@@ -85,9 +105,29 @@ impl ChunkBuilder {
         self.records.push(record.into());
     }
 
-    pub(super) fn finish(mut self) -> Vec<Bytes> {
+    /// Returns the records, after the queue's own.
+    pub(super) fn finish(mut self, queue_record: Vec<u8>) -> Vec<Bytes> {
         self.close_images();
+        self.records.insert(0, queue_record.into());
         self.records
+    }
+
+    /// Whether `read` would not block. Otherwise the chunk waits, and `later` are fetched too.
+    fn fetch(&mut self, cx: &mut Cx<'_>, read: Read, later: impl Iterator<Item = Read>) -> bool {
+        if read.fetch(cx.journal) {
+            return true;
+        }
+        self.awaited = Some(read);
+        let mut budget = self.budget;
+        for read in later {
+            let Read::Content(_, len) = read else { break };
+            let Some(rest) = budget.checked_sub(len.into()) else {
+                break;
+            };
+            budget = rest;
+            read.prefetch(cx.journal);
+        }
+        false
     }
 
     const fn charge(&mut self, cost: u64) {
@@ -250,6 +290,14 @@ impl QueueReader<'_> {
 
     /// A page of large messages takes several chunks.
     fn read_page(&mut self, cx: &mut Cx<'_>, lane: u32, page: &PageRef) -> Option<()> {
+        if self.walk.fetched_page != Some(page.id)
+            && !self
+                .chunk
+                .fetch(cx, Read::Page(page.slot), core::iter::empty())
+        {
+            return Some(());
+        }
+        self.walk.fetched_page = Some(page.id);
         let (id, keys) = (self.id(), &self.queue.keys);
         let (mut bytes, mut content) = (Vec::new(), Vec::new());
         let images = if page.kind == PageKind::Lane {
@@ -267,14 +315,16 @@ impl QueueReader<'_> {
             }
             images
         };
-        for image in &images {
+        for (number, image) in images.iter().enumerate() {
             if self.tracker.has_message(image.position) {
                 continue;
             }
-            if !self.chunk.has_room() {
+            let PagedMessage { at, len, .. } = image.into();
+            let later = images.iter().skip(number + 1).map(PagedMessage::from);
+            let later = later.map(|it| Read::Content(it.at, it.len));
+            if !self.chunk.has_room() || !self.chunk.fetch(cx, Read::Content(at, len), later) {
                 return Some(());
             }
-            let PagedMessage { at, len, .. } = image.into();
             content.clear();
             let read = cx.journal.read_content(at, len, &mut content);
             read.is_read().then(|| self.send(image, &content))?;
@@ -295,16 +345,30 @@ impl QueueReader<'_> {
     fn read_slots(&mut self, cx: &mut Cx<'_>) -> Option<()> {
         let (queue, mut content) = (self.queue, Vec::new());
         while self.chunk.has_room()
-            && let Some(slot) =
-                (self.walk.slots.next()).or_else(|| self.tracker.new_slots.pop_first())
+            && let Some(slot) = self.walk.next_slot(self.tracker)
         {
-            self.chunk.charge(VISIT_COST);
             let entry = queue.entries.live(slot);
             if entry.is_some_and(|it| !self.tracker.has_message(it.position)) {
+                let later = self
+                    .walk
+                    .slots_left(self.tracker)
+                    .skip(1)
+                    .take(CONTENTS_AHEAD);
+                let later = later.filter_map(|it| queue.content_read(it));
+                if queue
+                    .content_read(slot)
+                    .is_some_and(|it| !self.chunk.fetch(cx, it, later))
+                {
+                    break;
+                }
                 content.clear();
                 let read = queue.read_whole(cx, slot, &mut content);
                 read.is_read()
                     .then(|| self.send(&queue.image(slot), &content))?;
+            }
+            self.chunk.charge(VISIT_COST);
+            if self.walk.slots.next().is_none() {
+                self.tracker.new_slots.pop_first();
             }
         }
         Some(())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::call::ReturnKind;
+use tanda_model::call::{Return, ReturnKind};
 use tanda_model::copy::{ChunkId, CopyChunk, CopyProgress, CopyRequest};
 use tanda_model::ids::QueueIndex;
 
@@ -12,12 +12,14 @@ use crate::leader::groups::frozen::graces;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::ledger;
-use crate::{Millis, QueueId};
+use crate::{GroupReply, Millis, QueueId, ReplyTo};
 
 /// A copy ends if the meta group requests no chunk for this long.
 const IDLE_MS: u64 = 60_000;
 /// The changes that may wait in one queue, for each message of a page: 524,288 by default.
 const CHANGES_PER_PAGE_MESSAGE: usize = 1024;
+/// On a slow disk, a chunk is sent incomplete after this long, so that its call does not time out.
+const READ_MS: u64 = 500;
 const BUDGET_MAX: u64 = 16 << 20;
 
 /// The queues that this group is copying to others.
@@ -25,6 +27,27 @@ const BUDGET_MAX: u64 = 16 << 20;
 pub(crate) struct OutgoingCopies {
     running: BTreeMap<QueueId, Outgoing>,
     started: u64,
+    /// The requests that wait for background reads.
+    waiting: Vec<OpenRequest>,
+}
+
+/// A request for a chunk, with its circumstances.
+#[derive(Clone, Copy, Debug, derive_more::Constructor)]
+pub(crate) struct ChunkOrder {
+    request: CopyRequest,
+    /// `None` if the meta group is the source itself.
+    reply: Option<ReplyTo>,
+    epoch: u64,
+    is_busy: bool,
+}
+
+#[derive(Debug)]
+struct OpenRequest {
+    order: ChunkOrder,
+    /// `None` until the copy has begun.
+    id: Option<ChunkId>,
+    chunk: ChunkBuilder,
+    send_at: Millis,
 }
 
 #[derive(Debug)]
@@ -39,7 +62,10 @@ impl OutgoingCopies {
     /// Whether a request begins a copy, or continues one without a gap.
     pub(crate) fn accepts(&self, request: &CopyRequest) -> bool {
         let next = self.running.get(&request.queue).map(|it| it.next);
-        request.after.is_none_or(|it| Some(it.next()) == next)
+        let is_begun = self.waiting.iter().any(|it| it.id == next);
+        request
+            .after
+            .is_none_or(|it| Some(it.next()) == next && !is_begun)
     }
 
     pub(crate) fn next_time(&self) -> Option<Millis> {
@@ -62,29 +88,86 @@ pub(crate) struct CopySource<'a> {
 }
 
 impl CopySource<'_> {
-    /// Answers a request that [`OutgoingCopies::accepts`].
+    /// Answers a request that [`OutgoingCopies::accepts`], or leaves that to [`Self::resume`].
     pub(crate) fn read(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        request: &CopyRequest,
-        epoch: u64,
-        is_busy: bool,
-    ) -> ReturnKind {
-        let continues = request.after.is_some() && !has_overflowed(self.store, index);
+        order: ChunkOrder,
+    ) -> Option<ReturnKind> {
+        let open = OpenRequest {
+            order,
+            id: order.request.after.map(|it| it.next()),
+            chunk: ChunkBuilder::new(order.request.budget.min(BUDGET_MAX)),
+            send_at: cx.now.after_ms(READ_MS),
+        };
+        self.step(cx, index, open)
+    }
+
+    /// Continues the requests whose reads have completed. Returns the answers that this group owes
+    /// to itself, and sends the others.
+    pub(crate) fn resume(&mut self, cx: &mut Cx<'_>) -> Vec<(QueueId, ReturnKind)> {
+        let mut answers = Vec::new();
+        for mut open in core::mem::take(&mut self.copies.waiting) {
+            let (order, queue) = (open.order, open.order.request.queue);
+            let is_running = self.copies.running.get(&queue).map(|it| it.next) == open.id;
+            let Some(index) = self.store.index_of(queue).filter(|_| is_running) else {
+                answers.push((order, ReturnKind::Missing));
+                continue;
+            };
+            match open.chunk.awaited.take_if(|it| it.fetch(cx.journal)) {
+                Some(_) => answers.extend(self.step(cx, index, open).map(|it| (order, it))),
+                None => self.copies.waiting.push(open),
+            }
+        }
+        let mut own = Vec::new();
+        for (order, result) in answers {
+            match order.reply {
+                Some(to) => cx.answer(to, GroupReply::Return(Return(result)).into()),
+                None => own.push((order.request.queue, result)),
+            }
+        }
+        own
+    }
+
+    fn step(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        mut open: OpenRequest,
+    ) -> Option<ReturnKind> {
+        let ChunkOrder {
+            request,
+            epoch,
+            is_busy,
+            ..
+        } = open.order;
+        let continues = open.id.is_some() && !has_overflowed(self.store, index);
         let running = self.copies.running.remove(&request.queue);
-        let mut copy = (running.filter(|_| continues)).unwrap_or_else(|| self.begin(index, epoch));
-        let chunk = self.read_chunk(cx, index, &mut copy, request.budget);
-        if chunk.as_ref().is_some_and(|it| it.graces.is_none()) {
-            (copy.next, copy.ends_at) = (copy.next.next(), cx.now.after_ms(IDLE_MS));
-            copy.walks.iter().for_each(|it| self.store.touch(it.0));
+        let mut copy = running.filter(|_| continues).unwrap_or_else(|| {
+            open.chunk = ChunkBuilder::new(request.budget.min(BUDGET_MAX));
+            self.begin(index, epoch)
+        });
+        let Some(progress) = self.fill_chunk(cx, &mut copy, &mut open.chunk) else {
+            self.end(request.queue);
+            return Some(ReturnKind::Unreadable);
+        };
+        copy.ends_at = cx.now.after_ms(IDLE_MS);
+        copy.walks.iter().for_each(|it| self.store.touch(it.0));
+        if open.chunk.awaited.is_some() && (cx.now < open.send_at || open.chunk.is_empty()) {
+            open.id = Some(copy.next);
+            self.copies.waiting.push(open);
+            self.copies.running.insert(request.queue, copy);
+            return None;
+        }
+        let chunk = self.finish_chunk(cx, index, &copy, open.chunk, progress);
+        if chunk.graces.is_none() {
+            copy.next = copy.next.next();
             self.copies.running.insert(request.queue, copy);
         } else {
             self.end(request.queue);
         }
-        chunk.map_or(ReturnKind::Unreadable, |it| {
-            ReturnKind::Copied(Box::new(CopyChunk { is_busy, ..it }))
-        })
+        Some(ReturnKind::Copied(Box::new(CopyChunk { is_busy, ..chunk })))
     }
 
     /// Stops tracking a queue.
@@ -127,26 +210,20 @@ impl CopySource<'_> {
         }
     }
 
-    fn read_chunk(
+    fn fill_chunk(
         &mut self,
         cx: &mut Cx<'_>,
-        index: QueueIndex,
         copy: &mut Outgoing,
-        budget: u64,
-    ) -> Option<CopyChunk> {
-        let mut chunk = ChunkBuilder::new(budget.min(BUDGET_MAX));
-        let record = Box::new(self.store.state.queues.record(index));
-        chunk.push(CatalogRecord::Queue(record).to_bytes(cx.now));
+        chunk: &mut ChunkBuilder,
+    ) -> Option<CopyProgress> {
         // The updates of both queues precede any key, because a removal in either releases one.
         let page_messages = self.store.config.page_messages;
         for walk in &mut copy.walks {
-            self.with_reader(walk, &mut chunk, |it| {
-                it.read_updates(cx.now, page_messages)
-            })?;
+            self.with_reader(walk, chunk, |it| it.read_updates(cx.now, page_messages))?;
         }
         let mut progress = CopyProgress::default();
         for walk in &mut copy.walks {
-            self.with_reader(walk, &mut chunk, |it| {
+            self.with_reader(walk, chunk, |it| {
                 it.read_state(cx)?;
                 progress.messages += it.queue.messages();
                 progress.copied += it.tracker.messages;
@@ -160,6 +237,18 @@ impl CopySource<'_> {
             return None;
         }
         progress.backlog += u64::from(!chunk.has_room());
+        Some(progress)
+    }
+
+    fn finish_chunk(
+        &self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        copy: &Outgoing,
+        mut chunk: ChunkBuilder,
+        progress: CopyProgress,
+    ) -> CopyChunk {
+        let record = Box::new(self.store.state.queues.record(index));
         let queue = self.store.queue(index);
         let is_frozen = queue.placement().is_frozen();
         let is_last = is_frozen && chunk.has_room();
@@ -171,7 +260,7 @@ impl CopySource<'_> {
                 chunk.push(record);
             }
         }
-        Some(CopyChunk {
+        CopyChunk {
             queue: queue.identity().id,
             id: copy.next,
             read_at: cx.now,
@@ -180,8 +269,8 @@ impl CopySource<'_> {
             dedup_window_ms: (!is_frozen).then(|| queue.settings().dedup_window_ms),
             progress,
             graces: is_last.then(|| graces(self.store, index, cx.now)),
-            records: chunk.finish(),
-        })
+            records: chunk.finish(CatalogRecord::Queue(record).to_bytes(cx.now)),
+        }
     }
 
     fn with_reader<T>(
