@@ -11,6 +11,7 @@ use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_routing::Cascade;
 
 use super::remove::slice_queues;
+use crate::leader::consumers::conn::Conn;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::queue::awaited::CLOSED;
 use crate::leader::store::QueueStore;
@@ -31,7 +32,18 @@ struct ClosedOwner {
 }
 
 impl ClosedQueues {
-    /// Closes a connection's queues and gives it the next slice. `reply` is answered after the last.
+    /// Like [`Self::close`], for the queues that a connection owns.
+    pub(crate) fn close_owned(
+        &mut self,
+        store: &mut QueueStore,
+        conn: Option<&mut Conn>,
+        reply: Option<ReplyTo>,
+    ) {
+        let owned = conn.map(|it| core::mem::take(&mut it.owned));
+        self.close(store, owned.unwrap_or_default(), reply);
+    }
+
+    /// Closes queues and gives them the next slice. `reply` is answered after their last slice.
     pub(crate) fn close(
         &mut self,
         store: &mut QueueStore,

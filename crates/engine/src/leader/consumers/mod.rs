@@ -167,12 +167,6 @@ impl Consumers {
         Some(gone)
     }
 
-    pub(crate) fn take_owned(&mut self, conn: ConnId) -> BTreeSet<crate::QueueId> {
-        self.conn_mut(conn)
-            .map(|it| core::mem::take(&mut it.owned))
-            .unwrap_or_default()
-    }
-
     /// The newest attachment of a cluster node's connection.
     pub(crate) fn attached_from(&self, origin: Origin) -> Option<ConnId> {
         self.by_origin.get(&origin).copied()

@@ -238,12 +238,11 @@ impl Engine {
                 if_unused,
                 if_empty,
             } => {
-                let name = (vhost, name.as_str());
                 let only = OnlyIf {
                     unused: if_unused,
                     empty: if_empty,
                 };
-                return self.on_remove_queue(cx, to, name, only);
+                return self.on_remove_queue(cx, to, (vhost, &name), only);
             }
             AdminRequest::Manage(request) => {
                 return self.on_manage(cx, to, *request);
@@ -253,8 +252,8 @@ impl Engine {
                 return self.run_local_steps(cx);
             }
             AdminRequest::RemoveOwnQueues => {
-                let owned = self.consumers.take_owned(to.conn);
-                self.closed.close(&mut self.store, owned, Some(to));
+                let owner = self.consumers.conn_mut(to.conn);
+                self.closed.close_owned(&mut self.store, owner, Some(to));
                 return self.delete_closed(cx);
             }
             AdminRequest::Purge { vhost, name } => {

@@ -4,6 +4,7 @@
 mod admin;
 #[cfg(test)]
 mod atomic_tests;
+mod connections;
 #[cfg(test)]
 mod dead_letter_tests;
 mod groups;
@@ -25,7 +26,6 @@ use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::Departures;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::delivery::get::Gets;
-use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::resume::Resumer;
 use crate::leader::delivery::wake::ThrottleWaker;
 use crate::leader::enqueue::Inbound;
@@ -54,8 +54,8 @@ use crate::state::snapshot::SnapshotProgress;
 use crate::throttle::permits::Outcome;
 use crate::throttle::registry::Throttles;
 use crate::{
-    ConnId, ConnRequest, DeliveryBatch, Held, Journal, KvInput, Lsn, Millis, Output, PublishBatch,
-    PublishItem, QueueRequest, ReplyTo, Request, SubRequest, WatchRequest,
+    ConnId, DeliveryBatch, Journal, KvInput, Lsn, Millis, Output, PublishBatch, PublishItem,
+    QueueRequest, ReplyTo, Request, SubRequest, WatchRequest,
 };
 
 /// Acknowledgement timeouts, and graces, that end in one pass.
@@ -425,39 +425,6 @@ impl Engine {
                     Some(AfterScript::Resume(job)) => self.jobs.push_back(*job),
                     None => {}
                 }
-            }
-        }
-    }
-
-    fn on_connection(&mut self, cx: &mut Cx<'_>, conn: ConnId, request: ConnRequest) {
-        match request {
-            ConnRequest::Connect(limits) => self.consumers.connect(conn, limits, None),
-            ConnRequest::Attach(attachment) => self.connections().on_attach(cx, conn, &attachment),
-            ConnRequest::Adopt(consumer) => {
-                self.connections().restore_consumer(cx, conn, &consumer)
-            }
-            ConnRequest::Detach => self.connections().on_detach(cx, conn),
-            ConnRequest::Disconnect => {
-                let owned = self.consumers.take_owned(conn);
-                self.closed.close(&mut self.store, owned, None);
-                for consumer in self.connections().stop_serving(conn) {
-                    let abandoned = self.requeuer().end_consumer(cx, consumer, Held::Requeue);
-                    self.delete_queues(cx, abandoned);
-                }
-                self.delete_closed(cx);
-                self.consumers.disconnect(conn);
-            }
-            ConnRequest::Drained(bytes) => self.flow().on_drained(conn, bytes),
-            ConnRequest::Pool(pool, change) => self.flow().on_pool(conn, pool, change),
-            ConnRequest::CancelWait(token) => {
-                let reply = ReplyTo { conn, token };
-                if !self.kv().cancel_kv_wait(cx, reply) {
-                    Pops::new(&mut self.store, &mut self.consumers, &mut self.throttles)
-                        .on_cancel_wait(cx, reply);
-                }
-            }
-            ConnRequest::GotUndelivered(batch) => {
-                self.requeuer().on_got_undelivered(cx, conn, *batch)
             }
         }
     }

@@ -9,12 +9,12 @@ use tanda_model::call::{Arrival, ReturnKind};
 use tanda_model::ids::QueueIndex;
 use tanda_model::relay::LetterOptions;
 
-use super::SliceResult;
 use super::filter::{Matcher, state_of};
-use super::redrive::{Candidates, Redrive, Redriver};
+use super::redrive::{Redrive, Redriver};
 use super::relayed::{Relayed, skip_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
 use super::taker::{NotTaken, Taker};
+use super::{Candidates, SliceResult};
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
 use crate::leader::dead_letter::source::Source;
@@ -257,10 +257,8 @@ impl Redriving {
         let name = name.ok_or(Stay::Skipped(Skip::NoDestination, None))?;
         let skipped = |reason| Stay::Skipped(reason, Some(name.clone()));
         let queue = parts.store.queue(self.from);
-        let index = parts
-            .store
-            .lookup()
-            .find_open(queue.identity().vhost, &name);
+        let vhost = queue.identity().vhost;
+        let index = parts.store.lookup().find_open(vhost, &name);
         if parts.store.lookup().is_elsewhere(index) {
             return self.relay(parts, cx, found, content, name);
         }

@@ -1,5 +1,6 @@
 //! Long operations that run in slices: peek, redrive, purge, search, statistics and listings.
 
+pub(crate) mod candidates;
 pub(crate) mod explain;
 mod filter;
 mod filtered_redrive;
@@ -17,12 +18,13 @@ mod taker;
 use tanda_model::call::Letter;
 use tanda_model::relay::Batch;
 
+use self::candidates::Candidates;
 use self::explain::{Explainer, Explaining};
 use self::filtered_redrive::Redriving;
 use self::message::{MessageActions, MessageJob};
 use self::peek::Peeking;
 use self::purge::{Purge, Purger};
-use self::redrive::{Candidates, Redrive, Redriver};
+use self::redrive::{Redrive, Redriver};
 use self::removal::Removing;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;

@@ -4,17 +4,16 @@ use tanda_base::collections::ChunkedDeque;
 use tanda_model::claims::reclassified;
 use tanda_model::ids::QueueIndex;
 
+use super::candidates::{Candidate, Candidates};
 use super::{Job, SliceResult, Work};
 use crate::leader::classify;
 use crate::leader::classify::{
-    ClassifiedRecord, Classifier, Faulted, JOB_BYTES, JOB_CALLS, MessageRef, NewValues, no_result,
-    with_content,
+    ClassifiedRecord, Classifier, Faulted, MessageRef, NewValues, no_result, with_content,
 };
 use crate::leader::context::Cx;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::paging::reads::PageReads;
-use crate::leader::queue::Queue;
 use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::limits::body_bytes;
 use crate::leader::queue::oldest::Subset;
@@ -26,61 +25,9 @@ use crate::record::classified::FailedTry;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::throttle::registry::Throttles;
 use crate::{
-    AdminReply, Classification, Content, DepartureReason, EnqueueCall, MessageId, Millis,
-    Reclassify, Redriven, ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
+    AdminReply, Classification, Content, DepartureReason, EnqueueCall, Millis, Reclassify,
+    Redriven, ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
 };
-
-/// A dead letter held by a redrive.
-#[derive(Debug)]
-pub(crate) struct Candidate {
-    pub(crate) slot: Slot,
-    id: MessageId,
-    /// A script must classify it first.
-    pub(crate) needs_script: bool,
-}
-
-/// Dead letters held until a script has run.
-#[derive(Debug, Default)]
-pub(crate) struct Candidates {
-    pub(crate) list: Vec<Candidate>,
-    /// The script calls that they need, and the content bytes of those.
-    calls: usize,
-    bytes: usize,
-    /// The bytes of their bodies, if the source queue has a byte limit.
-    pub(crate) body_bytes: u64,
-}
-
-impl Candidates {
-    /// Adds a held dead letter of `from`, whose source queue is `to`.
-    pub(crate) fn push(&mut self, from: &Queue, to: &Queue, slot: Slot, reclassify: Reclassify) {
-        let entry = from.entries.at(slot);
-        let needs_script = to.has_on_enqueue()
-            && match reclassify {
-                Reclassify::All => true,
-                Reclassify::Unclassified => entry.flags.has(Flags::UNCLASSIFIED),
-                Reclassify::None => false,
-            };
-        if needs_script {
-            self.calls += 1;
-            self.bytes += entry.len as usize;
-        }
-
-        self.list.push(Candidate {
-            slot,
-            id: entry.id,
-            needs_script,
-        });
-    }
-
-    pub(crate) const fn len(&self) -> u64 {
-        self.list.len() as u64
-    }
-
-    /// Whether they fill a script job.
-    pub(crate) const fn is_full(&self) -> bool {
-        self.calls >= JOB_CALLS || self.bytes >= JOB_BYTES || self.body_bytes >= JOB_BYTES as u64
-    }
-}
 
 /// A finished job and its results.
 #[derive(Debug)]

@@ -30,7 +30,7 @@ use self::updates::WaitingUpdates;
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::jobs::Job;
-use crate::leader::jobs::redrive::{Candidate, Candidates};
+use crate::leader::jobs::candidates::{Candidate, Candidates};
 use crate::leader::queue::hooks::{Failing, UnscriptedPublish};
 use crate::leader::store::QueueStore;
 use crate::manage::settings::ChangeSettings;

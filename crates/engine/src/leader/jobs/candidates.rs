@@ -1,0 +1,58 @@
+//! The dead letters that one slice of a redrive holds.
+
+use crate::leader::classify::{JOB_BYTES, JOB_CALLS};
+use crate::leader::queue::Queue;
+use crate::state::queue::entries::{Flags, Slot};
+use crate::{MessageId, Reclassify};
+
+/// A dead letter held by a redrive.
+#[derive(Debug)]
+pub(crate) struct Candidate {
+    pub(crate) slot: Slot,
+    pub(super) id: MessageId,
+    /// A script must classify it first.
+    pub(crate) needs_script: bool,
+}
+
+/// Dead letters held until a script has run.
+#[derive(Debug, Default)]
+pub(crate) struct Candidates {
+    pub(crate) list: Vec<Candidate>,
+    /// The script calls that they need, and the content bytes of those.
+    pub(super) calls: usize,
+    bytes: usize,
+    /// The bytes of their bodies, if the source queue has a byte limit.
+    pub(crate) body_bytes: u64,
+}
+
+impl Candidates {
+    /// Adds a held dead letter of `from`, whose source queue is `to`.
+    pub(crate) fn push(&mut self, from: &Queue, to: &Queue, slot: Slot, reclassify: Reclassify) {
+        let entry = from.entries.at(slot);
+        let needs_script = to.has_on_enqueue()
+            && match reclassify {
+                Reclassify::All => true,
+                Reclassify::Unclassified => entry.flags.has(Flags::UNCLASSIFIED),
+                Reclassify::None => false,
+            };
+        if needs_script {
+            self.calls += 1;
+            self.bytes += entry.len as usize;
+        }
+
+        self.list.push(Candidate {
+            slot,
+            id: entry.id,
+            needs_script,
+        });
+    }
+
+    pub(crate) const fn len(&self) -> u64 {
+        self.list.len() as u64
+    }
+
+    /// Whether they fill a script job.
+    pub(crate) const fn is_full(&self) -> bool {
+        self.calls >= JOB_CALLS || self.bytes >= JOB_BYTES || self.body_bytes >= JOB_BYTES as u64
+    }
+}
