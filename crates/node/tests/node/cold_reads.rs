@@ -87,8 +87,8 @@ fn finish(world: &mut World, jobs: Vec<FetchJob<MemDisk>>) -> u64 {
     let reads = world.disk.calls(DiskCall::Read) - before;
     for outcome in outcomes {
         world.node.on_fetched(world.now, outcome);
-        world.run();
     }
+    world.run();
     reads
 }
 
@@ -198,13 +198,13 @@ fn a_consumer_that_ends_during_a_read_returns_its_messages() {
         let jobs = take_jobs(&mut world);
         world.handle(end);
         assert_eq!(world.node.stats().returned_messages, 100);
-        world.subscribe(sub(OTHER, 1), "cold", None);
+        world.subscribe(sub(OTHER, 1), "cold", Some(200));
         world.run_until_idle();
         finish(&mut world, jobs);
         read_all(&mut world);
         assert_eq!(numbers(&mut world, WORKER), []);
         let received = world.received(sub(OTHER, 1));
-        assert_eq!(received.len(), usize::from(MESSAGES));
+        assert_eq!(received.len(), 200);
         assert!(received.iter().all(|it| it.attempts == 1));
     }
 }

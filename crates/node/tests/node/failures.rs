@@ -157,9 +157,10 @@ fn an_unreadable_content_is_tried_again_later_and_does_not_count() {
     }
     world.take();
     let consumer = sub(CONSUMER, 9);
+    // The first read is of the checksum table, which the log can do without.
     world
         .disk
-        .inject(DiskCall::Read, 1, Fault::Fail(ErrorKind::Other));
+        .inject(DiskCall::Read, 2, Fault::Fail(ErrorKind::Other));
     world.subscribe(consumer, "jobs", Some(2));
     world.run_until_idle();
     let received = world.received(consumer);
