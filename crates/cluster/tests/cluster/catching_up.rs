@@ -92,7 +92,12 @@ fn a_transfer_survives_the_crash_of_either_side() {
 
 #[test]
 fn followers_free_their_disk_space_and_recover_from_their_own_snapshots() {
-    let mut net = Net::formed();
+    let mut net = Net::new(3);
+    // Waiting for each page would make the rounds outlast the delay.
+    for host in &mut net.hosts {
+        host.config.node.readers = 0;
+    }
+    net.start_all();
     net.create(0);
     // These stay, so their segments must be copied to be freed.
     for round in 0..30 {
