@@ -157,7 +157,7 @@ fn an_unreadable_content_is_tried_again_later_and_does_not_count() {
     }
     world.take();
     let consumer = sub(CONSUMER, 9);
-    // The first read is of the checksum table, which the log can do without.
+    // The first read is of the checksum table.
     world
         .disk
         .inject(DiskCall::Read, 2, Fault::Fail(ErrorKind::Other));
