@@ -38,6 +38,12 @@ fn generate_4() {
     generate(&[("v4/mixed_pages", mixed_pages::scene)]);
 }
 
+#[test]
+#[ignore = "writes the fixtures; run it at the commit that the module head names"]
+fn generate_5() {
+    generate(&[("v5/summaries", mixed_pages::scene)]);
+}
+
 fn generate(scenes: &Scenes) {
     for (name, scene) in scenes {
         let (_, describe) = DIRECTORIES.iter().find(|(it, _)| it == name).unwrap();

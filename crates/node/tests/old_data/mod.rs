@@ -3,9 +3,9 @@
 //! The fixtures are in `crates/node/tests/fixtures`, each with a description of its contents.
 //! Version 1 was generated at commit `6a17da3` with `cargo test -p tanda-node --test old_data --
 //! --ignored generate`. Version 2 adds what is declared without a Fila client, version 3
-//! policies and other parameters, and version 4 mixed pages; each was generated the same way at the
-//! commit that added it. Never regenerate them with a later build, which would write its own
-//! format.
+//! policies and other parameters, version 4 mixed pages, and version 5 their summaries and the
+//! checksum tables of segments; each was generated the same way at the commit that added it. Never
+//! regenerate them with a later build, which would write its own format.
 
 mod declared;
 mod directory;
@@ -44,13 +44,14 @@ const LATER: Millis = Millis(START.0 + 3_600_000);
 type Describe = fn(World) -> String;
 
 /// Each fixture with the function that describes it.
-const DIRECTORIES: [(&str, Describe); 6] = [
+const DIRECTORIES: [(&str, Describe); 7] = [
     ("v1/queues", report::of),
     ("v1/truncated", report::of),
     ("v1/torn", report::of),
     ("v2/declared", declared::describe),
     ("v3/policies", policies::describe),
     ("v4/mixed_pages", report::of),
+    ("v5/summaries", report::of),
 ];
 
 #[test]
