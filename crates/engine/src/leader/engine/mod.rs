@@ -147,6 +147,8 @@ impl Engine {
         if self.store.is_suspended(now) {
             ThrottleWaker::new(&mut self.store, &mut self.consumers, &mut self.throttles)
                 .drain_queues(now);
+            // A walk waits for these scans, and the next policy lease may wait for the walk.
+            self.store.lease_log().continue_scans(cx);
             // A data group's walks have no replies.
             drop(self.reconfigurer().walk_slice(cx));
             self.orders().answer_applied(cx);
