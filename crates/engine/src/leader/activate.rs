@@ -62,6 +62,8 @@ impl Activator<'_> {
         start_ms: u64,
     ) -> Result<(), ReplayError> {
         self.reconfigurer().match_queue(cx, index);
+        // A freeze may have interrupted an update, or outlasted a policy.
+        self.store.queue_mut(index).follow_durability();
         self.store.queue_mut(index).body_lens = Lazy::default();
         let pager = self.store.pager();
         PageRecovery { pager, index }.run(cx)?;
