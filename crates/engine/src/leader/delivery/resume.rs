@@ -45,6 +45,10 @@ impl Resumer<'_> {
     fn resume(&mut self, cx: &mut Cx<'_>, index: QueueIndex, waiter: Waiter) {
         match waiter {
             Waiter::Queue(_) | Waiter::Release(_) => {
+                if waiter == Waiter::Release(index) {
+                    // Arms the timer between two reads, because the groups may never stop reading.
+                    self.store.touch(index);
+                }
                 (self.store.pager()).load_for_groups(cx, index, &mut { READS_MAX });
             }
             Waiter::Overflow(_) => {
