@@ -285,8 +285,8 @@ impl<'a> ThrottleGate<'a> {
         let queue = self.queues.at_mut(index);
         let is_new = queue.block_lane(hold, lane);
         let priority = queue.keys.priority(lane);
-        self.unwake_lane(now, index, lane, scratch);
         self.register_waiter(now, index, priority, hold, is_new);
+        self.unwake_lane(now, index, lane, scratch);
     }
 
     /// Woken messages in a blocked lane would prevent others from being woken.
@@ -367,16 +367,17 @@ impl<'a> ThrottleGate<'a> {
         }
         let queue = self.queues.at_mut(index);
         queue.lanes.take_first(&queue.state.entries, lane);
-        self.unwake(cx.now, index, slot);
-        let (queue, signature) = (
-            self.queues.at_mut(index),
-            scratch.signature(first, &self.config.hasher()),
-        );
+        let woken_by = queue.throttled.unwake(lane, slot);
+        let signature = scratch.signature(first, &self.config.hasher());
         let is_new = queue.add_to_wait_list(hold, slot, signature);
         if let (Some(list), Some(signature), 0) = (woken_from, signature, available) {
             queue.throttled.suspend_for(list, hold, signature);
         }
         self.register_waiter(cx.now, index, priority, hold, is_new);
+        // This can be the same bucket, which would have been freed while it had no waiter.
+        if let Some(woken_by) = woken_by {
+            self.throttles.follow(woken_by.bucket, cx.now);
+        }
         Some(Admission::Again)
     }
 
