@@ -113,6 +113,20 @@ impl Cache {
         {
             self.remove(oldest);
         }
+        // An abandoned reservation must not keep the cache full, because that stops all reads.
+        let mut next = 0;
+        while self.bytes > self.bytes_max
+            && let Some((&number, &target)) = self.by_age.range(next..).next()
+        {
+            next = number + 1;
+            if self
+                .entries
+                .get(&target)
+                .is_some_and(|entry| !entry.is_reserved)
+            {
+                self.remove(target);
+            }
+        }
     }
 
     pub(super) fn next_eviction(&self) -> Option<Millis> {
@@ -156,6 +170,21 @@ mod tests {
             cache.evict(Millis(RESERVED_MS - u64::from(is_read)));
             assert_eq!((cache.bytes(), cache.next_eviction()), (0, None));
         }
+    }
+
+    #[test]
+    fn a_reserved_result_does_not_keep_newer_ones() {
+        let (mut cache, targets) = (Cache::new(900), [content(0, 500), content(500, 500)]);
+        for target in targets {
+            cache.insert(
+                Millis(0),
+                target,
+                Ok((Lsn(0), vec![7; 1_000].into()).into()),
+            );
+        }
+        cache.reserve(targets[0]);
+        cache.evict(Millis(1));
+        assert_eq!(targets.map(|it| cache.find(it).is_some()), [true, false]);
     }
 
     #[test]
