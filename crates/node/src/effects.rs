@@ -106,12 +106,21 @@ impl EffectQueue {
     }
 
     /// Removes the deliveries for `sub` and appends them to `undelivered`, oldest first.
-    pub(crate) fn remove_sub(&mut self, sub: SubId, undelivered: &mut Vec<Undelivered>) {
+    pub(crate) fn remove_sub(
+        &mut self,
+        sub: SubId,
+        is_returned: impl Fn(&Event) -> bool,
+        undelivered: &mut Vec<Undelivered>,
+    ) {
         if !self.has_ordered(sub.conn) {
             return;
         }
         self.remove_where(
-            |waiting| waiting.conn == sub.conn && is_delivery_to(&waiting.event, sub.token),
+            |waiting| {
+                waiting.conn == sub.conn
+                    && is_delivery_to(&waiting.event, sub.token)
+                    && is_returned(&waiting.event)
+            },
             undelivered,
         );
     }

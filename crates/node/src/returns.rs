@@ -45,7 +45,8 @@ impl<D: Disk> Node<D> {
         let mut held = self.held.take(sub.conn);
         let returned = held.extract_if(.., |event| is_returned(event));
         self.undelivered.extend(returned.filter_map(undelivered_of));
-        self.effects.remove_sub(sub, &mut self.undelivered);
+        self.effects
+            .remove_sub(sub, is_returned, &mut self.undelivered);
         self.drop_claims_of_undelivered(sub.conn);
         self.take_released(|to, event| to == sub.conn && is_returned(event));
         self.take_unreadable(|of| of == sub);

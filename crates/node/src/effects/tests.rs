@@ -225,7 +225,9 @@ fn an_unsubscribe_takes_the_deliveries_of_that_subscription_only() {
         assert_eq!(offer(&mut queue, output, 100), None);
     }
     let mut undelivered = Vec::new();
-    queue.remove_sub(SubId { conn: A, token: 5 }, &mut undelivered);
+    queue.remove_sub(SubId { conn: A, token: 5 }, |_| false, &mut undelivered);
+    assert!(undelivered.is_empty());
+    queue.remove_sub(SubId { conn: A, token: 5 }, |_| true, &mut undelivered);
     queue.assert_invariants();
     let ids: Vec<u128> = undelivered.iter().map(first_id).collect();
     assert_eq!(ids, [50, 53]);
