@@ -26,8 +26,8 @@ const HANDED_OVER: [Reason; 5] = [
 pub(super) struct Audit<'a> {
     topology: &'a Topology,
     pub(super) last: Observation,
-    /// The result of the last step may depend on timing.
-    pub(super) had_race: bool,
+    /// The queues in which the result of the last step may depend on timing.
+    pub(super) raced: BTreeSet<&'static str>,
     /// How often each message was published, settled or redriven. Each may add a copy to a queue.
     journeys: BTreeMap<Tag, usize>,
     /// The arrivals of each queue while it had a `dedup-key`.
@@ -39,7 +39,7 @@ impl<'a> Audit<'a> {
         Self {
             topology,
             last: Observation::default(),
-            had_race: false,
+            raced: BTreeSet::new(),
             journeys: BTreeMap::new(),
             derived_keys: BTreeMap::new(),
         }
@@ -82,7 +82,7 @@ impl<'a> Audit<'a> {
             accounted_for(&seen, &changes)?;
         }
         let (before, after) = (&last, &seen);
-        self.had_race = Races { before, after }.any(self.topology);
+        self.raced = Races { before, after }.affected(self.topology);
         self.last = seen;
         Ok(())
     }

@@ -25,8 +25,18 @@ pub(super) fn replies(single: &Observation, groups: &Observation) -> Check {
     )
 }
 
-pub(super) fn queues(single: &Observation, groups: &Observation) -> Check {
-    let queues = || single.queues.iter().zip(groups.queues.values());
+pub(super) fn queues(
+    single: &Observation,
+    groups: &Observation,
+    is_compared: impl Fn(&str) -> bool,
+) -> Check {
+    let queues = || {
+        single
+            .queues
+            .iter()
+            .zip(groups.queues.values())
+            .filter(|((name, _), _)| is_compared(name))
+    };
     for ((name, single), groups) in queues() {
         let messages = [single, groups].map(|queue| {
             let mut messages: Vec<_> = queue.messages.iter().collect();

@@ -135,9 +135,12 @@ impl Scenario {
             }
             if !have_diverged {
                 compare::replies(&of_single.last, &of_groups.last)?;
-                match compare::queues(&of_single.last, &of_groups.last) {
-                    Err(_) if of_single.had_race && of_groups.had_race => have_diverged = true,
-                    result => result?,
+                let (single, groups) = (&of_single.last, &of_groups.last);
+                have_diverged = compare::queues(single, groups, |_| true).is_err();
+                if have_diverged {
+                    let raced = &of_single.raced & &of_groups.raced;
+                    let must_match = |name: &str| !raced.contains(name.trim_end_matches(".dlq"));
+                    compare::queues(single, groups, must_match)?;
                 }
             }
             *done += 1;

@@ -15,11 +15,24 @@ pub(super) struct Races<'a> {
 }
 
 impl Races<'_> {
-    pub(super) fn any(&self, topology: &Topology) -> bool {
-        topology.0.iter().any(|source| {
-            let mut targets = source.targets.iter().filter(|it| self.has_arrivals(it));
-            targets.any(|it| self.keys_compete(source.name, it) || self.fills_with_overflow(it))
-        })
+    /// The targets that had a race, their sources, and all queues that their letters can reach.
+    pub(super) fn affected(&self, topology: &Topology) -> BTreeSet<&'static str> {
+        let (mut sources, mut reached) = (BTreeSet::new(), BTreeSet::new());
+        for source in &topology.0 {
+            for target in source.targets.iter().filter(|it| self.has_arrivals(it)) {
+                if self.keys_compete(source.name, target) || self.fills_with_overflow(target) {
+                    sources.insert(source.name);
+                    reached.insert(*target);
+                }
+            }
+        }
+        // No path is longer than the number of queues.
+        for queue in topology.0.iter().flat_map(|_| &topology.0) {
+            if reached.contains(queue.name) {
+                reached.extend(&queue.targets);
+            }
+        }
+        &sources | &reached
     }
 
     fn has_arrivals(&self, name: &str) -> bool {

@@ -108,6 +108,18 @@ fn amaquet(seed: u64) -> AmaquetConfig {
     }
 }
 
+fn draw_paging(seed: u64, config: &mut NodeConfig) {
+    let mut saving = Random::stream(seed, "mixed pages");
+    if saving.one_in(2) {
+        config.engine.hot_bytes = *saving.pick(&[0, 16 << 10, 64 << 10]).unwrap_or(&0);
+        config.engine.pageable_hot = saving.below(24);
+        config.engine.throttled_hot = *saving.pick(&[1, 4, 64]).unwrap_or(&1);
+    }
+    if saving.one_in(2) {
+        config.engine.queue_hot = saving.below(8);
+    }
+}
+
 impl Settings {
     pub(super) fn draw(seed: u64, host: usize) -> Self {
         let mut random = Random::stream(seed, "settings");
@@ -129,15 +141,7 @@ impl Settings {
         }
         let interval_ms = Random::stream(seed, "copies").pick(&[0, 500, 2_000, 5_000]);
         config.engine.copy_interval_ms = *interval_ms.unwrap_or(&0);
-        let mut saving = Random::stream(seed, "mixed pages");
-        if saving.one_in(2) {
-            config.engine.hot_bytes = *saving.pick(&[0, 16 << 10, 64 << 10]).unwrap_or(&0);
-            config.engine.pageable_hot = saving.below(24);
-            config.engine.throttled_hot = *saving.pick(&[1, 4, 64]).unwrap_or(&1);
-        }
-        if saving.one_in(2) {
-            config.engine.queue_hot = saving.below(8);
-        }
+        draw_paging(seed, &mut config);
         if random.one_in(2) {
             config.reclaim = ReclaimThresholds {
                 dead_segments_min: random.below(4),
