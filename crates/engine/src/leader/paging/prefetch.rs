@@ -54,11 +54,14 @@ impl Prefetcher<'_> {
         count
     }
 
-    /// Mixed pages are written in about the order in which they are needed.
+    /// A run of mixed pages is needed in the order of their ids, or in reverse if it has rounds.
     pub(super) fn pages_after(&mut self, lane: u32, page: &PageRef) {
         if page.kind != PageKind::Lane {
             let later = self.queue.mixed.after(page.id).take(PAGES_AHEAD);
-            return self.pages(later.filter(|it| it.kind == page.kind));
+            self.pages(later.filter(|it| it.kind == page.kind));
+            let earlier = self.queue.mixed.before(page.id).take(PAGES_AHEAD);
+            return self
+                .pages(earlier.filter(|it| it.kind == page.kind && it.kind != PageKind::Delayed));
         }
         let pages = self.queue.keys.at(lane).pages();
         self.pages(pages.range(pages.partition_point(|it| it.first <= page.first)..));

@@ -58,7 +58,9 @@ impl<'a> PageCensus<'a> {
                 .checked_add(count)
                 .filter(|ready| *ready <= lane.pending)?;
             lanes.ready += u64::from(count);
-            lanes.returned.add_paged(&mut lane.returned, count);
+            lanes
+                .returned
+                .add_paged(&mut lane.returned, position, count);
             let list = list_number(number, part.has_own_expiry);
             lanes
                 .returned

@@ -109,6 +109,9 @@ impl Lanes {
             let in_memory = set
                 .first_in(subset)
                 .map(|(position, slot)| (position, Some(slot)));
+            if in_memory.is_some_and(|(position, _)| set.precedes_pages(position)) {
+                return in_memory;
+            }
             let paged = set
                 .has_pages()
                 .then(|| self.returned.first_paged(lane, subset));

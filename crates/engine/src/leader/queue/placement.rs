@@ -5,7 +5,7 @@ use super::Queue;
 use super::bookmarks::{ListPosition, by_list};
 use super::expiry::ExpiryLocation;
 use super::found::Found;
-use super::returned::{ReturnedIndex, lane_of, list_number};
+use super::returned::{lane_of, list_number};
 use super::wait_pages::WaitPages;
 use crate::Millis;
 use crate::state::queue::entries::{Flags, Location, Slot};
@@ -65,7 +65,12 @@ impl Placement<'_> {
                 queue.lanes.returned.bookmarks.remove(&listed);
                 for (first, count) in by_list(&listed) {
                     let lane = lane_of(first.list);
-                    ReturnedIndex::remove_paged(&mut queue.lanes.at_mut(lane).returned, count);
+                    let lanes = &mut *queue.lanes;
+                    if let Some(state) = lanes.lanes.get_mut(lane as usize) {
+                        lanes
+                            .returned
+                            .remove_paged(&mut state.returned, lane, count);
+                    }
                     queue.lanes.end_stall(&queue.state.entries, lane);
                 }
             }
@@ -137,7 +142,9 @@ impl Placement<'_> {
                 lanes.returned.bookmarks.insert(self.page.id, listed);
                 for (first, count) in by_list(listed) {
                     if let Some(lane) = lanes.lanes.get_mut(lane_of(first.list) as usize) {
-                        lanes.returned.add_paged(&mut lane.returned, count);
+                        lanes
+                            .returned
+                            .add_paged(&mut lane.returned, first.position, count);
                     }
                 }
             }

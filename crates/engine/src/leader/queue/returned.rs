@@ -19,6 +19,8 @@ pub(super) struct Returned {
     own_expiry: List,
     /// Messages in mixed pages.
     paged: u32,
+    /// While there are any, none of them has a lower position. Saves a search of the bookmarks.
+    paged_from: u64,
 }
 
 #[derive(Debug, Default)]
@@ -62,6 +64,10 @@ impl Returned {
         self.paged > 0
     }
 
+    pub(super) const fn precedes_pages(&self, position: u64) -> bool {
+        self.paged == 0 || position < self.paged_from
+    }
+
     /// The first message in memory at or after `position`.
     pub(super) fn first_from(&self, position: u64) -> Option<(u64, Slot)> {
         let lists = [&self.queue_ttl, &self.own_expiry].into_iter();
@@ -71,12 +77,17 @@ impl Returned {
 
     /// The first message in memory of a subset.
     pub(super) fn first_in(&self, subset: Subset) -> Option<(u64, Slot)> {
-        match subset {
-            Subset::All => self.first_from(0),
-            Subset::QueueTtl => {
-                let first = self.queue_ttl.slots.first_key_value();
-                first.map(|(position, slot)| (*position, *slot))
+        let first = |list: &List| {
+            list.slots
+                .first_key_value()
+                .map(|(position, slot)| (*position, *slot))
+        };
+        match (first(&self.queue_ttl), subset) {
+            (Some(one), Subset::All) => {
+                Some(first(&self.own_expiry).map_or(one, |other| other.min(one)))
             }
+            (None, Subset::All) => first(&self.own_expiry),
+            (found, Subset::QueueTtl) => found,
         }
     }
 
@@ -156,14 +167,21 @@ impl ReturnedIndex {
     }
 
     /// Counts messages of `set` that are now in a mixed page.
-    pub(super) fn add_paged(&mut self, set: &mut Option<Box<Returned>>, count: u32) {
-        self.open(set).paged += count;
+    pub(super) fn add_paged(&mut self, set: &mut Option<Box<Returned>>, first: u64, count: u32) {
+        let set = self.open(set);
+        if set.precedes_pages(first) {
+            set.paged_from = first;
+        }
+        set.paged += count;
     }
 
-    /// Call after the messages of a loaded page have been inserted.
-    pub(super) fn remove_paged(set: &mut Option<Box<Returned>>, count: u32) {
+    /// Call after the messages of a loaded page have been inserted, and its bookmarks removed.
+    pub(super) fn remove_paged(&self, set: &mut Option<Box<Returned>>, lane: u32, count: u32) {
         if let Some(set) = set {
             set.paged -= count;
+            set.paged_from = self
+                .first_paged(lane, Subset::All)
+                .map_or(0, |(position, _)| position);
         }
     }
 

@@ -39,6 +39,11 @@ impl MixedPages {
         pages.map(|(_, page)| page)
     }
 
+    /// The pages with an id below `id`, newest first.
+    pub(crate) fn before(&self, id: u64) -> impl Iterator<Item = &PageRef> {
+        self.by_id.range(..id).rev().map(|(_, page)| page)
+    }
+
     pub(super) const fn was_used(&self) -> bool {
         self.was_used
     }
