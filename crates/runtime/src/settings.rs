@@ -70,6 +70,7 @@ pub fn node(config: &Config, log_id: u128) -> NodeConfig {
     };
     let limit = config.memory_limit.0;
     node.memory_limit_bytes = limit;
+    node.log.window_cache_bytes = usize_of(config.memory_log_cache);
     if limit > 0 {
         node.engine.hot_bytes = usize_of(ByteSize(limit / HOT_OF_LIMIT));
         let pageable = limit / PAGEABLE_OF_LIMIT / PAGEABLE_BYTES;
@@ -79,6 +80,7 @@ pub fn node(config: &Config, log_id: u128) -> NodeConfig {
         node.engine.throttled_hot = node.engine.throttled_hot.min(throttled);
         let read_cache = usize_of(ByteSize(limit / READ_CACHE_OF_LIMIT));
         node.log.read_cache_bytes = node.log.read_cache_bytes.min(read_cache);
+        node.log.window_cache_bytes = node.log.window_cache_bytes.min(read_cache / 2);
     }
     node.readers = READERS;
     node.snapshot_bytes = config.snapshot_bytes.0;

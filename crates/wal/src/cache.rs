@@ -146,6 +146,7 @@ impl Run {
 
 /// Finds the batch that contains the bytes at `at`. `batches` must be sorted by position.
 pub(crate) fn find_in(batches: &VecDeque<SealedBatch>, at: u64, len: u32) -> Option<Run> {
+    batches.front().filter(|oldest| oldest.position <= at)?;
     let after = batches.partition_point(|batch| batch.position <= at);
     let batch = batches.get(after.checked_sub(1)?)?;
     let is_past_header = at - batch.position >= BATCH_HEADER_BYTES as u64;

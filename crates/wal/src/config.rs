@@ -24,6 +24,8 @@ pub struct Config {
     pub cache_bytes: usize,
     /// Bytes of data and checksums read from disk that stay cached. The latest read always does.
     pub read_cache_bytes: usize,
+    /// Size of the cache for parts of the log that are read densely but out of order.
+    pub window_cache_bytes: usize,
     /// The largest read-ahead of a sequential reader.
     pub read_ahead_bytes: usize,
     /// Preallocated segments reserved for acks and reclamation on a full disk. Two suffice
@@ -46,6 +48,7 @@ impl Config {
             chunk_bytes: 1 << 20,
             cache_bytes: 64 << 20,
             read_cache_bytes: 8 << 20,
+            window_cache_bytes: 0,
             read_ahead_bytes: 256 << 10,
             reserve_segments: 2,
             spare_segments_max: 5,

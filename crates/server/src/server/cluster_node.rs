@@ -207,6 +207,7 @@ fn share_caches(mut node: NodeConfig, info: &NodeInfo) -> NodeConfig {
     let count = members as usize;
     node.log.cache_bytes /= count;
     node.log.read_cache_bytes /= count;
+    node.log.window_cache_bytes /= count;
     // Only leaders keep contents for their consumers.
     node.engine.hot_bytes /= usize::from(info.shards).max(1);
     node

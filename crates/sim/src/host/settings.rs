@@ -129,6 +129,7 @@ impl Settings {
         config.log.chunk_bytes = 4096 << random.below(3);
         config.log.cache_bytes = random.index(128 << 10);
         config.log.read_cache_bytes = random.index(32 << 10);
+        config.log.window_cache_bytes = Random::stream(seed, "windows").index(64 << 10);
         config.readers = 2 << Random::stream(seed, "readers").below(5);
         // Snapshots and paging are frequent and vary between runs.
         config.snapshot_bytes = config.log.segment_bytes * random.between(1, 6);
@@ -152,7 +153,9 @@ impl Settings {
         }
         if random.one_in(4) {
             // Low enough to be reached in some runs, but above the usage of an empty broker.
-            let caches = config.log.cache_bytes + config.log.read_cache_bytes;
+            let caches = config.log.cache_bytes
+                + config.log.read_cache_bytes
+                + config.log.window_cache_bytes;
             config.memory_limit_bytes = caches as u64 + EMPTY_BYTES + random.below(300_000);
             // Small enough for a few consumers to use up the budgets of deliveries.
             let mut budgets = Random::stream(seed, "delivery budgets");

@@ -87,12 +87,13 @@ impl<D: Disk> Log<D> {
     }
 
     /// Schedules a marker batch that proves the newest records and records the start of the log,
-    /// and a new check for disk space.
+    /// and a new check for disk space. Empties the cache of windows.
     ///
     /// Call it after a few hundred milliseconds without appends, and periodically while
     /// [`Self::room`] rejects publishes; then call [`Self::take_flush`]. Returns `false` if a
     /// pending write may need a marker later, in which case call it again.
     pub fn on_idle(&mut self) -> bool {
+        self.read_cache.windows.clear();
         if self.space.alarm.is_some() {
             self.space.retry = true;
         }

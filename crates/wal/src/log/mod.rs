@@ -390,6 +390,7 @@ impl<D: Disk> Log<D> {
         self.config
             .cache_bytes
             .saturating_add(self.config.read_cache_bytes)
+            .saturating_add(self.config.window_cache_bytes)
     }
 
     /// Frees the read cache if one large read keeps it above its limit.

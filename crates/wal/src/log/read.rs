@@ -72,7 +72,7 @@ impl<D: Disk> Log<D> {
                 .ok_or(ReadError::OutOfRange { at, len });
             RangeRead { at, len, result }
         });
-        ReadJob::new(reads.collect(), &self.segments, &self.read_cache)
+        ReadJob::new(reads.collect(), &self.segments, &mut self.read_cache)
     }
 
     /// Caches what a job has read, and returns its results in the order of the ranges.
@@ -82,7 +82,11 @@ impl<D: Disk> Log<D> {
         let ReadOutcome {
             mut reads,
             verified,
+            windows,
         } = outcome;
+        for window in windows {
+            self.read_cache.windows.insert(window);
+        }
         for verified in verified {
             self.read_cache.insert(verified);
         }

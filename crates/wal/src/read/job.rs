@@ -17,6 +17,7 @@ use crate::segments::Segments;
 #[must_use = "run it and pass the outcome to Log::complete_reads"]
 pub struct ReadJob<D: Disk> {
     groups: Vec<Group<D::File>>,
+    windows: Vec<Extent<D::File>>,
     outcome: ReadOutcome,
 }
 
@@ -25,6 +26,7 @@ pub struct ReadJob<D: Disk> {
 pub struct ReadOutcome {
     pub(crate) reads: Vec<RangeRead>,
     pub(crate) verified: Vec<Verified>,
+    pub(crate) windows: Vec<Run>,
 }
 
 /// One requested range and its bytes.
@@ -56,7 +58,7 @@ impl<D: Disk> ReadJob<D> {
     pub(crate) fn new(
         reads: Vec<RangeRead>,
         segments: &Segments<D::File>,
-        cache: &ReadCache,
+        cache: &mut ReadCache,
     ) -> Self {
         let misses = reads
             .iter()
@@ -65,7 +67,7 @@ impl<D: Disk> ReadJob<D> {
         let mut misses: Vec<_> = misses.map(|(index, read)| (index, read.range())).collect();
         misses.sort_unstable_by_key(|(_, range)| range.start);
         let mut misses = misses.into_iter().peekable();
-        let mut groups = Vec::new();
+        let (mut groups, mut windows) = (Vec::new(), Vec::new());
         while let Some((index, mut wanted)) = misses.next() {
             let Some(segment) = segments.holding(&wanted) else {
                 continue;
@@ -80,32 +82,58 @@ impl<D: Disk> ReadJob<D> {
                 wanted.end = wanted.end.max(next.end);
                 members.push(index);
             }
+            if ahead == 0 {
+                windows.extend(cache.plan_window(segment, &wanted));
+            }
             let extent = cache.plan(segment, &wanted, ahead);
             groups.push(Group { extent, members });
         }
         let verified = Vec::with_capacity(groups.len());
-        let outcome = ReadOutcome { reads, verified };
-        Self { groups, outcome }
+        let outcome = ReadOutcome {
+            reads,
+            verified,
+            windows: Vec::new(),
+        };
+        Self {
+            groups,
+            windows,
+            outcome,
+        }
     }
 
     pub(crate) fn ahead(extent: Extent<D::File>) -> Self {
         let (members, reads, verified) = Default::default();
         Self {
             groups: vec![Group { extent, members }],
-            outcome: ReadOutcome { reads, verified },
+            windows: Vec::new(),
+            outcome: ReadOutcome {
+                reads,
+                verified,
+                windows: Vec::new(),
+            },
         }
     }
 
     /// The bytes that the job plans to read and hold.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let cells = self.groups.iter().map(|group| &group.extent.cells);
+        let extents = self.groups.iter().map(|group| &group.extent);
+        let cells = extents.chain(&self.windows).map(|extent| &extent.cells);
         cells.map(|cells| in_memory(cells.end - cells.start)).sum()
     }
 
     /// Reads and verifies the ranges one after another, blocking on the disk.
     pub fn run(mut self) -> ReadOutcome {
-        let ReadOutcome { reads, verified } = &mut self.outcome;
+        let ReadOutcome {
+            reads,
+            verified,
+            windows,
+        } = &mut self.outcome;
+        windows.extend(
+            self.windows
+                .iter()
+                .filter_map(|extent| Some(extent.read_ahead()?.run)),
+        );
         // The latest whole batches, which can cover later groups too.
         let mut latest: Option<Run> = None;
         for Group { extent, members } in self.groups {

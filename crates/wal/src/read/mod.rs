@@ -9,6 +9,7 @@ mod extent;
 mod job;
 mod run_cache;
 mod search;
+mod window_cache;
 
 pub(crate) use extent::{Extent, Verified};
 pub use job::{RangeRead, ReadJob, ReadOutcome};
@@ -24,10 +25,13 @@ use crate::lsn::Lsn;
 use crate::segments::{Segment, Segments};
 use checksum_cache::ChecksumCache;
 use run_cache::RunCache;
+use window_cache::WindowCache;
 
 /// Recently read bytes and checksums, each in half of [`Config::read_cache_bytes`].
 pub(crate) struct ReadCache {
     runs: RunCache,
+    /// Has a budget of its own.
+    pub(crate) windows: WindowCache,
     checksums: ChecksumCache,
     log_id: u128,
     read_ahead_bytes: usize,
@@ -38,17 +42,20 @@ impl ReadCache {
         Self {
             runs: RunCache::new(config.read_cache_bytes / 2),
             checksums: ChecksumCache::new(config.read_cache_bytes / 2),
+            windows: WindowCache::new(config.window_cache_bytes),
             log_id: config.log_id,
             read_ahead_bytes: config.read_ahead_bytes,
         }
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.runs.bytes() + self.checksums.bytes()
+        self.runs.bytes() + self.checksums.bytes() + self.windows.bytes()
     }
 
     pub(crate) fn find(&mut self, at: u64, len: u32) -> Option<Run> {
-        self.runs.find(at, len)
+        self.windows
+            .find(at, len)
+            .or_else(|| self.runs.find(at, len))
     }
 
     /// Takes all three steps for a range that is not cached.
@@ -87,6 +94,13 @@ impl ReadCache {
                 return Some(self.plan(segment, &next.wanted, ahead));
             }
         }
+    }
+
+    /// Counts a scattered miss, and plans to read its window if such misses are dense there.
+    fn plan_window<F>(&mut self, segment: &Segment<F>, wanted: &Range<u64>) -> Option<Extent<F>> {
+        let window = self.windows.on_miss(wanted)?;
+        let start = window.start.max(segment.base + BLOCK_BYTES);
+        Some(self.plan(segment, &(start..start + 1), window.end - start - 1))
     }
 
     /// Plans to read `wanted`, which must lie in the batches of `segment`, and `ahead` more bytes.

@@ -146,6 +146,34 @@ fn a_random_read_is_small_in_every_kind_of_segment() {
 }
 
 #[test]
+fn dense_random_reads_share_windows_and_sparse_ones_stay_small() {
+    for (window_cache_bytes, calls_percent_max) in [(4 << 20, 30), (256 << 10, 135)] {
+        let backlog = Backlog::new();
+        let (disk, config) = (
+            backlog.disk.kill(),
+            Config {
+                window_cache_bytes,
+                ..config()
+            },
+        );
+        let (mut log, _) = open(&disk, &config).unwrap();
+        let (bytes, calls) = (disk.bytes_read(), disk.calls(DiskCall::Read));
+        for number in at_random(4_000) {
+            let outcome = log.plan_reads(backlog.ranges(&[number])).run();
+            let read = log.complete_reads(outcome).remove(0);
+            let (base, chunk) = read.result.unwrap();
+            let start = usize::try_from(read.at.0 - base.0).unwrap();
+            assert_eq!(chunk[start..][..LEN as usize], backlog.records[number]);
+            assert!(log.stats().cached_bytes <= log.cache_bytes_max());
+        }
+        assert!(disk.bytes_read() - bytes < 4_000 * 8_192);
+        assert!(disk.calls(DiskCall::Read) - calls < 40 * calls_percent_max);
+        idle(&mut log).unwrap();
+        assert!(log.stats().cached_bytes <= config.read_cache_bytes);
+    }
+}
+
+#[test]
 fn sequential_readers_share_the_cache_for_their_read_ahead() {
     let mut backlog = Backlog::new();
     for (streams, bytes_max, calls_percent_max) in [
