@@ -173,6 +173,20 @@ fn a_withdrawn_throttle_releases_its_pages_in_order() {
 }
 
 #[test]
+fn woken_messages_outlast_their_throttle() {
+    for count in [3, 4, 40] {
+        let mut b = broker();
+        let first = b.throttled("v", "jobs", Some(3), &[per_site(2)]);
+        send(&mut b, 0..count, |n| message(n, 0));
+        assert_eq!(next_window(&mut b), [0, 1, 2]);
+        b.unsubscribe(first);
+        b.got();
+        b.worker("w", "jobs", None);
+        assert_eq!(next_window(&mut b), Vec::from_iter(3..count));
+    }
+}
+
+#[test]
 fn an_unreadable_page_stops_only_its_own_list() {
     let mut b = broker();
     b.throttled("w", "jobs", None, &[per_site(100)]);

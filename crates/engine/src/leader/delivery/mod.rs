@@ -302,13 +302,17 @@ impl Scheduler<'_> {
             Taken::InPage(lane) => return Picked::InPage(lane),
             Taken::Nothing => return Picked::Nothing,
         };
+        // The throttle that woke a message may have been withdrawn since.
+        let has_woken = queue.throttled.has_woken();
         if has_tenants {
             TenantGate(queue).on_delivery(slot);
         }
         self.store
             .change_lease(index, slot, LeaseChange::Leased(expires_at));
-        let permit = if throttled {
+        if has_woken {
             self.gate().unwake(cx.now, index, slot);
+        }
+        let permit = if throttled {
             self.gate().charge(cx.now, index, &mut pass.throttle)
         } else {
             0
