@@ -352,8 +352,9 @@ fn a_queue_keeps_changing_while_its_copy_waits_for_the_disk() {
         let reads = &mut w.groups[w.source].journal.reads;
         (reads.mode, reads.is_paused) = (ReadMode::LateOnly, true);
         w.begin_move();
-        w.copy_chunk();
-        assert!(w.chunks.is_empty());
+        // The chunks of deduplication keys need no read.
+        w.settle();
+        assert_eq!((w.answers.len(), w.messages()[TARGET]), (0, 0));
         while w.answers.is_empty() {
             for _ in 0..8 {
                 let source = &mut w.groups[w.source];

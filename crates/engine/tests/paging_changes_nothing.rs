@@ -398,8 +398,8 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
     };
     out.extend(h.run());
     let mut batches = crate::harness::deliveries(&out);
-    // A queue that waits for a page takes its turn after the others.
-    batches.sort_by_key(|(_, batch)| batch.queue_id);
+    // A queue that waits for a page takes its turn after the others, and starts new batches.
+    batches.sort_by_key(|(consumer, batch)| (batch.queue_id, *consumer));
     let delivered = batches.iter().flat_map(|(_, batch)| {
         let ids = batch.items.iter().map(|item| item.id);
         ids.map(|id| (batch.queue.to_string(), id))
