@@ -351,13 +351,13 @@ fn a_batch_keeps_its_order_if_the_leader_routes_a_part() {
     assert_eq!(it.begin(2, TOPIC, &["a", "b", "a", "b"]), 2);
     assert_eq!(it.begin(2, TOPIC, &["a"]), 1);
     assert_eq!(it.results(2).len() + it.results(2).len(), 5);
-    let got = it.net.lease(1, 30_000).unwrap();
-    let keys: Vec<_> = got
-        .items
-        .iter()
-        .skip(3)
-        .map(|it| got.content(it)[TOPIC.len() + 2])
-        .collect();
+    // A pop ends early at a page that must be read.
+    let mut contents = Vec::new();
+    while contents.len() < 8 {
+        let got = it.net.lease(1, 30_000).unwrap();
+        contents.extend(got.items.iter().map(|it| got.content(it).to_vec()));
+    }
+    let keys: Vec<_> = contents[3..].iter().map(|it| it[TOPIC.len() + 2]).collect();
     assert_eq!(keys, b"ababa");
 
     assert_eq!(it.begin(2, "missing", &["a"]), 0);
