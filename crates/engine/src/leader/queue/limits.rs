@@ -89,6 +89,11 @@ impl Queue {
         if self.body_lens.measured.insert(position, len).is_none() && is_pending {
             self.body_lens.pending += u64::from(len);
         }
+        if location == Some(DeadLettering) {
+            self.pending_dead_letters
+                .waiting
+                .set_body_bytes(position, len.into());
+        }
     }
 
     /// At the start: counts the bodies in a mixed page.

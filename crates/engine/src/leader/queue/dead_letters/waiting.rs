@@ -118,6 +118,18 @@ impl Waiting {
         self.by_position.get(&position)
     }
 
+    /// Corrects the size of a letter whose body was measured after it began to wait.
+    pub(crate) fn set_body_bytes(&mut self, position: u64, bytes: u64) {
+        let Some(waiter) = self.by_position.get_mut(&position) else {
+            return;
+        };
+        let before = core::mem::replace(&mut waiter.body_bytes, bytes);
+        self.body_bytes = self.body_bytes - before + bytes;
+        if waiter.state == WaiterState::New {
+            self.new.bytes = self.new.bytes - before + bytes;
+        }
+    }
+
     /// The positions from `from` on, in order.
     pub(crate) fn positions(&self, from: u64) -> impl Iterator<Item = u64> {
         self.by_position
