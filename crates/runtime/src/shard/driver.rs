@@ -301,12 +301,7 @@ impl<D: Disk> Driver<D> {
         self.node.drain_released(&mut self.released);
         self.deferred.join(&mut self.released);
         self.store_report.follow_reads(&self.node);
-        if self.released.is_empty() {
-            return;
-        }
-        if self.taken.requests.is_empty() && self.inbox.is_empty() {
-            self.outboxes.deliver_while_idle(&mut self.released);
-        } else {
+        if !self.released.is_empty() {
             self.outboxes.deliver(&mut self.released);
         }
     }

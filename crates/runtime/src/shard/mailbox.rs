@@ -2,7 +2,7 @@
 
 use std::{
     future::poll_fn,
-    sync::{Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
 };
 
@@ -21,14 +21,6 @@ struct State {
     /// The task was woken by a broadcast, without an event.
     called: bool,
     waiting: Option<Waker>,
-    recipient: Option<Weak<dyn Recipient>>,
-}
-
-/// A connection whose events the shard may handle on its own thread (ADR-0033).
-pub trait Recipient: Send + Sync {
-    /// Handles the pending events if the connection is idle, and never blocks. Returns false if the
-    /// connection's task must be woken.
-    fn try_receive(&self) -> bool;
 }
 
 impl Mailbox {
@@ -41,24 +33,6 @@ impl Mailbox {
             state.events.append(events);
         }
         wake(state);
-    }
-
-    /// Like [`Self::deliver`], but handles the events on this thread if the connection is idle.
-    pub(crate) fn deliver_inline(&self, events: &mut Vec<Event>) {
-        let mut state = lock(&self.state);
-        let is_waiting = state.events.is_empty() && state.waiting.is_some();
-        state.events.append(events);
-        let recipient = state.recipient.as_ref().filter(|_| is_waiting);
-        let recipient = recipient.and_then(Weak::upgrade);
-        drop(state);
-        if !recipient.is_some_and(|it| it.try_receive()) {
-            wake(lock(&self.state));
-        }
-    }
-
-    /// Offers small events to `recipient` before the task is woken for them.
-    pub fn set_recipient(&self, recipient: Weak<dyn Recipient>) {
-        lock(&self.state).recipient = Some(recipient);
     }
 
     /// Wakes the connection without an event.

@@ -64,10 +64,7 @@ use tokio::{
 };
 
 pub use self::{
-    broadcaster::BroadcastGuard,
-    counters::Monotonic,
-    lease::SharedLease,
-    mailbox::{Mailbox, Recipient},
+    broadcaster::BroadcastGuard, counters::Monotonic, lease::SharedLease, mailbox::Mailbox,
     monitor::NodeMonitor,
 };
 pub use self::{broadcaster::Broadcaster, counters::CounterTotals, inbox::InboxLimits};

@@ -8,12 +8,6 @@ use tanda_engine::{ConnId, ConnRequest, Event, KvInput, KvReply, QueueEvent, Rep
 
 use super::mailbox::Mailbox;
 
-/// The shard writes at most this many replies itself. More are worth waking another thread.
-const INLINE_EVENTS_MAX: usize = 8;
-/// The most messages, and the most bytes of their contents, in each of those replies.
-const INLINE_ITEMS_MAX: usize = 16;
-const INLINE_BYTES_MAX: usize = 16 << 10;
-
 /// Gathers the events of one batch by connection, so that each connection's mailbox is locked, and
 /// its task woken, once per batch.
 #[derive(Debug)]
@@ -64,24 +58,6 @@ impl Outboxes {
     /// Delivers all of `released`, in order per connection. Events of closed connections are
     /// dropped.
     pub(super) fn deliver(&mut self, released: &mut Vec<(ConnId, Event)>) {
-        self.deliver_with(released, Mailbox::deliver);
-    }
-
-    /// Like [`Self::deliver`], for a shard that has no requests to handle. It writes a few small
-    /// replies itself, which is less work than waking their tasks (ADR-0033).
-    pub(super) fn deliver_while_idle(&mut self, released: &mut Vec<(ConnId, Event)>) {
-        if released.len() <= INLINE_EVENTS_MAX && released.iter().all(|it| is_small(&it.1)) {
-            self.deliver_with(released, Mailbox::deliver_inline);
-        } else {
-            self.deliver(released);
-        }
-    }
-
-    fn deliver_with(
-        &mut self,
-        released: &mut Vec<(ConnId, Event)>,
-        deliver: fn(&Mailbox, &mut Vec<Event>),
-    ) {
         for (conn, event) in released.drain(..) {
             if let Some(outbox) = self.by_conn.get_mut(&conn) {
                 if outbox.gathered.is_empty() {
@@ -92,22 +68,10 @@ impl Outboxes {
         }
         for conn in self.touched.drain(..) {
             if let Some(outbox) = self.by_conn.get_mut(&conn) {
-                deliver(&outbox.mailbox, &mut outbox.gathered);
+                outbox.mailbox.deliver(&mut outbox.gathered);
             }
         }
     }
-}
-
-fn is_small(event: &Event) -> bool {
-    let Event::Queue(_, event) = event else {
-        return false;
-    };
-    if let QueueEvent::Delivery(batch) = event {
-        let bytes = batch.items.iter().map(|it| it.len as usize);
-        return batch.items.len() <= INLINE_ITEMS_MAX && bytes.sum::<usize>() <= INLINE_BYTES_MAX;
-    }
-    matches!(event, QueueEvent::Published(it) if it.len() <= INLINE_ITEMS_MAX)
-        || matches!(event, QueueEvent::Settled(it) if it.len() <= INLINE_ITEMS_MAX)
 }
 
 fn undo_request(conn: ConnId, event: Event) -> Option<Request> {

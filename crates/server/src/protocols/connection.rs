@@ -12,10 +12,9 @@
 
 mod authorization;
 mod broadcasts;
-mod task;
 mod waiting;
 
-use std::{io, pin::Pin, sync::Arc, task::Context, time::Duration};
+use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use tanda_api::identity;
 use tanda_engine::{Event, Millis, Request};
@@ -34,7 +33,7 @@ use tokio::{
     time::{Instant, Sleep, sleep_until},
 };
 
-use self::{broadcasts::Broadcasts, task::End, waiting::Woken};
+use self::{broadcasts::Broadcasts, waiting::Woken};
 use super::{
     admission::Reservation,
     blocking::{self, LONG_INPUT_BYTES},
@@ -75,7 +74,6 @@ pub(super) struct Connection<P: Protocol> {
     is_upgraded: bool,
     share: Share,
     reservation: Reservation,
-    timer: Pin<Box<Sleep>>,
     woke_at: Instant,
     /// `woke_at` on the broker's clock.
     now: Millis,
@@ -94,6 +92,14 @@ pub(super) struct Connection<P: Protocol> {
     stopping: bool,
     /// The peer has closed its write side. It may still be waiting for responses.
     ended: bool,
+}
+
+/// Why the task ends.
+enum End {
+    /// The session is done and all its output is written.
+    Finished,
+    /// The socket failed or was closed.
+    Gone,
 }
 
 impl<P: Protocol> Connection<P> {
@@ -139,7 +145,6 @@ impl<P: Protocol> Connection<P> {
             is_upgraded: false,
             share,
             reservation,
-            timer: Box::pin(sleep_until(Instant::now())),
             woke_at: Instant::now(),
             now,
             read_at: Instant::now(),
@@ -154,45 +159,49 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    pub(super) async fn run(mut self: Box<Self>) {
+    pub(super) async fn run(mut self) {
+        let mut timer = Box::pin(sleep_until(Instant::now()));
         self.check_broadcasts(self.service.clock.now());
-        let mailbox = Arc::clone(&self.mailbox);
-        let (mut this, end) = match self.finish_round() {
-            Some(end) => (self, end),
-            None => task::run(self, &mailbox).await,
-        };
-        this.session.close();
-        this.presence.leave();
-        this.send_requests();
-        if end == End::Finished {
-            this.stream.linger().await;
+        let end = self.serve(timer.as_mut()).await;
+        self.session.close();
+        self.presence.leave();
+        self.send_requests();
+        if matches!(end, End::Finished) {
+            self.stream.linger().await;
         }
     }
 
-    /// Sends what the round has produced, and prepares to wait.
-    fn finish_round(&mut self) -> Option<End> {
-        if self.settle().is_err() || self.enforce_memory_limit().is_err() {
-            return Some(End::Gone);
+    async fn serve(&mut self, mut timer: Pin<&mut Sleep>) -> End {
+        loop {
+            if self
+                .settle()
+                .and_then(|()| self.enforce_memory_limit())
+                .is_err()
+            {
+                return End::Gone;
+            }
+            if self.session.is_closing() && self.is_written() {
+                return End::Finished;
+            }
+            self.presence.on_activity(&self.session, self.now);
+            self.watch_blocked();
+            self.arm(timer.as_mut());
+            let woken = match self.wait(timer.as_mut()).await {
+                Ok(woken) => self.on_woken(woken).await,
+                Err(error) => Err(error),
+            };
+            if woken.is_err() {
+                return End::Gone;
+            }
         }
-        if self.session.is_closing() && self.is_written() {
-            return Some(End::Finished);
-        }
-        self.presence.on_activity(&self.session, self.now);
-        self.watch_blocked();
-        self.arm();
-        None
     }
 
-    fn begin_round(&mut self) -> Millis {
+    async fn on_woken(&mut self, woken: Woken) -> io::Result<()> {
         self.woke_at = Instant::now();
-        self.now = self.service.clock.at(self.woke_at.into_std());
+        let now = self.service.clock.at(self.woke_at.into_std());
+        self.now = now;
         self.session
             .set_wall_offset(self.service.clock.wall_offset());
-        self.now
-    }
-
-    fn on_woken(&mut self, cx: &mut Context<'_>, woken: Woken) -> io::Result<()> {
-        let now = self.begin_round();
         if woken.mail {
             self.on_mail(now);
         }
@@ -200,7 +209,7 @@ impl<P: Protocol> Connection<P> {
             self.on_login(now, answer);
         }
         if woken.socket {
-            self.on_socket(cx, now)?;
+            self.on_socket(now).await?;
         }
         if woken.timer {
             self.on_timer(now)?;
@@ -209,13 +218,13 @@ impl<P: Protocol> Connection<P> {
     }
 
     /// Reads if the session wants input. Every round attempts a write anyway.
-    fn on_socket(&mut self, cx: &mut Context<'_>, now: Millis) -> io::Result<()> {
+    async fn on_socket(&mut self, now: Millis) -> io::Result<()> {
         if !self.session.wants_read() || self.ended {
             return Ok(());
         }
         let announced = self.session.announced_bytes(self.input.bytes());
         let unfinished = self.stream.unfinished_bytes();
-        match self.input.read(cx, &mut self.stream, announced)? {
+        match self.input.read(&mut self.stream, announced).await? {
             None if self.stream.unfinished_bytes() > unfinished => self.read_at = self.woke_at,
             None => {}
             Some(0) => {

@@ -1,10 +1,5 @@
 //! A connection's read buffer.
 
-use std::{
-    pin::pin,
-    task::{Context, Poll},
-};
-
 use bytes::BytesMut;
 use tanda_session::Buffers;
 use tokio::io::AsyncReadExt;
@@ -75,22 +70,25 @@ impl Input {
     ///
     /// # Errors
     /// Any I/O error.
-    pub(super) fn read(
+    pub(super) async fn read(
         &mut self,
-        cx: &mut Context<'_>,
         stream: &mut Stream,
         announced: Option<usize>,
     ) -> std::io::Result<Option<usize>> {
         let read_size = self.read_size(announced);
         self.bytes.reserve(read_size);
         let offered = self.bytes.capacity() - self.bytes.len();
-        // Poll once. Unlike `try_read`, this tells the runtime about a short read, which saves a
-        // further read that would find nothing.
-        let outcome = pin!(stream.read_buf(&mut self.bytes)).poll(cx);
+        let outcome = {
+            // Poll once. Unlike `try_read`, this tells the runtime about a short read, which saves
+            // a further read that would find nothing.
+            let mut read = std::pin::pin!(stream.read_buf(&mut self.bytes));
+            std::future::poll_fn(|context| std::task::Poll::Ready(read.as_mut().poll(context)))
+                .await
+        };
         match outcome {
-            Poll::Pending => Ok(None),
-            Poll::Ready(Err(error)) => Err(error),
-            Poll::Ready(Ok(count)) => {
+            std::task::Poll::Pending => Ok(None),
+            std::task::Poll::Ready(Err(error)) => Err(error),
+            std::task::Poll::Ready(Ok(count)) => {
                 self.adapt(count, offered);
                 Ok(Some(count))
             }

@@ -56,10 +56,6 @@ impl LoginCheck {
         self.answer = Some(answer);
     }
 
-    pub(super) const fn is_running(&self) -> bool {
-        self.answer.is_some()
-    }
-
     pub(super) fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<LoginResult> {
         let Some(answer) = &mut self.answer else {
             return Poll::Pending;

@@ -74,9 +74,7 @@ impl<P: Protocol> ProtocolService<P> {
         slot: Arc<ConnectionSlot>,
         stop: watch::Receiver<bool>,
     ) {
-        Box::new(Connection::new(self, stream, slot, stop))
-            .run()
-            .await;
+        Connection::new(self, stream, slot, stop).run().await;
     }
 }
 

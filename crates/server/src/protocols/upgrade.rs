@@ -76,7 +76,7 @@ async fn serve<P: Upgradable>(
         return;
     };
     let connection = Connection::new(service, Stream::Socket(socket), slot, stop);
-    Box::pin(Box::new(connection.upgraded(upgrade.login, &read)).run()).await;
+    Box::pin(connection.upgraded(upgrade.login, &read).run()).await;
 }
 
 /// Counts an HTTP connection against the messaging limit instead of its own.
