@@ -30,7 +30,7 @@ pub(super) struct Queue {
     pub(super) targets: Vec<Name>,
     /// A target has a TTL or a length limit, but not both: its room would depend on the time.
     may_expire: bool,
-    may_fill: bool,
+    pub(super) may_fill: bool,
     /// The queue is created with these values instead of drawn ones.
     preset: Vec<(Setting, SettingValue)>,
 }
