@@ -52,10 +52,21 @@ impl<'a> Audit<'a> {
             .get(&step.queue)
             .filter(|_| matches!(step.action, Action::Redrive(_)));
         let redriven = redriven.unwrap_or(&empty).messages.iter().map(|it| it.tag);
+        // A queue that is created again is a new target of the letters that still wait.
+        let is_created = matches!(step.action, Action::Create(_));
+        let sources = self
+            .topology
+            .0
+            .iter()
+            .filter(|it| is_created && it.targets.iter().any(|name| *name == step.queue));
+        let waiting = sources
+            .filter_map(|it| last.queues.get(it.name))
+            .flat_map(QueueState::waiting_letters);
         let published = seen.replies.confirms.iter().map(|it| it.0);
         for tag in published
             .chain(seen.replies.settled.iter().map(|it| it.0))
             .chain(redriven)
+            .chain(waiting.map(|it| it.tag))
         {
             *self.journeys.entry(tag).or_default() += 1;
         }

@@ -168,7 +168,7 @@ impl<'a> Script<'a> {
             _ => &[Reject],
         };
         let target = self.random.pick(&queue.targets).copied();
-        // The overflow that the rejections cause could return before or after a purge.
+        // The overflow that the rejections cause could return before or after the next step.
         let may_return = self
             .topology
             .0
@@ -177,7 +177,7 @@ impl<'a> Script<'a> {
         let next = match self.random.below(12) {
             _ if verdicts != [Reject] => None,
             0 | 1 if !may_return => Some((queue.name, Action::Purge)),
-            2 => Some((queue.name, Action::Delete)),
+            2 if !may_return => Some((queue.name, Action::Delete)),
             3 | 4 => Some(queue.name).zip(self.draw_move()),
             5 | 6 => target.zip(self.draw_move()),
             _ => None,
