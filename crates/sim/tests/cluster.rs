@@ -99,7 +99,7 @@ const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::IgnoredScripts, 35, &["scripts are followed"]),
     (Canary::ImmortalQueues, 26, &["AMQP queues live as long as declared"]),
     (Canary::KeptFiles, 1, &["a dead log shrinks"]),
-    (Canary::LateSettlements, 38, &["an ended lease settles no other"]),
+    (Canary::LateSettlements, 10, &["an ended lease settles no other"]),
     (Canary::LostDeadLetters, 8, LOST_AMQP),
     (Canary::LostRelay, 8, LOST_AMQP),
     (Canary::LostWrites, 2, &["the broker recovers"]),

@@ -222,7 +222,7 @@ const AMAQUET: &str = "Amaquet's keys, queues and topics are as answered";
 #[rustfmt::skip]
 const CANARIES: &[(Canary, Range<u64>, Expected)] = &[
     (Canary::BackupGaps, 9..29, Expected::Any("a backup is one moment")),
-    (Canary::DiscardedFailures, 9..49, Expected::First("only a setting discards a message")),
+    (Canary::DiscardedFailures, 21..61, Expected::First("only a setting discards a message")),
     (Canary::DoubleItems, 3..63, Expected::First(AMAQUET)),
     (Canary::DoubleRequeues, 0..40, Expected::FirstAmqp(&["one AMQP message, one place"])),
     (Canary::DrainedEarly, 0..20, Expected::Any("a slow reader costs bounded memory")),
