@@ -189,6 +189,14 @@ impl LeaderView<'_> {
 
     /// Whether data groups must move their replicas off a node before it is removed.
     fn must_retire(&self, id: NodeId) -> Result<bool, ClusterChangeError> {
+        // The plans omit a retiring node, and only a group's leader reports where its replicas are.
+        let node = self.configuration.nodes.get(&id);
+        if node.is_some_and(|it| it.is_retiring)
+            && self.configuration.replication() > 1
+            && self.groups.iter().any(|it| it.leader.is_none())
+        {
+            return Ok(true);
+        }
         let has_replica = |it: &&GroupView| {
             it.planned.contains(&id) || it.replicas.iter().any(|it| it.node == id)
         };
