@@ -179,14 +179,8 @@ impl Admitter<'_> {
         let mut target = self.keyed_target(index, new)?;
         self.plan_room(index, new, planned)?;
         let queues = &self.store.state.queues;
-        // A message can return before this queue hears that it has left, and still has the key.
-        let may_be_holder = is_return
-            && queues
-                .at(index)
-                .pending_dead_letters
-                .waiting
-                .in_flight
-                .is_some();
+        // A message can return while its letter still waits here, and has the key.
+        let may_be_holder = is_return && queues.at(index).pending_dead_letters.waiting.len() > 0;
         target.keys.dedup.take_if(|key| {
             let (owner, key) = queues.dedup_entry(index, *key);
             queues.at(owner).dedup.is_held(key) && !may_be_holder
