@@ -190,10 +190,11 @@ impl LeaderView<'_> {
     /// Whether data groups must move their replicas off a node before it is removed.
     fn must_retire(&self, id: NodeId) -> Result<bool, ClusterChangeError> {
         // The plans omit a retiring node, and only a group's leader reports where its replicas are.
+        let may_need_node = |it: &GroupView| it.leader.is_none() || !it.can_spare(id);
         let node = self.configuration.nodes.get(&id);
         if node.is_some_and(|it| it.is_retiring)
             && self.configuration.replication() > 1
-            && self.groups.iter().any(|it| it.leader.is_none())
+            && self.groups.iter().any(may_need_node)
         {
             return Ok(true);
         }
@@ -205,7 +206,7 @@ impl LeaderView<'_> {
             return Ok(groups.next().is_some());
         }
         groups
-            .find(|it| it.leader.is_none() && it.planned.len() > 1)
+            .find(|it| it.leader.is_none_or(|leader| leader == id) && it.planned.len() > 1)
             .map_or(Ok(false), |it| {
                 let group = it.id;
                 Err(refused(format!(
