@@ -21,6 +21,8 @@ pub(super) struct Backlog<'a, C> {
     pub(super) servers: &'a mut Servers,
     pub(super) result: CaseResult,
     pub(super) attempts: Rc<Attempts>,
+    /// How long a worker takes for each job.
+    pub(super) job_time: Duration,
     topology: Topology,
     scale: Scale,
     workers: Vec<C>,
@@ -67,6 +69,7 @@ impl<'a, C: Client> Backlog<'a, C> {
             servers,
             result,
             attempts: Rc::new(Attempts::new(jobs)),
+            job_time: Duration::ZERO,
             topology,
             scale,
             workers: Vec::new(),
@@ -120,7 +123,7 @@ impl<'a, C: Client> Backlog<'a, C> {
             self.workers.push(worker);
         }
         for worker in self.workers.drain(..) {
-            load.add_task(work(worker, Rc::clone(&self.attempts)));
+            load.add_task(work(worker, Rc::clone(&self.attempts), self.job_time));
         }
         Ok(())
     }
@@ -238,12 +241,21 @@ async fn publish(
     Ok(())
 }
 
-async fn work(mut client: impl Client, attempts: Rc<Attempts>) -> Result<(), BenchError> {
+async fn work(
+    mut client: impl Client,
+    attempts: Rc<Attempts>,
+    job_time: Duration,
+) -> Result<(), BenchError> {
     loop {
         while client
             .next_event_with(|it| attempts.succeeds(it))?
             .is_some()
-        {}
+        {
+            if !job_time.is_zero() {
+                tokio::time::sleep(job_time).await;
+                client.socket().flush().await?;
+            }
+        }
         client.socket().exchange().await?;
     }
 }

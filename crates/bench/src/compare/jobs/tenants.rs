@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::backlog::Backlog;
 use super::plan::{self, PLAIN, TENANTS};
@@ -23,15 +23,22 @@ use crate::workloads::Workload;
 pub(crate) const WORKLOAD: Workload = Workload {
     name: "tenants",
     cases: |_| {
-        ["shapes", "restart", "failover", "slow-disk"]
-            .map(String::from)
-            .into()
+        [
+            "shapes",
+            "restart",
+            "failover",
+            "slow-disk",
+            "slow-disk-10ms",
+        ]
+        .map(String::from)
+        .into()
     },
     run: |lab, case| match case {
         "shapes" => block_on(lab.scale, shapes(lab)),
         "restart" => block_on(lab.scale, restart(lab)),
         "failover" => block_on(lab.scale, failover(lab)),
-        _ => block_on(lab.scale, slow_disk(lab)),
+        "slow-disk" => block_on(lab.scale, slow_disk(lab, case, Duration::ZERO)),
+        _ => block_on(lab.scale, slow_disk(lab, case, Duration::from_millis(10))),
     },
 };
 
@@ -102,12 +109,17 @@ async fn failover(lab: &Lab) -> Result<Vec<CaseResult>, BenchError> {
 }
 
 /// Measures the latency of queue 0, first alone and then while workers drain queue 1.
-async fn slow_disk(lab: &Lab) -> Result<Vec<CaseResult>, BenchError> {
+async fn slow_disk(
+    lab: &Lab,
+    case: &str,
+    job_time: Duration,
+) -> Result<Vec<CaseResult>, BenchError> {
     let (scale, topology) = (lab.scale, Topology::Topic(2));
     let mut servers = Servers::start(lab, Broker::Tanda, Deployment::Single)?;
     Trial::<Amqp>::new(&mut servers, topology, scale).await?;
     let jobs = plan::at_random(scale.backlog, TENANTS);
     let mut backlog = Backlog::<Amqp>::store(&mut servers, topology, scale, &jobs, 1).await?;
+    backlog.job_time = job_time;
     restart_with_slow_reads(backlog.servers)?;
     let (endpoint, mut load) = (backlog.servers.endpoint()?, Load::new(1)?);
     let mut consumer = Amqp::connect(&endpoint, topology).await?;
@@ -126,10 +138,7 @@ async fn slow_disk(lab: &Lab) -> Result<Vec<CaseResult>, BenchError> {
         .start_workers(&mut load, saas::WORKERS, saas::PREFETCH)
         .await?;
     let draining = probe(&mut load, scale.measure * 2).await?;
-    let (mut result, left) = (
-        CaseResult::new("slow-disk"),
-        backlog.attempts.unfinished.get(),
-    );
+    let (mut result, left) = (CaseResult::new(case), backlog.attempts.unfinished.get());
     result.push("completed_per_s", per_second(scale.backlog - left, began));
     result.push("quiet_p99_ms", quiet);
     result.push("p99_ms", draining);
