@@ -230,7 +230,10 @@ async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
             return Err(failure);
         }
         if !std::mem::replace(&mut is_announced, true) {
-            eprintln!("waiting until the replicas of node {node} are copied to other nodes");
+            eprintln!(
+                "waiting until the replicas of node {node} are copied to other nodes, and every \
+                 group has a leader; `tanda cluster status` shows the groups"
+            );
         }
     }
     let document = json!({"node": node, "removed": true});

@@ -211,7 +211,7 @@ impl LeaderView<'_> {
                 let group = it.id;
                 Err(refused(format!(
                     "group {group} has no leader, and may need the replica on node {id}; \
-                     start its nodes first"
+                     start its nodes, or try again after its election"
                 )))
             })
     }
