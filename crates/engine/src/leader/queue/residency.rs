@@ -97,7 +97,7 @@ impl Residency<'_> {
         let budget = config
             .pageable_hot
             .max(config.hot_bytes as u64 / 4 / MESSAGE_BYTES);
-        let affordable = (budget / 3 / lists).clamp(page / 128, page / 32);
+        let affordable = (budget / 3 / lists).clamp(page / 128, page / 64);
         balanced.max(affordable).min(page / 4).max(1)
     }
 }
