@@ -109,9 +109,13 @@ impl Resolver<'_> {
             (item.chunk, item.start) = (*index, start);
             return Some(());
         }
-        let (copies, index) = self
-            .copies
-            .get_or_insert_with(|| (Vec::new(), push(self.chunks, Bytes::new())));
+        let capacity = self.content_bytes.min(CONTENT_BYTES_PER_CHUNK);
+        let (copies, index) = self.copies.get_or_insert_with(|| {
+            (
+                Vec::with_capacity(capacity),
+                push(self.chunks, Bytes::new()),
+            )
+        });
         let content = chunk
             .bytes
             .get(start as usize..)?

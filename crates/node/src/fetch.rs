@@ -104,8 +104,8 @@ impl Fetcher {
             {
                 continue;
             }
-            match log.read_chunk_cached(at, len) {
-                Some((base, bytes)) => covered = base.0..base.0 + bytes.len() as u64,
+            match log.cached_range(at, len) {
+                Some(range) => covered = range,
                 None => missing.push(target),
             }
         }

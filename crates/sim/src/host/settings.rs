@@ -129,7 +129,7 @@ impl Settings {
         config.log.chunk_bytes = 4096 << random.below(3);
         config.log.cache_bytes = random.index(128 << 10);
         config.log.read_cache_bytes = random.index(32 << 10);
-        config.log.window_cache_bytes = Random::stream(seed, "windows").index(64 << 10);
+        config.log.window_cache_bytes = Random::stream(seed, "windows").index(128 << 10);
         config.readers = 2 << Random::stream(seed, "readers").below(5);
         // Snapshots and paging are frequent and vary between runs.
         config.snapshot_bytes = config.log.segment_bytes * random.between(1, 6);

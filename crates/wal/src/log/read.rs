@@ -1,5 +1,7 @@
 //! Reading records from the caches or from disk.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::Log;
@@ -50,6 +52,12 @@ impl<D: Disk> Log<D> {
     /// Like [`Self::read_chunk`], but returns `None` on a cache miss.
     pub fn read_chunk_cached(&mut self, at: Lsn, len: u32) -> Option<(Lsn, Bytes)> {
         self.find_cached(at, len).map(Run::into_chunk)
+    }
+
+    /// The positions of a cached chunk that covers a range, without a reference to its bytes.
+    pub fn cached_range(&mut self, at: Lsn, len: u32) -> Option<Range<u64>> {
+        let window = self.read_cache.windows.range(at.0, len);
+        window.or_else(|| self.find_cached(at, len).map(|run| run.position..run.end()))
     }
 
     /// Whether [`Self::read`] would not block.

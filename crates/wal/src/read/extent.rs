@@ -1,5 +1,6 @@
 //! One planned read of a segment file, and its verification.
 
+use std::cell::Cell;
 use std::ops::Range;
 
 use super::checksum_cache::GROUP_BYTES;
@@ -28,6 +29,9 @@ pub(crate) struct Extent<F> {
     pub(super) lacks_table: bool,
     /// The bytes to read if whole batches must be verified.
     pub(super) batch_run_bytes: usize,
+    /// Allocated by the planning thread, which also frees it. Otherwise the heap of each reader
+    /// thread would grow to hold its share of the caches.
+    pub(super) buffer: Cell<Vec<u8>>,
 }
 
 /// The result of reading an [`Extent`].
@@ -98,7 +102,8 @@ impl<F: DiskFile> Extent<F> {
         if end < needed.end {
             return Ok(None);
         }
-        let mut bytes = vec![0; in_memory(end - position)];
+        let mut bytes = self.buffer.take();
+        bytes.resize(in_memory(end - position), 0);
         let filled = self.slot.read(position - self.segment.start, &mut bytes);
         bytes.truncate(filled.map_err(ReadError::Disk)?);
         bytes.truncate(checksums.verify(self.seed, self.epoch, position, &bytes));

@@ -152,6 +152,13 @@ impl<D: Disk> ReadJob<D> {
                     read.result = Ok(run.clone().into_chunk());
                     continue;
                 }
+                if let Some(window) = windows.iter().find(covers) {
+                    // A waiting delivery must not keep the whole window.
+                    let mut run = window.clone();
+                    run.shrink_to(&read.range());
+                    read.result = Ok(run.into_chunk());
+                    continue;
+                }
                 let found = match latest.take().filter(|run| covers(&run)) {
                     Some(run) => Ok(Verified {
                         run,

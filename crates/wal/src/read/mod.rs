@@ -21,7 +21,7 @@ use crate::config::Config;
 use crate::disk::DiskFile;
 use crate::error::ReadError;
 use crate::format::{BLOCK_BYTES, CELL_BYTES, Checksums, Seed, cells_of};
-use crate::lsn::Lsn;
+use crate::lsn::{Lsn, in_memory};
 use crate::segments::{Segment, Segments};
 use checksum_cache::ChecksumCache;
 use run_cache::RunCache;
@@ -118,6 +118,7 @@ impl ReadCache {
             },
             lacks_table: cells.start.is_multiple_of(BLOCK_BYTES)
                 && self.runs.follows_batches(cells.start),
+            buffer: Vec::with_capacity(in_memory(cells.end - cells.start)).into(),
             cells,
             ahead,
             batch_run_bytes: self.read_ahead_bytes,

@@ -147,7 +147,7 @@ fn a_random_read_is_small_in_every_kind_of_segment() {
 
 #[test]
 fn dense_random_reads_share_windows_and_sparse_ones_stay_small() {
-    for (window_cache_bytes, calls_percent_max) in [(4 << 20, 30), (256 << 10, 135)] {
+    for (window_cache_bytes, calls_percent_max) in [(4 << 20, 12), (256 << 10, 135)] {
         let backlog = Backlog::new();
         let (disk, config) = (
             backlog.disk.kill(),
