@@ -8,11 +8,11 @@ use tanda_engine::{
 use crate::harness::late_reads::{Data, ReadMode};
 use crate::harness::{CONN, Harness, Msg, build, delivered_ids, deliveries};
 
-const HELD: Take = Take::Held {
+pub(super) const HELD: Take = Take::Held {
     ack_timeout_ms: None,
 };
 
-const fn pop(wait_ms: u64) -> Take {
+pub(super) const fn pop(wait_ms: u64) -> Take {
     Take::Leased {
         max: 1,
         lease_ms: None,

@@ -2,11 +2,15 @@
 
 use std::ops::Range;
 
-use tanda_engine::{AdminReply, EngineConfig, MessageStatus, Overflow, QueueSpec, ThrottleSpec};
+use tanda_engine::{
+    AdminReply, EngineConfig, Event, GetError, GetSpec, MessageId, MessageStatus, Overflow,
+    QueueEvent, QueueRequest, QueueSpec, Request, Take, ThrottleSpec,
+};
 
 use crate::harness::late_reads::ReadMode;
-use crate::harness::{Harness, Msg, build};
+use crate::harness::{CONN, Harness, Msg, build};
 use crate::scenarios::broker::{Broker, job};
+use crate::scenarios::cold_reads::{HELD, pop};
 use crate::scenarios::throttles::{by_header, by_key, or_free, patient, per};
 
 const PAGE: u32 = 16;
@@ -245,4 +249,86 @@ fn a_later_ttl_of_the_queue_expires_paged_messages() {
     b.change("jobs", "message-ttl=500").unwrap();
     b.advance(600);
     assert_eq!(b.counts("jobs").expired, 199);
+}
+
+fn request_get(b: &mut Broker, take: Take) {
+    let reply = build::reply_to(CONN, b.h.token());
+    let spec = GetSpec {
+        take,
+        ..build::get_spec("jobs")
+    };
+    b.handle(Request::Queue(reply, QueueRequest::Get(spec)));
+}
+
+fn answers(b: &mut Broker) -> Vec<Result<Option<MessageId>, GetError>> {
+    b.run();
+    let answers = b.out.drain(..).filter_map(|output| {
+        let Event::Queue(_, QueueEvent::Got(got)) = output.event else {
+            return None;
+        };
+        Some(got.map(|it| it.batch.map(|batch| batch.items[0].id)))
+    });
+    answers.collect()
+}
+
+#[test]
+fn a_get_waits_until_the_throttled_messages_before_a_free_one_are_sorted() {
+    let cases = [
+        (ReadMode::LateOnly, 100, 1),
+        (ReadMode::Immediate, 1_500, 1),
+        (ReadMode::Immediate, 1_100, 1_100),
+    ];
+    for (mode, count, keys) in cases {
+        for take in [Take::NoAck, HELD, pop(0)] {
+            let mut b = broker();
+            b.h.journal.reads.mode = mode;
+            b.throttled("w", "jobs", Some(1), &[per_site(1)]);
+            send(&mut b, 0..count, |n| {
+                message(n, usize::from(n == count - 1)).key(&(n % keys).to_string())
+            });
+            (0..2).for_each(|_| request_get(&mut b, take));
+            let free = b.id(&(count - 1).to_string());
+            assert_eq!(
+                answers(&mut b),
+                [Ok(Some(free)), Ok(None)],
+                "{count} {take:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_get_waits_for_the_page_of_a_wait_list_unless_that_is_unreadable() {
+    for take in [Take::NoAck, HELD, pop(0)] {
+        for is_unreadable in [false, true] {
+            let mut b = broker();
+            b.throttled("w", "jobs", Some(100), &[per_site(100)]);
+            send(&mut b, 0..250, |n| message(n, 0));
+            request_get(&mut b, take);
+            assert_eq!(answers(&mut b), [Ok(None)]);
+            b.h.journal.pages_unreadable = is_unreadable;
+            b.advance(1_000);
+            (0..=100).for_each(|_| request_get(&mut b, take));
+            let all = answers(&mut b);
+            let end = 100 + all.iter().flatten().flatten().count();
+            assert_eq!(end == 200, !is_unreadable, "{end} {take:?}");
+            let expected = (100..=200).map(|n| Ok((n < end).then(|| b.id(&n.to_string()))));
+            assert_eq!(all, Vec::from_iter(expected), "{take:?}");
+        }
+    }
+}
+
+#[test]
+fn a_get_that_waits_for_sorting_is_refused_if_its_queue_is_deleted() {
+    let mut b = broker();
+    b.h.journal.reads.mode = ReadMode::Immediate;
+    b.throttled("w", "jobs", Some(1), &[per_site(1)]);
+    send(&mut b, 0..100, |n| message(n, 0));
+    request_get(&mut b, HELD);
+    let (reply, request) = (
+        build::reply_to(CONN, b.h.token()),
+        build::delete_queue("jobs"),
+    );
+    b.handle(Request::Admin { reply, request });
+    assert_eq!(answers(&mut b), [Err(GetError::NotFound)]);
 }

@@ -1,5 +1,4 @@
-//! The gets that wait for a background read or for a throttle's tokens. Sessions limit their
-//! number.
+//! The gets that wait for background work or for a throttle's tokens. Sessions limit their number.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,8 +11,10 @@ pub(crate) struct WaitingGet {
     pub(crate) index: QueueIndex,
     pub(crate) reply: ReplyTo,
     pub(crate) spec: GetSpec,
-    /// The reads and token requests that it has waited for.
+    /// How often it has waited.
     pub(crate) reads: u32,
+    /// How often it has waited for a bucket's tokens, or for a bucket to wake messages.
+    pub(crate) bucket_waits: u32,
 }
 
 #[derive(Debug, Default)]
@@ -23,6 +24,7 @@ pub(crate) struct WaitingGets {
     /// The queues whose read has completed.
     resumed: VecDeque<QueueIndex>,
     awaiting_tokens: BTreeSet<QueueIndex>,
+    awaiting_pass: BTreeSet<QueueIndex>,
 }
 
 impl WaitingGets {
@@ -47,6 +49,16 @@ impl WaitingGets {
     /// Call when a request for tokens has been answered or has failed.
     pub(crate) fn on_tokens(&mut self) {
         while let Some(index) = self.awaiting_tokens.pop_first() {
+            self.resume(index);
+        }
+    }
+
+    pub(crate) fn await_pass(&mut self, index: QueueIndex) {
+        self.awaiting_pass.insert(index);
+    }
+
+    pub(crate) fn on_pass(&mut self) {
+        while let Some(index) = self.awaiting_pass.pop_first() {
             self.resume(index);
         }
     }
@@ -80,6 +92,6 @@ impl WaitingGets {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.resumed.is_empty()
+        !self.resumed.is_empty() || !self.awaiting_pass.is_empty()
     }
 }

@@ -6,6 +6,7 @@
 use tanda_model::ids::QueueIndex;
 
 use super::batch::{add_item, new_batch};
+use super::empty::EmptyCheck;
 use super::pop::{Fetching, Pop, Pops};
 use super::turn_log::TurnLog;
 use super::{Delivery, Picked, Scheduler};
@@ -51,13 +52,14 @@ impl Gets<'_> {
         // A blocking pop waits as a consumer, so that it can time out or be cancelled.
         let is_behind = self.store.agenda.gets.has_any(index)
             && !matches!(spec.take, Take::Leased { wait_ms: 1.., .. });
-        let get = WaitingGet {
+        let mut get = WaitingGet {
             index,
             reply,
             spec,
             reads: 0,
+            bucket_waits: 0,
         };
-        if is_behind || self.answer(cx, &get).is_err() {
+        if is_behind || self.answer(cx, &mut get).is_err() {
             self.store.agenda.gets.push(get);
         }
     }
@@ -65,6 +67,7 @@ impl Gets<'_> {
     /// Answers the gets whose reads have completed. They precede consumers, which would otherwise
     /// take all messages of each page.
     pub(crate) fn retry_waiting(&mut self, cx: &mut Cx<'_>) {
+        self.store.agenda.gets.on_pass();
         for _ in 0..RETRIES_MAX {
             let Some(mut get) = self.store.agenda.gets.pop_resumed() else {
                 break;
@@ -83,7 +86,7 @@ impl Gets<'_> {
                         .load_for_groups(cx, index, &mut { READS_MAX });
                     self.store.touch(index);
                     get.reads += 1;
-                    if self.answer(cx, &get).is_err() {
+                    if self.answer(cx, &mut get).is_err() {
                         self.store.agenda.gets.put_back(get);
                     }
                 }
@@ -111,7 +114,7 @@ impl Gets<'_> {
         None
     }
 
-    fn answer(&mut self, cx: &mut Cx<'_>, get: &WaitingGet) -> Result<(), Fetching> {
+    fn answer(&mut self, cx: &mut Cx<'_>, get: &mut WaitingGet) -> Result<(), Fetching> {
         let (index, reply, spec) = (get.index, get.reply, &get.spec);
         let frame_limit = spec.frame_limit;
         let (after, got) = match spec.take {
@@ -126,7 +129,9 @@ impl Gets<'_> {
                     lease_ms,
                     wait_ms,
                 };
-                return self.pops().pop(cx, index, reply, pop, get.reads);
+                return self
+                    .pops()
+                    .pop(cx, index, reply, pop, &mut get.bucket_waits);
             }
             Take::PeekNext { max } => {
                 let batch = self.pops().peek(cx, index, max);
@@ -171,7 +176,7 @@ impl Gets<'_> {
     fn get(
         &mut self,
         cx: &mut Cx<'_>,
-        get: &WaitingGet,
+        get: &mut WaitingGet,
         getter: Option<(u32, u64)>,
     ) -> Result<(Lsn, Got), Fetching> {
         let (index, reply, spec) = (get.index, get.reply, &get.spec);
@@ -189,13 +194,13 @@ impl Gets<'_> {
         };
         let mut pass = core::mem::take(&mut self.consumers.pass);
         pass.allow_reads();
+        let check = EmptyCheck::begin(self.store, index);
         let batch = self.get_one(cx, index, reply.conn, recipient, &mut pass);
         let after = TurnLog::new(self.store, self.throttles).write_leases(cx, index, &mut pass);
         self.consumers.pass = pass;
         self.scheduler().prefetch(cx, index);
-        let must_wait = batch.is_none()
-            && (self.store.read_wait(index) != ReadWait::None
-                || self.pops().awaits_tokens(index, get.reads));
+        let must_wait =
+            batch.is_none() && check.must_wait(self.store, self.throttles, &mut get.bucket_waits);
         let queue = self.store.state.queues.at_mut(index);
         match (&batch, spec.take) {
             (None, _) if must_wait => {}

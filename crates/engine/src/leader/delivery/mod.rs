@@ -5,6 +5,7 @@
 //! record, which its deliveries wait for.
 
 mod batch;
+mod empty;
 pub(crate) mod evict;
 pub(crate) mod get;
 mod measure;

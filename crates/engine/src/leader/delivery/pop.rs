@@ -7,6 +7,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::Scheduler;
 use super::batch::{add_item, new_batch};
+use super::empty::EmptyCheck;
 use super::evict::Evictor;
 use crate::leader::consumers::budget::Shortage;
 use crate::leader::consumers::flow::FlowControl;
@@ -22,7 +23,6 @@ use crate::leader::store::QueueStore;
 use crate::manage::monitor::Counter;
 use crate::state::queue::entries::Slot;
 use crate::throttle::registry::Throttles;
-use crate::throttle::tokens::Tokens;
 use crate::{
     ConsumerState, DeliveryBatch, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, ReplyTo,
     SubId,
@@ -46,7 +46,7 @@ pub(crate) struct Pop {
     pub(crate) wait_ms: u64,
 }
 
-/// A request cannot be answered until a background read or a request for tokens completes.
+/// A request cannot be answered until background work or a request for tokens completes.
 pub(super) struct Fetching;
 
 /// Answers pops and peeks.
@@ -58,24 +58,6 @@ pub(crate) struct Pops<'a> {
 }
 
 impl Pops<'_> {
-    /// Whether a request that found no message waits for the tokens that it may have asked for.
-    /// They would go back to the grantor before a polling client asks again.
-    pub(super) fn awaits_tokens(&mut self, index: QueueIndex, attempts: u32) -> bool {
-        /// A message asks for the tokens of its buckets one after another.
-        const ATTEMPTS_MAX: u32 = 8;
-        let waits = attempts < ATTEMPTS_MAX
-            && self
-                .throttles
-                .tokens
-                .as_deref()
-                .is_some_and(Tokens::is_asking)
-            && self.store.queue(index).counts().throttled > 0;
-        if waits {
-            self.store.agenda.gets.await_tokens(index);
-        }
-        waits
-    }
-
     /// Replies immediately or registers a one-shot consumer.
     pub(super) fn pop(
         &mut self,
@@ -88,7 +70,7 @@ impl Pops<'_> {
             lease_ms,
             wait_ms,
         }: Pop,
-        attempts: u32,
+        bucket_waits: &mut u32,
     ) -> Result<(), Fetching> {
         let sub = SubId {
             conn: reply.conn,
@@ -116,21 +98,22 @@ impl Pops<'_> {
         self.store.queue_mut(index).consumers.push(consumer);
         self.flow().choose_active(index);
         self.flow().refresh_consumer(consumer);
+        let check = EmptyCheck::begin(self.store, index);
         self.consumers.pass.allow_reads();
         Scheduler::new(self.store, self.consumers, self.throttles).serve(cx, index, cx.now);
         self.store.touch(index);
         if self.consumers.find(sub) != Some(consumer) {
             return Ok(());
         }
-        let is_fetching = self.store.read_wait(index) != ReadWait::None;
-        if wait_ms == 0 && (is_fetching || self.awaits_tokens(index, attempts)) {
+        if wait_ms == 0 && check.must_wait(self.store, self.throttles, bucket_waits) {
             Subscriptions::new(self.store, self.consumers, self.throttles)
                 .end_one_shot(cx, consumer);
             return Err(Fetching);
         }
         let conn = self.consumers.conn(sub.conn);
         let shortage = self.consumers.at(consumer).and_then(|it| it.shortage);
-        let held_up = is_fetching
+        let held_up = self.store.read_wait(index) != ReadWait::None
+            || self.store.queue(index).throttled.has_reads()
             || conn.is_some_and(|conn| !conn.has_room())
             || matches!(shortage, Some(Shortage::Connection | Shortage::Body))
             || self.store.queue(index).has_expired(cx.now);

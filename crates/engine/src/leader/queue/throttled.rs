@@ -126,8 +126,13 @@ impl Throttled {
 
     #[inline]
     pub(crate) fn has_work(&self) -> bool {
-        let has_reads = !self.sorting.is_empty() || self.lists.wanted().len() > 0;
-        !self.to_wake.is_empty() || has_reads && !self.is_fetching
+        !self.to_wake.is_empty() || self.has_reads() && !self.is_fetching
+    }
+
+    /// Whether a lane must be sorted, or the first page of a list loaded.
+    #[inline]
+    pub(crate) fn has_reads(&self) -> bool {
+        !self.sorting.is_empty() || self.lists.wanted().len() > 0
     }
 
     pub(crate) fn declare(&mut self, throttle: u32, scope: Scope) {
