@@ -10,10 +10,11 @@ use tanda_engine::manage::controls::{ControlChange, SetControl};
 use tanda_engine::manage::monitor::ReadLedger;
 use tanda_engine::manage::quotas::{ChangeQuota, ListQuotas};
 use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, GroupHint,
-    GroupId, GroupReply, GroupRequest, Journal, KeyKind, LEDGER_VERSION, Ledger, MessageId,
-    MissingOrderingKey, NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request,
-    Resource, Settlement, SubId, SubRequest, Subject, VhostId, describe_snapshot, expand_state,
+    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, Engine, EngineConfig, Event,
+    GroupHint, GroupId, GroupReply, GroupRequest, Journal, KeyKind, LEDGER_VERSION, Ledger,
+    MessageId, MissingOrderingKey, NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify,
+    Request, Resource, Settlement, SubId, SubRequest, Subject, VhostId, describe_snapshot,
+    expand_state, record_kind,
 };
 
 use crate::harness::late_reads::ReadMode;
@@ -614,5 +615,43 @@ fn cluster_version_1_pauses_the_queue_for_its_copy() {
         w.begin_move();
         w.settle();
         assert_eq!((w.chunks.len(), w.messages()), (0, [0, 0, count]));
+    }
+}
+
+#[test]
+fn a_group_stops_if_the_pages_of_a_moved_queue_contradict_its_keys() {
+    let activates = |call: &Call| {
+        matches!(
+            call.0,
+            CallKind::Order {
+                order: Order::Activate { .. },
+                ..
+            }
+        )
+    };
+    for (seed, is_damaged) in [(1, false), (1, true), (3, true)] {
+        let mut w = World::new(seed, LEDGER_VERSION);
+        w.begin_move();
+        while !w.calls.front().is_some_and(|it| activates(&it.2)) {
+            assert!(w.step());
+        }
+        let h = &mut w.groups[TARGET];
+        h.take_snapshot();
+        let (from, mut snapshot) = h.snapshot.clone().unwrap();
+        if is_damaged {
+            let pages = snapshot
+                .iter()
+                .rposition(|it| record_kind(it) == "MixedPages");
+            snapshot.remove(pages.unwrap());
+        }
+        // The harness would notice the damage before the engine does.
+        let replica = h.replica(from, &snapshot, true);
+        let mut engine = Engine::start(replica, h.now, &mut h.journal).unwrap();
+        let request = Request::Admin {
+            reply: build::reply_to(CONN, CALL_TOKENS),
+            request: GroupRequest::Call(w.calls.pop_front().unwrap().2).into(),
+        };
+        engine.handle(h.now, &mut h.journal, request, &mut Vec::new());
+        assert_eq!(h.journal.failure.is_some(), is_damaged, "seed {seed}");
     }
 }

@@ -14,7 +14,7 @@ use crate::pages::PageFile;
 /// recorded in `refused`, and the node releases no output of that call.
 pub(crate) struct LogJournal<'a, D: Disk> {
     pub(crate) log: &'a mut Log<D>,
-    /// The first append error.
+    /// The first error that stops the node.
     pub(crate) refused: &'a mut Option<String>,
     /// In a cluster, each record becomes an entry.
     pub(crate) entries: Option<&'a mut Entries>,
@@ -115,6 +115,10 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
 
     fn journal_deliveries(&mut self, record: &[u8]) {
         self.delivery_journal.add(record);
+    }
+
+    fn fail(&mut self, problem: String) {
+        self.refused.get_or_insert(problem);
     }
 
     fn free_page(&mut self, slot: PageSlot) {

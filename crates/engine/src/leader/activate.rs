@@ -102,9 +102,10 @@ impl Activator<'_> {
         for index in self.store.lookup().with_dead_letters(index) {
             self.store.queue_mut(index).awaited = None;
             self.store.queue_mut(index).state.reset_for_schedule();
-            // Should a mixed page be unreadable, the engine has noted the damage, and the next
-            // leader serves its messages.
-            drop(self.schedule_queue(cx, index, 0));
+            if let Err(error) = self.schedule_queue(cx, index, 0) {
+                // The queue would appear empty. Startup refuses the same state.
+                return cx.journal.fail(error.problem);
+            }
         }
         self.graces().resume_graces(graces, cx.now);
     }

@@ -71,6 +71,10 @@ pub trait Journal {
     /// them. An in-memory journal does nothing.
     fn journal_deliveries(&mut self, _record: &[u8]) {}
 
+    /// Reports state that the engine cannot serve. A node must stop as if an append had failed, and
+    /// release no further output.
+    fn fail(&mut self, _problem: String) {}
+
     /// Releases a page. A snapshot may still reference it.
     fn free_page(&mut self, slot: PageSlot);
 }

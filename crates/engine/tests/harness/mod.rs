@@ -45,6 +45,7 @@ pub(crate) struct MemJournal {
     /// The original positions of relocated contents.
     pub(crate) copies: BTreeMap<Lsn, Lsn>,
     pub(crate) reads: LateReads,
+    pub(crate) failure: Option<String>,
     segment_shift: u32,
 }
 
@@ -62,6 +63,7 @@ impl MemJournal {
             pages_freed: BTreeSet::new(),
             copies: BTreeMap::new(),
             reads: LateReads::default(),
+            failure: None,
             segment_shift,
         }
     }
@@ -156,6 +158,10 @@ impl Journal for MemJournal {
 
     fn wants_prefetch(&self) -> bool {
         self.reads.mode != ReadMode::Immediate
+    }
+
+    fn fail(&mut self, problem: String) {
+        self.failure = Some(problem);
     }
 
     fn free_page(&mut self, slot: PageSlot) {

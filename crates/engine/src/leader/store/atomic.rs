@@ -239,6 +239,10 @@ impl Journal for BufferedJournal<'_> {
         self.journal.journal_deliveries(record);
     }
 
+    fn fail(&mut self, problem: String) {
+        self.journal.fail(problem);
+    }
+
     fn free_page(&mut self, slot: PageSlot) {
         self.journal.free_page(slot);
     }
