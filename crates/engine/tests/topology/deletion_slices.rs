@@ -321,3 +321,35 @@ fn a_restart_completes_the_deletion_of_a_virtual_host() {
         assert_eq!(w.to("", "q1"), [1]);
     }
 }
+
+#[test]
+fn a_declaration_replaces_a_closed_queue_of_its_own_virtual_host_first() {
+    let (mut w, big) = World::with_big_vhost();
+    let vhosts = [big, VhostId::DEFAULT];
+    let unnamed = |vhost| DeclareQueue {
+        vhost,
+        ..exclusive("")
+    };
+    let owners = || (100..120).map(ConnId);
+    for (conn, vhost) in owners().zip(vhosts.into_iter().cycle()) {
+        w.h.connect(conn);
+        for _ in 0..SLICE + 2 {
+            w.declare_as(conn, unnamed(vhost)).unwrap();
+        }
+    }
+    for conn in owners() {
+        w.h.handle(Request::Conn(conn, ConnRequest::Disconnect));
+    }
+    // Each virtual host has 20 closed queues left.
+    let [own, other] = vhosts.map(|it| w.queue_count(it));
+    for declared in 1..=30_u64 {
+        w.declare_as(CONN, unnamed(big)).unwrap();
+        let excess = declared.saturating_sub(20);
+        assert_eq!(
+            vhosts.map(|it| w.queue_count(it)),
+            [own + excess, other - excess]
+        );
+    }
+    w.h.run();
+    assert_eq!(w.exclusive_count(), 0);
+}

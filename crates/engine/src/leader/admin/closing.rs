@@ -4,7 +4,7 @@
 //! one has it deleted first. Closing needs no record, because a restart deletes exclusive queues,
 //! and so does a new leader when their owner does not attach.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::binding::Target;
 use tanda_model::ids::{ExchangeId, QueueIndex};
@@ -20,11 +20,43 @@ use crate::{
     AdminReply, AdminRequest, Destination, Lsn, QueueId, ReplyTo, Request, Subject, VhostId, manage,
 };
 
-/// The closed connections that still have queues, in the order of their next slices.
+/// The closed connections that still have queues.
 #[derive(Default)]
-pub(crate) struct ClosedQueues(VecDeque<ClosedOwner>);
+pub(crate) struct ClosedQueues {
+    owners: BTreeMap<u64, ClosedOwner>,
+    last_number: u64,
+    /// The numbers of the owners, in the order of their next slices.
+    turns: VecDeque<u64>,
+    /// The owners that may have a queue left, so that a declaration need not visit them all.
+    by_scope: BTreeSet<(LimitScope, u64)>,
+}
+
+/// The queues that share a limit or a quota. `None` matches any.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct LimitScope {
+    vhost: Option<VhostId>,
+    creator: Option<Subject>,
+}
+
+impl LimitScope {
+    /// The scopes of a queue, narrowest first.
+    fn all_of(vhost: VhostId, creator: Option<&Subject>) -> [Self; 4] {
+        let vhost = Some(vhost);
+        [
+            (vhost, creator),
+            (vhost, None),
+            (None, creator),
+            (None, None),
+        ]
+        .map(|(vhost, creator)| Self {
+            vhost,
+            creator: creator.cloned(),
+        })
+    }
+}
 
 struct ClosedOwner {
+    scopes: Vec<LimitScope>,
     /// Some may be deleted already.
     queues: BTreeSet<QueueId>,
     reply: Option<ReplyTo>,
@@ -57,34 +89,56 @@ impl ClosedQueues {
                 **owner = CLOSED;
             }
         }
-        self.0.push_front(ClosedOwner {
+        let mut owner = ClosedOwner {
+            scopes: Vec::new(),
             queues,
             reply,
             messages: 0,
-        });
+        };
+        if let Some(index) = owner.peek(store) {
+            let queue = store.queue(index).identity();
+            owner.scopes = LimitScope::all_of(queue.vhost, queue.creator.as_deref()).into();
+        }
+        self.last_number += 1;
+        let number = self.last_number;
+        self.by_scope
+            .extend(owner.scopes.iter().map(|it| (it.clone(), number)));
+        self.owners.insert(number, owner);
+        self.turns.push_front(number);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.turns.is_empty()
     }
 
     pub(crate) fn replies(&self) -> impl Iterator<Item = ReplyTo> {
-        self.0.iter().filter_map(|it| it.reply)
+        self.owners.values().filter_map(|it| it.reply)
     }
 
     /// The queues that the caller must delete before [`Self::end_slice`].
     pub(crate) fn begin_slice(&mut self, store: &QueueStore) -> Vec<QueueIndex> {
-        let next = core::iter::from_fn(|| self.0.front_mut()?.pop(store));
+        let next = core::iter::from_fn(|| self.owners.get_mut(self.turns.front()?)?.pop(store));
         next.take(slice_queues(&store.config)).collect()
     }
 
     pub(crate) fn end_slice(&mut self, cx: &mut Cx<'_>, after: Lsn) {
-        let Some(owner) = self.0.pop_front() else {
+        let Some(number) = self.turns.pop_front() else {
             return;
         };
-        if !owner.queues.is_empty() {
-            self.0.push_back(owner);
-        } else if let Some(to) = owner.reply {
+        if self
+            .owners
+            .get(&number)
+            .is_some_and(|it| !it.queues.is_empty())
+        {
+            return self.turns.push_back(number);
+        }
+        let Some(owner) = self.owners.remove(&number) else {
+            return;
+        };
+        for scope in owner.scopes {
+            self.by_scope.remove(&(scope, number));
+        }
+        if let Some(to) = owner.reply {
             reply_after(cx, to, after, AdminReply::QueueRemoved(Ok(owner.messages)));
         }
     }
@@ -109,18 +163,25 @@ impl ClosedQueues {
         {
             found.push(store.find_in(vhost, name));
             found.push(store.find_in(vhost, &format!("{name}{DEAD_LETTER_SUFFIX}")));
-            let likeness = |owner: &mut ClosedOwner| {
-                let it = store.queue(owner.peek(store)?).identity();
-                Some((it.vhost == vhost, it.creator.as_deref() == creator))
-            };
-            let owners = self.0.iter_mut().map(|it| (likeness(it), it));
-            found.push(owners.max_by_key(|it| it.0).and_then(|it| it.1.pop(store)));
+            let scopes = LimitScope::all_of(vhost, creator);
+            found.push(scopes.iter().find_map(|it| self.pop_in(store, it)));
         }
         let sources = found
             .into_iter()
             .flatten()
             .map(|it| store.state.queues.dedup_owner(it));
         sources.filter(|it| store.queue(*it).is_closed()).collect()
+    }
+
+    fn pop_in(&mut self, store: &QueueStore, scope: &LimitScope) -> Option<QueueIndex> {
+        loop {
+            let range = (scope.clone(), 0)..=(scope.clone(), u64::MAX);
+            let &(_, number) = self.by_scope.range(range).next()?;
+            if let Some(index) = self.owners.get_mut(&number)?.pop(store) {
+                return Some(index);
+            }
+            self.by_scope.remove(&(scope.clone(), number));
+        }
     }
 }
 
