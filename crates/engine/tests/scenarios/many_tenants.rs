@@ -1,7 +1,7 @@
 //! With plenty of memory, a backlog of many keys costs by its keys: in memory, at a restart and in
 //! the pages that a drain reads.
 
-use tanda_engine::{EngineConfig, QueueSpec};
+use tanda_engine::{EngineConfig, Journal, QueueSpec, Replica, expand_state};
 
 use crate::harness::{Harness, Msg};
 use crate::scenarios::broker::{Broker, job, queue};
@@ -113,4 +113,53 @@ fn a_restart_reads_no_page_and_a_drain_reads_each_about_once() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn verification_and_backups_notice_an_unreadable_mixed_page() {
+    for backlog in backlogs()
+        .into_iter()
+        .filter(|it| ["random", "groups at random", "delayed"].contains(&it.name))
+    {
+        let mut h = backlog.store().h;
+        h.take_snapshot();
+        let damaged = h.engine.status().page_slots().last().unwrap();
+        let read =
+            &mut |slot, into: &mut Vec<u8>| slot != damaged && h.journal.read_page(slot, into);
+        let (from, snapshot) = h.snapshot.clone().unwrap();
+        let (mut replica, mut lost, mut refused) = (Replica::new(h.config.clone()), 0, Vec::new());
+        for record in &snapshot {
+            lost += replica.replay_lenient(from, record, read).unwrap();
+            if expand_state(record, read, &mut Vec::new()).is_err() {
+                refused.push(tanda_engine::record_kind(record));
+            }
+        }
+        assert!(lost > 0, "{}", backlog.name);
+        assert_eq!(refused, ["MixedPages"], "{}", backlog.name);
+    }
+}
+
+#[test]
+fn a_new_leader_visits_its_paged_groups_in_slices() {
+    const GROUPS: usize = 400;
+    let passes = [2, 1024].map(|slice_messages| {
+        let mut b = Broker::over(Harness::with_config(EngineConfig {
+            page_messages: 64,
+            hot_bytes: 0,
+            pageable_hot: 512,
+            slice_messages,
+            ..EngineConfig::default()
+        }));
+        b.h.create(ordered());
+        b.fill(0..GROUPS * 6, |n| {
+            job(&name(n)).header("account", &(n % GROUPS).to_string())
+        });
+        b.h.take_snapshot();
+        let (from, snapshot) = b.h.snapshot.clone().unwrap();
+        b.h.restart_from_snapshot(from, &snapshot, 0);
+        let passes = (0..GROUPS).take_while(|_| b.pass()).count();
+        assert_eq!(b.drain().len(), GROUPS * 6);
+        passes
+    });
+    assert!(passes[0] > passes[1] + 2, "{passes:?}");
 }

@@ -161,7 +161,13 @@ impl Trimmer<'_> {
 
     /// Drops one slice of the overflow. Returns true if nothing more can be dropped.
     fn trim(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
-        let progress = |queue: &Queue| (queue.depth(), queue.paged());
+        let progress = |queue: &Queue| {
+            (
+                queue.depth(),
+                queue.paged(),
+                queue.groups.wanted_pages().len(),
+            )
+        };
         let before = progress(self.store.queue(index));
         self.drop_overflow(cx, index);
         let queue = self.store.queue(index);

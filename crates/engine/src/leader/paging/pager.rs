@@ -216,9 +216,11 @@ impl Pager<'_> {
                 let (journal, queue) = (&mut *cx.journal, self.state.queues.at(index));
                 return Prefetcher { journal, queue }.group_pages();
             }
-            self.state.queues.at_mut(index).groups.pop_wanted_page();
-            if let Some(id) = page {
-                self.load_mixed(cx, index, id);
+            let listed = self.state.queues.at_mut(index).groups.pop_wanted_page();
+            match page {
+                Some(id) => _ = self.load_mixed(cx, index, id),
+                // A restart lists every paged group, so a slice of skipped ones counts as a read.
+                None => reads.left -= u32::from(listed.is_multiple_of(self.config.slice())),
             }
         }
     }

@@ -242,12 +242,15 @@ impl OrderingGroups {
         })
     }
 
-    /// Removes the first of [`Self::wanted_pages`]. Each group asks once.
-    pub(crate) fn pop_wanted_page(&mut self) {
+    /// Removes the first of [`Self::wanted_pages`], and returns how many there were. Each group
+    /// asks once.
+    pub(crate) fn pop_wanted_page(&mut self) -> usize {
+        let listed = self.headless.len();
         self.headless.pop();
         if self.headless.is_empty() {
             self.headless.shrink_to(64);
         }
+        listed
     }
 
     /// Frees the slab once it is empty.
