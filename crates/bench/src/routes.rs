@@ -6,11 +6,12 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, Destination, Engine,
-    EngineConfig, Event, ExchangeSpec, Form, Lsn, Millis, NullJournal, Output, PublishBatch,
-    PublishItem, PublishResult, QueueEvent, QueueRequest, Replica, ReplyTo, Request, Span, SubId,
-    VhostId, WatchEvent, WatchRequest, WatchSpec,
+use tanda_engine::{Engine, NullJournal, Replica};
+use tanda_model::{
+    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, Destination,
+    EngineConfig, Event, ExchangeSpec, Form, Lsn, Millis, Output, PublishBatch, PublishItem,
+    PublishResult, QueueEvent, QueueRequest, ReplyTo, Request, Span, SubId, VhostId, WatchEvent,
+    WatchRequest, WatchSpec,
 };
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use tanda_engine::MessageId;
+use tanda_model::MessageId;
 use tanda_wire::fila::control::{Handshake, HandshakeOk};
 use tanda_wire::fila::enqueue::EnqueueResult;
 use tanda_wire::fila::error::ErrorFrame;

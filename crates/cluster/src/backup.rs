@@ -1,6 +1,6 @@
 //! An operator's backup of one member. It starts once the member has caught up.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::{BackupRefused, BackupSource, Entries};
 use tanda_wal::Disk;
 

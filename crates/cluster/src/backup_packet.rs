@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tanda_engine::{GroupId, NodeId};
+use tanda_model::{GroupId, NodeId};
 
 use crate::{Packet, TrafficClass};
 

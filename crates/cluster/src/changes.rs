@@ -7,7 +7,7 @@ mod steps;
 use std::collections::VecDeque;
 
 use tanda_consensus::TICK_MS;
-use tanda_engine::{ClusterChange, ClusterChangeError, Millis, ReplyTo};
+use tanda_model::{ClusterChange, ClusterChangeError, Millis, ReplyTo};
 
 pub(crate) use self::steps::{Action, LeaderView};
 use crate::MemberConfig;

@@ -1,6 +1,6 @@
 //! The settings of a member.
 
-use tanda_engine::{CLUSTER_VERSION, GroupId, NodeId, NodeInfo, WallOffset};
+use tanda_model::{CLUSTER_VERSION, GroupId, NodeId, NodeInfo, WallOffset};
 use tanda_node::NodeConfig;
 
 /// The settings of one member of a cluster.

@@ -2,11 +2,11 @@
 
 use crate::groups::GroupPlan;
 use std::collections::BTreeMap;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 use serde::{Deserialize, Serialize};
 use tanda_consensus::Members;
-use tanda_engine::{Membership, NodeId, NodeInfo};
+use tanda_model::{Membership, NodeId, NodeInfo};
 
 /// The maximum number of nodes in a cluster.
 pub(crate) const NODES_MAX: usize = 16;

@@ -1,7 +1,7 @@
 //! The engine's time relative to this node's clock. A new leader continues the time of the last
 //! one, so that leases, delays and throttles do not depend on the clocks agreeing.
 
-use tanda_engine::{Millis, NodeRole};
+use tanda_model::{Millis, NodeRole};
 
 use crate::MemberConfig;
 use crate::configuration::ClusterConfiguration;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AbsentQueue, GroupId, Membership, Millis, NodeId};
+use tanda_engine::AbsentQueue;
+use tanda_model::{GroupId, Membership, Millis, NodeId};
 use tanda_node::{Follower, NodeConfig};
 use tanda_wal::Disk;
 

@@ -1,11 +1,11 @@
 //! Connects a member's multiplexer and gateway to their peers: on this member, on the node's other
 //! members, or on other nodes.
 
-use tanda_engine::{
+use tanda_forward::{CallOrigin, Leader, Multiplexer};
+use tanda_model::{
     AdminReply, CALLS, ConnId, Event, GroupId, GroupReply, GroupRequest, Millis, NodeId, OwnState,
     QueueRequest, ReplyTo, Request, Return,
 };
-use tanda_forward::{CallOrigin, Leader, Multiplexer};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::{Call, GroupId, NodeId, ReplicaView, Return};
 use tanda_forward::{CallOrigin, Downstream, Upstream};
+use tanda_model::{Call, GroupId, NodeId, ReplicaView, Return};
 
 pub(crate) use self::hosting::Hosting;
 pub(crate) use self::meta_link::MetaLink;

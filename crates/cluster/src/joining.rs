@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::Node;
 use tanda_wal::Disk;
 

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 
 use tanda_consensus::Group;
-use tanda_engine::manage::{self, quotas};
-use tanda_engine::{
+use tanda_forward::Gateway;
+use tanda_model::manage::{self, quotas};
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, Event, Millis, NodeId, PublishError, PublishResult,
     QueueEvent, ReplyTo, Request, ScriptJob,
 };
-use tanda_forward::Gateway;
 use tanda_node::Node;
 use tanda_wal::Disk;
 
@@ -21,7 +21,7 @@ use crate::packet::{Body, Outbox, TrafficClass};
 use crate::peers::{Peer, Peers};
 use crate::route_notifier::RouteNotifier;
 use crate::suspension::{SuspendedRequests, is_for_lease};
-use tanda_engine::{
+use tanda_model::{
     CALLS, ClusterChange, GroupHint, GroupReply, GroupRequest, GroupView, RemainingGraces,
 };
 
@@ -433,7 +433,7 @@ impl<D: Disk> Leadership<D> {
 /// Whether most planned replicas are voters. A new group starts with one voter, and would confirm
 /// messages without replicating them.
 fn has_majority_of_plan(group: &GroupView) -> bool {
-    let votes = |it: &&tanda_engine::ReplicaView| it.membership == tanda_engine::Membership::Voter;
+    let votes = |it: &&tanda_model::ReplicaView| it.membership == tanda_model::Membership::Voter;
     2 * group.replicas.iter().filter(votes).count() > group.planned.len()
 }
 

@@ -11,11 +11,11 @@
 use std::collections::VecDeque;
 
 use tanda_consensus::ReadId;
-use tanda_engine::{GroupId, Millis};
+use tanda_model::{GroupId, Millis};
 
 use crate::published::PublishedState;
 
-pub(crate) const LEASE_MS: u64 = tanda_engine::NODE_LEASE_MS;
+pub(crate) const LEASE_MS: u64 = tanda_model::NODE_LEASE_MS;
 const RENEW_MS: u64 = 400;
 /// Data groups renew less often: no client depends on their leases, and a renewal takes seven
 /// packets.

@@ -59,4 +59,4 @@ pub use packet::{PROTOCOL_VERSION, Packet, TrafficClass};
 pub use peers::PeerAlarms;
 pub use probe::Probe;
 pub use relay::RelayRoutes;
-pub use tanda_engine::CLUSTER_VERSION;
+pub use tanda_model::CLUSTER_VERSION;

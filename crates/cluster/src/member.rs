@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     ApiKeyTable, ClusterView, ConnId, Event, GroupId, Millis, QuotaTable, ReplyTo, Request,
     ScriptJob, UserTable, VhostId, WallOffset,
 };

@@ -7,8 +7,8 @@ mod retention;
 
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, Group, Message};
-use tanda_engine::{Millis, NodeId, RemainingGraces};
 use tanda_forward::Gateway;
+use tanda_model::{Millis, NodeId, RemainingGraces};
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::{Follower, RecoveryProgress};
 use tanda_wal::Disk;
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_consensus::{Message, Position, ReadId};
-use tanda_engine::{NodeId, NodeInfo, RemainingGraces};
 use tanda_forward::{Downstream, Upstream};
+use tanda_model::{NodeId, NodeInfo, RemainingGraces};
 
 use crate::configuration::ClusterConfiguration;
 use crate::groups::{Handoff, HandoffBody};
 use crate::peers::Status;
 use crate::route_lease::{RouteNotice, RouteRevision};
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 /// The version of the link protocol. Links reject a peer with another version, so adjacent releases
 /// must share it. A new kind of packet requires a new [`CLUSTER_VERSION`](crate::CLUSTER_VERSION)

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tanda_engine::{Millis, NodeId, NodeInfo, NodeRole};
+use tanda_model::{Millis, NodeId, NodeInfo, NodeRole};
 
 use crate::configuration::{ClusterConfiguration, NODES_MAX};
 use crate::groups::LedGroup;
 use crate::packet::{Body, Outbox};
 use crate::route_lease::RouteRevision;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 /// A node that has sent nothing for this long is unreachable.
 const REACHABLE_MS: u64 = 2_000;

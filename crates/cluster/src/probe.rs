@@ -1,6 +1,6 @@
 //! What tests and the simulator need to know about a member.
 
-use tanda_engine::{ConnId, Millis, NodeId};
+use tanda_model::{ConnId, Millis, NodeId};
 use tanda_node::Entries;
 use tanda_wal::Disk;
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{Millis, NodeId, NodeRole};
+use tanda_model::{Millis, NodeId, NodeRole};
 
 use crate::peers::{Peers, Status};
 

@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ahash::RandomState;
-use tanda_engine::{ApiKeyTable, ClusterView, Millis, OwnState, QuotaTable, UserTable, VhostId};
 use tanda_forward::Leader;
+use tanda_model::{ApiKeyTable, ClusterView, Millis, OwnState, QuotaTable, UserTable, VhostId};
 use tanda_node::{Entries, Store, Tables};
 use tanda_wal::Disk;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{ClusterView, GroupId, GroupView, Membership, Millis, NodeView, OwnState};
+use tanda_model::{ClusterView, GroupId, GroupView, Membership, Millis, NodeView, OwnState};
 
 /// How long the node waits for a group without a leader; longer than an election.
 const LEADER_WAIT_MS: u64 = 5_000;
@@ -59,7 +59,7 @@ fn is_up(group: &GroupView, own: &NodeView) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{NodeId, NodeInfo, NodeRole, ReplicaView};
+    use tanda_model::{NodeId, NodeInfo, NodeRole, ReplicaView};
 
     use super::*;
 

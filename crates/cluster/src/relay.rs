@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tanda_consensus::TICK_MS;
-use tanda_engine::{ClusterView, Millis, NodeId};
+use tanda_model::{ClusterView, Millis, NodeId};
 
 use crate::configuration::NODES_MAX;
 use crate::packet::{Body, Envelope, Outbox};

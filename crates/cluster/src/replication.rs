@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, EntryHead, Group, Message, Position, Recovered, Step, Vote};
-use tanda_engine::{Lsn, Millis, NodeId};
+use tanda_model::{Lsn, Millis, NodeId};
 use tanda_node::{Entries, Entry, Store};
 use tanda_wal::Disk;
 

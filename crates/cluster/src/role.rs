@@ -1,6 +1,6 @@
 //! A member's role: leader, follower or neither.
 
-use tanda_engine::{Millis, VhostId};
+use tanda_model::{Millis, VhostId};
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, Entries, FetchOutcome, Follower, NodeStats, Store, Tables,
 };

@@ -5,9 +5,9 @@
 //! notice's entry. A node with a slow disk therefore delays no change.
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::Millis;
-use tanda_engine::local_routes::LeaderRoutes;
 use tanda_forward::CurrentRoutes;
+use tanda_model::Millis;
+use tanda_model::local_routes::LeaderRoutes;
 use tanda_wal::Disk;
 
 use crate::lease::NodeLease;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_consensus::ReadId;
-use tanda_engine::manage::{self, policy};
-use tanda_engine::{AdminReply, ConnId, Event, GroupReply, Millis, NodeId, WatchEvent};
+use tanda_model::manage::{self, policy};
+use tanda_model::{AdminReply, ConnId, Event, GroupReply, Millis, NodeId, WatchEvent};
 use tanda_node::{Entries, Node};
 use tanda_wal::Disk;
 

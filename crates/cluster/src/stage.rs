@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_consensus::ReadId;
-use tanda_engine::{Millis, NodeId, OwnState};
 use tanda_forward::Multiplexer;
+use tanda_model::{Millis, NodeId, OwnState};
 use tanda_node::{BackgroundJob, BackgroundOutcome, Base, Follower};
 use tanda_wal::Disk;
 

@@ -4,12 +4,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::call::{CallKind, Order, ReturnKind};
-use tanda_engine::{
+use tanda_forward::Gateway;
+use tanda_model::call::{CallKind, Order, ReturnKind};
+use tanda_model::{
     AdminRequest, CALLS, Call, Event, GroupRequest, Millis, Outcome, QueueRequest, ReplyTo,
     Request, Return, SubRequest,
 };
-use tanda_forward::Gateway;
 
 /// How long a request waits for the policy lease. It waits equally long for a missing leader.
 const WAIT_MS: u64 = 5_000;
@@ -144,8 +144,8 @@ fn may_refuse(request: &Request) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{ConnId, NodeId, PublishBatch, SettleBatch};
     use tanda_forward::{Forwarder, Leader};
+    use tanda_model::{ConnId, NodeId, PublishBatch, SettleBatch};
 
     use super::*;
 

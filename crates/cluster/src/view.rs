@@ -1,6 +1,6 @@
 //! Describes a member to the other nodes, and the cluster to its clients and operators.
 
-use tanda_engine::{ClusterView, GroupId, GroupView, Millis, NodeId, NodeRole, NodeView, OwnState};
+use tanda_model::{ClusterView, GroupId, GroupView, Millis, NodeId, NodeRole, NodeView, OwnState};
 use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 

@@ -3,7 +3,7 @@
 //! Raft changes one member at a time, so replacing a voter takes two steps: a learner is promoted,
 //! and then the least useful voter is demoted.
 
-use tanda_engine::NodeId;
+use tanda_model::NodeId;
 
 /// A member as the leader sees it.
 #[derive(Clone, Copy, Debug)]

@@ -18,7 +18,6 @@ mod state;
 mod storage;
 mod throttle;
 
-pub use tanda_model::*;
 pub use tanda_routing::RouteTables;
 
 pub use leader::cleanup::Garbage;

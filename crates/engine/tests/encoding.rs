@@ -4,9 +4,9 @@ use std::fmt::Debug;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tanda_engine::manage::browse::{Filter, Peek};
-use tanda_engine::manage::monitor::SampleQueues;
-use tanda_engine::{
+use tanda_model::manage::browse::{Filter, Peek};
+use tanda_model::manage::monitor::SampleQueues;
+use tanda_model::{
     AdminCall, AdminRequest, Datum, DatumForm, GetSpec, KvInput, KvOp, KvRequest, KvWrite,
     MessageId, MessageStatus, QueueRequest, QueueSpec, ReplyTo, Request, Take, VhostId,
 };
@@ -36,7 +36,7 @@ fn requests() -> Vec<Request> {
     let get = GetSpec {
         vhost,
         queue: name(),
-        frame_limit: tanda_engine::FrameLimit::None,
+        frame_limit: tanda_model::FrameLimit::None,
         take: Take::NoAck,
     };
     let swap = KvRequest {

@@ -4,17 +4,17 @@ use std::collections::VecDeque;
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_engine::call::{Call, CallKind, Order, Return, ReturnKind};
-use tanda_engine::copy::CopyChunk;
-use tanda_engine::manage::controls::{ControlChange, SetControl};
-use tanda_engine::manage::monitor::ReadLedger;
-use tanda_engine::manage::quotas::{ChangeQuota, ListQuotas};
-use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, Engine, EngineConfig, Event,
-    GroupHint, GroupId, GroupReply, GroupRequest, Journal, KeyKind, LEDGER_VERSION, Ledger,
-    MessageId, MissingOrderingKey, NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify,
-    Request, Resource, Settlement, SubId, SubRequest, Subject, VhostId, describe_snapshot,
-    expand_state, record_kind,
+use tanda_engine::{Engine, Journal, describe_snapshot, expand_state, record_kind};
+use tanda_model::call::{Call, CallKind, Order, Return, ReturnKind};
+use tanda_model::copy::CopyChunk;
+use tanda_model::manage::controls::{ControlChange, SetControl};
+use tanda_model::manage::monitor::ReadLedger;
+use tanda_model::manage::quotas::{ChangeQuota, ListQuotas};
+use tanda_model::{
+    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, GroupHint,
+    GroupId, GroupReply, GroupRequest, KeyKind, LEDGER_VERSION, Ledger, MessageId,
+    MissingOrderingKey, NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request,
+    Resource, Settlement, SubId, SubRequest, Subject, VhostId,
 };
 
 use crate::harness::late_reads::ReadMode;

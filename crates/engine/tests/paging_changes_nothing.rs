@@ -11,7 +11,7 @@ use crate::harness::{CONN, Harness, Msg, batch, delivered_ids};
 use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, KeyKind,
     KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output, Overflow, QueueCounts,
     QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo, Request, ScriptFailure, Settlement,

@@ -7,7 +7,7 @@
     reason = "a test stops at what it does not expect"
 )]
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, CreateQueueError, EngineConfig, Event, Limit,
     MemoryUser, Output, PublishBatch, PublishError, PublishResult, QueueEvent, QueueRequest,
     QueueSpec, Request, SettleBatch, VhostId,
@@ -249,7 +249,7 @@ fn a_transaction_and_a_script_are_refused_like_any_publish() {
     let batch = b.batch(VhostId::DEFAULT, "q", 1);
     let told = b.ask(QueueRequest::Transaction(batch, SettleBatch::default()));
     assert!(told.refused.unwrap().1.contains("queue 'q'"));
-    let changes = tanda_engine::QueueChanges {
+    let changes = tanda_model::QueueChanges {
         on_enqueue: Some(Some("v1".to_owned())),
         ..Default::default()
     };

@@ -9,7 +9,7 @@ use crate::harness::{Harness, Msg, delivered_ids, deliveries};
 use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryDurability, EngineConfig,
     Event, KeyKind, KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output,
     PublishResult, QueueChanges, QueueSpec, Request, Settlement, SubId, SubRequest, VhostId,
@@ -236,7 +236,7 @@ impl World {
             0 | 1 => build::redrive(
                 format!("{name}.dlq"),
                 self.random.below(3),
-                tanda_engine::Reclassify::All,
+                tanda_model::Reclassify::All,
             ),
             2 => build::queue_stats(name),
             3 => build::explain(name, self.expected.keys().next().copied()),

@@ -14,7 +14,7 @@ use crate::harness::{CONN, Harness, Msg, batch, settle_batch};
 use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, Event, KeyKind, MessageId, Millis, Ordering,
     Output, PublishResult, QueueChanges, QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo,
     Request, ScriptFailure, ScriptJob, ScriptOutcome, Settlement, SubId, SubRequest,
@@ -74,13 +74,13 @@ impl World {
     fn new(seed: u64) -> Self {
         let mut h = Harness::with_config(saving_memory(
             seed,
-            tanda_engine::EngineConfig {
+            tanda_model::EngineConfig {
                 segment_shift: 12,
                 has_script_host: true,
                 lane_hot: 4,
                 is_replicated: seed % 4 == 3,
                 page_messages: 2,
-                ..tanda_engine::EngineConfig::default()
+                ..tanda_model::EngineConfig::default()
             },
         ));
         h.journal.reads.mode = ReadMode::Late.for_seed(seed);
@@ -291,7 +291,7 @@ impl World {
         self.h_jobs();
     }
 
-    fn counts(&mut self, name: &str) -> tanda_engine::QueueCounts {
+    fn counts(&mut self, name: &str) -> tanda_model::QueueCounts {
         match self.h.admin(build::inspect_queue(name)) {
             AdminReply::Inspected(Ok(it)) => it.counts,
             other => panic!("{other:?}"),

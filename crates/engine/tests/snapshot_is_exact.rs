@@ -10,12 +10,13 @@ use crate::harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
 use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
-use tanda_engine::{
+use tanda_engine::{Journal, Moved, SegmentUse, SurvivorCursor};
+use tanda_model::{
     AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryBatch, DeliveryDurability,
-    EngineConfig, Event, Journal, KeyKind, KeyPart, LeaseMode, Lsn, MessageId, MessageStatus,
-    MissingThrottleKey, Moved, Ordering, Output, Overflow, PublishResult, QueueChanges, QueueEvent,
-    QueueRequest, QueueSpec, Rebalancing, Reclassify, Request, ScriptJob, SegmentUse, Settlement,
-    SubId, SubRequest, SubscribeSpec, SurvivorCursor, ThrottleLimit, ThrottleSpec, VhostId,
+    EngineConfig, Event, KeyKind, KeyPart, LeaseMode, Lsn, MessageId, MessageStatus,
+    MissingThrottleKey, Ordering, Output, Overflow, PublishResult, QueueChanges, QueueEvent,
+    QueueRequest, QueueSpec, Rebalancing, Reclassify, Request, ScriptJob, Settlement, SubId,
+    SubRequest, SubscribeSpec, ThrottleLimit, ThrottleSpec, VhostId,
 };
 
 const KEYS: [&str; 4] = ["", "a", "b", "c"];
@@ -33,7 +34,7 @@ fn spec(name: &str, fast: bool) -> QueueSpec {
         ordering: match name {
             "whole" => Ordering::Queue,
             "grouped" => {
-                build::ordered_by(vec![account], tanda_engine::MissingOrderingKey::Unordered)
+                build::ordered_by(vec![account], tanda_model::MissingOrderingKey::Unordered)
             }
             _ => Ordering::None,
         },
@@ -82,7 +83,7 @@ fn scripted(name: &str) -> QueueSpec {
         name: name.to_owned(),
         on_enqueue: Some("s1".to_owned()),
         on_failure: Some("retry 70".to_owned()),
-        script_failure: tanda_engine::ScriptFailure::Park,
+        script_failure: tanda_model::ScriptFailure::Park,
         park_dead_letter_after: 3,
         ordering: if name == "stopped" {
             Ordering::Queue
@@ -641,7 +642,7 @@ fn observe_throttles(h: &mut Harness) -> Vec<String> {
     for sub in subs {
         h.handle(Request::Sub(
             sub,
-            SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+            SubRequest::Unsubscribe(tanda_model::Held::Requeue),
         ));
     }
     seen

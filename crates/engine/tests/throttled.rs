@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use crate::harness::{Harness, Msg};
 use crate::harness::{build, late_reads::ReadMode, replica::saving_memory};
-use tanda_engine::{
+use tanda_model::{
     AdminReply, ConnId, ConnRequest, DeliveryDurability, EngineConfig, Event, KeyKind, KeyPart,
     LeaseMode, MessageId, Millis, MissingOrderingKey, MissingThrottleKey, Ordering, Output,
     QueueEvent, QueueSpec, Request, Settlement, Span, SubId, SubRequest, ThrottleLimit,

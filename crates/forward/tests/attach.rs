@@ -1,10 +1,11 @@
 //! What the engine keeps for a connection, under a new leader and after a lost link.
 
-use tanda_engine::manage::consumers::ConsumersOfConnection;
-use tanda_engine::{
-    AdminCall, AdminRequest, BindingSpec, ConnRequest, DeclareQueue, Destination, Engine,
-    EngineConfig, Event, ExchangeSpec, Held, PoolChange, Request, Settlement, SubRequest,
-    SubscribeSpec, Take, VhostId, WatchRequest, WatchSpec, describe_snapshot,
+use tanda_engine::{Engine, describe_snapshot};
+use tanda_model::manage::consumers::ConsumersOfConnection;
+use tanda_model::{
+    AdminCall, AdminRequest, BindingSpec, ConnRequest, DeclareQueue, Destination, EngineConfig,
+    Event, ExchangeSpec, Held, PoolChange, Request, Settlement, SubRequest, SubscribeSpec, Take,
+    VhostId, WatchRequest, WatchSpec,
 };
 
 use crate::cluster::{Client, Cluster};
@@ -44,7 +45,7 @@ fn for_each_outage(test: impl Fn(&mut Cluster, Client, Outage)) {
     }
 }
 
-fn acks(events: &[Event]) -> Vec<tanda_engine::SettleItem> {
+fn acks(events: &[Event]) -> Vec<tanda_model::SettleItem> {
     let batches = events.iter().filter_map(batch_of);
     let items = batches.flat_map(|it| it.items.iter().map(|item| held(it, item, Settlement::Ack)));
     items.collect()
@@ -398,7 +399,7 @@ fn a_single_node_deletes_the_transient_state_of_a_cluster() {
     // A cluster that starts from this log shows all that is left.
     let left = log
         .replay(crate::leader::replicated())
-        .snapshot(tanda_engine::Lsn::ZERO);
+        .snapshot(tanda_model::Lsn::ZERO);
     let lines = describe_snapshot(&left, it.now).unwrap();
     let kinds: Vec<_> = lines.iter().filter_map(|it| it.split(' ').next()).collect();
     assert_eq!(kinds, ["ApiKey", "Exchange", "Shard", "User"]);

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
-use tanda_engine::{ConnId, ConnLimits, ConnRequest, Event, Millis, NodeId, Request};
 use tanda_forward::{Forwarder, Leader};
+use tanda_model::{ConnId, ConnLimits, ConnRequest, Event, Millis, NodeId, Request};
 
 use crate::leader::{Lead, Log};
 

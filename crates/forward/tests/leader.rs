@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{
-    ContentRead, DeliveryBatch, DeliveryItem, Engine, EngineConfig, Event, Got, Journal, Lsn,
-    Millis, Output, PageSlot, QueueEvent, Replica, describe_snapshot,
-};
+use tanda_engine::{ContentRead, Engine, Journal, Replica, describe_snapshot};
 use tanda_forward::Gateway;
+use tanda_model::{
+    DeliveryBatch, DeliveryItem, EngineConfig, Event, Got, Lsn, Millis, Output, PageSlot,
+    QueueEvent,
+};
 
 /// The log of the whole cluster.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! Packets with arbitrary bytes must not make the gateway or the engine panic.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, Event, Held, KvInput, KvOp, PoolChange, PublishBatch, PublishTarget, QueueEvent,
     QueueRequest, Request, SettleBatch, Settlement, Span, SubRequest, Take, WatchRequest,
     WatchSpec,
@@ -34,7 +34,7 @@ fn requests(it: &mut Cluster, c: Client) -> Vec<Request> {
         PublishTarget::Queues(Span { start: 0, len: 1 }),
         PublishTarget::Name(Span { start: 2, len: 1 }),
     ] {
-        targeted.items.push(tanda_engine::PublishItem {
+        targeted.items.push(tanda_model::PublishItem {
             target,
             ..targeted.items[0]
         });
@@ -114,7 +114,7 @@ fn damaged_packets_leave_the_engine_intact() {
 fn a_publish_cannot_block_another_connection_or_point_outside_its_bytes() {
     let (mut it, c) = with_queue();
     let mut batch = PublishBatch {
-        blockable: Some(tanda_engine::ConnId(1 << 40 | 77)),
+        blockable: Some(tanda_model::ConnId(1 << 40 | 77)),
         ..message("", "q", "a")
     };
     it.send(c, c.publish(2, batch.clone()));

@@ -1,11 +1,11 @@
 //! A settlement that follows its queue to another group. The test answers for the engines.
 
-use tanda_engine::{
+use tanda_forward::{Gateway, Leader, Multiplexer};
+use tanda_model::{
     AdminReply, ConnId, ConnLimits, ConnRequest, DeliveryBatch, DeliveryItem, Event, GroupId,
     GroupReply, Located, MessageId, Millis, NodeId, Place, QueueEvent, QueueId, QueueRequest,
     ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue, Settlement, Span, VhostId,
 };
-use tanda_forward::{Gateway, Leader, Multiplexer};
 
 const NOW: Millis = Millis(1);
 const NODE: NodeId = NodeId(1);

@@ -1,6 +1,6 @@
 //! Builds requests, and describes events in a few words.
 
-use tanda_engine::{
+use tanda_model::{
     AddedPart, AdminReply, AdminRequest, ConnRequest, Content, Datum, DatumForm, DeclareQueue,
     DeliveryBatch, DeliveryItem, Event, Form, GetSpec, KvInput, KvOp, KvReply, KvRequest, KvWrite,
     LeaseMode, ListSide, PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest,

@@ -1,6 +1,6 @@
 //! The outcome of requests when a session ends, and flow control.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, Held, PublishBatch, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue,
     Settlement, Span, SubRequest, Take,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, DeliveryBatch, Event, Held, KvReply, MessageId, Outcome, PoolChange,
     PublishResult, QueueEvent, Request, SettleItem, Settlement, SubRequest, SubscribeSpec, Take,
 };

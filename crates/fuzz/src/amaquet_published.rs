@@ -6,7 +6,7 @@
 
 mod broker;
 
-use tanda_engine::typed::DataType;
+use tanda_model::typed::DataType;
 use tanda_session::amaquet::Dialect;
 
 use crate::script::Script;

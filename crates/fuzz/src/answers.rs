@@ -1,7 +1,7 @@
 //! Engine events for a session: correct, wrong and unsolicited.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, DeclaredQueue, DeliveryBatch, DeliveryItem, Event, Form, Got,
     MessageId, PublishError, PublishResult, QueueEvent, QueueId, QueueRequest, Request, SubRequest,
     SubscribeError, SubscriptionEnd, TopologyCode, TopologyError, VhostId,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::{ConnId, ConnRequest, Event, KvInput, Millis, QueueEvent, Request, WatchEvent};
+use tanda_model::{ConnId, ConnRequest, Event, KvInput, Millis, QueueEvent, Request, WatchEvent};
 use tanda_session::Session;
 use tanda_session::login::{Identity, LoginError, Unrestricted};
 

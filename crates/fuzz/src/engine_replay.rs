@@ -14,7 +14,8 @@ pub(crate) mod journal;
 mod keys;
 mod serve;
 
-use tanda_engine::{Engine, EngineConfig, Lsn, Millis, Replica};
+use tanda_engine::{Engine, Replica};
+use tanda_model::{EngineConfig, Lsn, Millis};
 
 use crate::script::Script;
 use journal::MemJournal;
@@ -129,7 +130,7 @@ impl Log<'_> {
         &mut self,
         script: &mut Script<'_>,
         replica: &mut Replica,
-    ) -> Result<(), tanda_engine::ReplayError> {
+    ) -> Result<(), tanda_model::ReplayError> {
         let at = script.pick(Source::ALL.len());
         let source = Source::ALL.get(at).copied().unwrap_or(Source::Next);
         let record = match source {
@@ -172,7 +173,7 @@ impl Log<'_> {
         &mut self,
         replica: &mut Replica,
         record: &[u8],
-    ) -> Result<(), tanda_engine::ReplayError> {
+    ) -> Result<(), tanda_model::ReplayError> {
         if record.is_empty() {
             return Ok(());
         }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use tanda_cluster::{Member, MemberConfig};
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ClusterChange, ConnId, ConnLimits, ConnRequest, GetSpec, Millis, NodeId,
     PublishBatch, PublishItem, PublishTarget, QueueRequest, QueueSpec, ReplyTo, Request, Span,
     Take,

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, EngineConfig, Event, LeaseMode,
     MessageId, Millis, PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest,
     QueueSpec, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId,

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use tanda_engine::{
+use tanda_model::{
     ExchangeKind, VhostId,
     manage::routing::{
         BindingCursor, BindingFilter, BindingRow, ExchangeSample, ReadBindings, RouteTrace,

@@ -7,7 +7,7 @@ use tanda_api::{
     topology::{Binding, DestinationType, Exchange},
     user::{Permission, TopicPermission},
 };
-use tanda_engine::{
+use tanda_model::{
     BindingInfo, Destination, ExchangeInfo, GroupId, GroupReply, GroupRequest, Outcome, QueueInfo,
     User, VhostId, VhostInfo, admin_call,
     manage::routing::{BindingCursor, BindingFilter, ReadBindings, SampleExchanges},

@@ -2,7 +2,7 @@
 
 pub(crate) mod json;
 
-use tanda_engine::{
+use tanda_model::{
     AppliedPolicy, CheckScriptsError, Defaults, PolicyKind, VhostId, admin_call,
     manage::{
         monitor::SampleQueue,

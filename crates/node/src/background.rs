@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Garbage, Millis};
+use tanda_engine::Garbage;
+use tanda_model::Millis;
 use tanda_wal::{
     ColdError, ColdWriter, ColdWritten, Disk, DiskCall, DiskError, DiskFile, LogReader, Lsn,
     ReadError,

@@ -8,7 +8,7 @@ mod source;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wal::Disk;
 
 use crate::Store;

@@ -1,6 +1,6 @@
 //! The memory of messages on their way in or out, which is mostly freed within milliseconds.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wal::Disk;
 
 use crate::Node;

@@ -1,6 +1,6 @@
 //! Whether the node has capacity for new messages, and the reason if it does not.
 
-use tanda_engine::{ConnId, Millis, Restriction};
+use tanda_model::{ConnId, Millis, Restriction};
 use tanda_wal::Disk;
 
 use crate::Node;

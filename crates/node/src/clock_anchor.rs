@@ -1,6 +1,6 @@
 //! How engine time continues after a restart (ADR 2).
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// Readings lose a fraction of a millisecond, which must not add up over restarts.
 const ROUNDING_MS: u64 = 5;

@@ -1,6 +1,6 @@
 //! Node configuration.
 
-use tanda_engine::EngineConfig;
+use tanda_model::EngineConfig;
 
 /// The settings of one node.
 #[derive(Clone, Debug)]

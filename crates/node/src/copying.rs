@@ -144,7 +144,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// When the next step of reclaim is due.
-    pub(crate) fn reclaim_deadline(&self) -> Option<tanda_engine::Millis> {
+    pub(crate) fn reclaim_deadline(&self) -> Option<tanda_model::Millis> {
         if self.copy.is_some() {
             return None;
         }

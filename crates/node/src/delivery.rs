@@ -1,7 +1,7 @@
 //! Resolves the log positions of deliveries to their contents, sharing chunks between items.
 
 use bytes::Bytes;
-use tanda_engine::{DeliveryBatch, DeliveryItem, Event, Lsn, QueueEvent};
+use tanda_model::{DeliveryBatch, DeliveryItem, Event, Lsn, QueueEvent};
 
 /// Consecutive bytes of the log.
 #[derive(Clone)]

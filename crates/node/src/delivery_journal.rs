@@ -12,7 +12,8 @@
 use std::io;
 use std::sync::Arc;
 
-use tanda_engine::{Lsn, ReplayError, Replica};
+use tanda_engine::Replica;
+use tanda_model::{Lsn, ReplayError};
 use tanda_wal::{Disk, DiskCall, DiskError, read_up_to, write_all_at};
 
 /// The file name in the shard's directory.

@@ -9,11 +9,11 @@
 
 use std::collections::VecDeque;
 use std::collections::vec_deque;
-use tanda_engine::GroupReply;
-use tanda_engine::call::{Call, CallKind, Return, ReturnKind};
+use tanda_model::GroupReply;
+use tanda_model::call::{Call, CallKind, Return, ReturnKind};
 
 use hashbrown::HashMap;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, ConnId, DeliveryBatch, DeliveryItem, Event, KvReply, Lsn, Output, QueueEvent,
     SubId, VhostId, WatchEvent,
 };

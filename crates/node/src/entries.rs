@@ -10,7 +10,7 @@ pub(crate) mod record;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use tanda_engine::Lsn;
+use tanda_model::Lsn;
 use tanda_wal::{AppendError, Disk, Log};
 
 pub use self::record::Base;

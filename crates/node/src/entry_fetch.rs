@@ -4,7 +4,8 @@
 use core::task::Poll;
 
 use bytes::Bytes;
-use tanda_engine::{Lsn, Replica};
+use tanda_engine::Replica;
+use tanda_model::Lsn;
 use tanda_wal::Disk;
 
 use crate::fetch::{ReadFailure, Target};

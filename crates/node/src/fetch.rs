@@ -12,7 +12,7 @@ mod job;
 mod requests;
 mod schedule;
 
-use tanda_engine::{DeliveryItem, Lsn, Millis, PageSlot};
+use tanda_model::{DeliveryItem, Lsn, Millis, PageSlot};
 use tanda_wal::{Disk, Log};
 
 use self::cache::Cache;

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{EngineConfig, Lsn, Millis, ReplayError, Replica};
+use tanda_engine::Replica;
+use tanda_model::{EngineConfig, Lsn, Millis, ReplayError};
 use tanda_wal::{Disk, FlushOutcome};
 
 use crate::backup::Backup;

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{ConnId, DeliveryBatch, Event, QueueId};
+use tanda_model::{ConnId, DeliveryBatch, Event, QueueId};
 
 use crate::delivery::batch_of;
 use crate::effects::is_ordered;

@@ -5,7 +5,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, Engine, Lsn, QuotaTable, Replica, UserTable};
+use tanda_engine::{Engine, Replica};
+use tanda_model::{ApiKeyTable, Lsn, QuotaTable, UserTable};
 use tanda_wal::Disk;
 
 use crate::Node;

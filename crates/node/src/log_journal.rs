@@ -1,7 +1,8 @@
 //! Implements the engine's `Journal` on top of the log.
 
 use bytes::Bytes;
-use tanda_engine::{ContentRead, Journal, Lsn, PageSlot, may_hold_contents};
+use tanda_engine::{ContentRead, Journal, may_hold_contents};
+use tanda_model::{Lsn, PageSlot};
 use tanda_wal::{AppendError, Disk, Log};
 
 use crate::delivery_journal::DeliveryJournal;

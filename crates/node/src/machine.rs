@@ -1,6 +1,7 @@
 //! What a [`Store`](crate::Store) needs of the state whose records it keeps.
 
-use tanda_engine::{Engine, Garbage, Journal, Millis, Relocator, Replica, SegmentUse};
+use tanda_engine::{Engine, Garbage, Journal, Relocator, Replica, SegmentUse};
+use tanda_model::Millis;
 
 /// An engine or a replica. The methods are those of [`Engine`].
 pub(crate) trait Machine {

@@ -1,6 +1,7 @@
 //! Maintenance of the log and snapshots: coordinates the state, log, pages and background jobs.
 
-use tanda_engine::{Lsn, Millis, snapshot_record};
+use tanda_engine::snapshot_record;
+use tanda_model::{Lsn, Millis};
 use tanda_wal::{Disk, SegmentFile};
 
 use crate::Store;

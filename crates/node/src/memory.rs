@@ -1,6 +1,6 @@
 //! Memory thresholds and the interval at which memory is measured.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// Minimum measuring interval. What a fast publisher adds in this time must fit between the short
 /// and full thresholds.

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{
-    ConnId, ConnRequest, Engine, Event, Journal, Lsn, Millis, Output, PublishBatch, ReplayError,
-    Replica, Request, SubRequest, WallOffset,
+use tanda_engine::{Engine, Journal, Replica};
+use tanda_model::{
+    ConnId, ConnRequest, Event, Lsn, Millis, Output, PublishBatch, ReplayError, Request,
+    SubRequest, WallOffset,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -117,7 +118,7 @@ impl<D: Disk> Node<D> {
         self.engine.status().is_suspended(self.store.engine_now())
     }
 
-    /// Sets [`tanda_engine::EngineConfig::cluster_version`].
+    /// Sets [`tanda_model::EngineConfig::cluster_version`].
     pub const fn set_cluster_version(&mut self, version: u16) {
         self.engine.conditions().set_cluster_version(version);
     }
@@ -131,7 +132,7 @@ impl<D: Disk> Node<D> {
     }
 
     /// See [`Engine::set_groups`].
-    pub fn set_groups(&mut self, hints: Vec<tanda_engine::GroupHint>, may_balance: bool) {
+    pub fn set_groups(&mut self, hints: Vec<tanda_model::GroupHint>, may_balance: bool) {
         self.engine
             .set_groups(self.store.engine_now(), hints, may_balance);
     }
@@ -183,7 +184,7 @@ impl<D: Disk> Node<D> {
     pub fn items_within(
         &mut self,
         batch: &PublishBatch,
-        items: &[tanda_engine::PublishItem],
+        items: &[tanda_model::PublishItem],
         steps_max: usize,
     ) -> usize {
         self.engine.items_within(batch, items, steps_max)
@@ -202,7 +203,7 @@ impl<D: Disk> Node<D> {
 
     /// See `Pickup::take_dead_letter_reports`.
     #[must_use]
-    pub fn take_dead_letter_reports(&mut self) -> tanda_engine::DeadLetterReports {
+    pub fn take_dead_letter_reports(&mut self) -> tanda_model::DeadLetterReports {
         self.engine.pickup().take_dead_letter_reports()
     }
 

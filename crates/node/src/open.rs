@@ -5,7 +5,8 @@ use std::error::Error;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use tanda_engine::{Lsn, Millis, Replica, named_snapshot};
+use tanda_engine::{Replica, named_snapshot};
+use tanda_model::{Lsn, Millis};
 use tanda_wal::{Disk, DiskCall, DiskError, Log};
 
 use crate::delivery_journal::DeliveryJournal;
@@ -448,7 +449,7 @@ impl ProgressReporter {
     }
 }
 
-fn refusal(error: tanda_engine::ReplayError) -> tanda_wal::ReplayError {
+fn refusal(error: tanda_model::ReplayError) -> tanda_wal::ReplayError {
     tanda_wal::ReplayError(error.problem.into())
 }
 

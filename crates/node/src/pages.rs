@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use tanda_engine::PageSlot;
+use tanda_model::PageSlot;
 use tanda_wal::{Disk, DiskCall, DiskError, DiskFile, read_up_to, write_all_at};
 
 use crate::fetch::{PageVersion, ReadFailure, Target};

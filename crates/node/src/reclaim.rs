@@ -7,7 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{Lsn, Millis, Moved, SegmentUse, Survivor, SurvivorCursor};
+use tanda_engine::{Moved, SegmentUse, Survivor, SurvivorCursor};
+use tanda_model::{Lsn, Millis};
 use tanda_wal::{ColdWriter, Disk, LogReader};
 
 use crate::{NodeConfig, ReclaimThresholds};

@@ -1,6 +1,6 @@
 //! Rejects requests after the log has failed.
 
-use tanda_engine::{ConnId, Event, ReplyTo, Request};
+use tanda_model::{ConnId, Event, ReplyTo, Request};
 
 /// Returns the failure response for a request that expects a response.
 pub(crate) fn storage_failed(request: &Request) -> Option<(ConnId, Event)> {

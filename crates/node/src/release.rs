@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{ConnId, DeliveryBatch, Engine, Event, QueueEvent, QueueId, SubId};
+use tanda_engine::Engine;
+use tanda_model::{ConnId, DeliveryBatch, Event, QueueEvent, QueueId, SubId};
 use tanda_wal::Disk;
 
 use crate::Store;

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{EngineConfig, Lsn, PageSlot, PageStore, ReplayError, Replica};
+use tanda_engine::{PageStore, Replica};
+use tanda_model::{EngineConfig, Lsn, PageSlot, ReplayError};
 use tanda_wal::Disk;
 
 use crate::entries::record::{HEADER_BYTES, Header, Kind};

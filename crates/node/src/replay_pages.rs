@@ -1,6 +1,7 @@
 //! Lends the page file to the replay of the log.
 
-use tanda_engine::{PageSlot, PageStore};
+use tanda_engine::PageStore;
+use tanda_model::PageSlot;
 use tanda_wal::{Disk, DiskError};
 
 use crate::fetch::Fetcher;

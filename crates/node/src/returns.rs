@@ -1,6 +1,6 @@
 //! Returns unsent deliveries to the engine without counting an attempt.
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnRequest, DeliveryBatch, Event, Held, KvInput, Millis, ReplyTo, Request, SubId,
     SubRequest,
 };

@@ -9,9 +9,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tanda_engine::{
-    AbsentQueue, Engine, EngineConfig, GroupId, Inlined, Lsn, Merge, Millis, NullJournal, PageSlot,
-    ReplayError, Replica, inline_contents, named_snapshot, page_bytes,
+    AbsentQueue, Engine, Inlined, Merge, NullJournal, Replica, inline_contents, named_snapshot,
+    page_bytes,
 };
+use tanda_model::{EngineConfig, GroupId, Lsn, Millis, PageSlot, ReplayError};
 use tanda_wal::inspect::{Fault, Survey};
 use tanda_wal::{Disk, DiskError, DiskFile};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_engine::{CallContent, Lsn, ScriptJob, ScriptTask};
+use tanda_model::{CallContent, Lsn, ScriptJob, ScriptTask};
 use tanda_wal::Disk;
 
 use crate::fetch::{Claim, Claimant};
@@ -36,7 +36,7 @@ impl HeldScripts {
 
 impl<D: Disk> Node<D> {
     /// Appends the pending script jobs to `out`. Each must be completed with a
-    /// [`tanda_engine::Request::ScriptDone`]. Call it after [`Self::handle`] and [`Self::run`].
+    /// [`tanda_model::Request::ScriptDone`]. Call it after [`Self::handle`] and [`Self::run`].
     pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
         let mut jobs = core::mem::take(&mut self.held_scripts.woken);
         self.engine.pickup().take_script_jobs(&mut jobs);

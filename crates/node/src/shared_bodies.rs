@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use tanda_engine::{DeliveryItem, Lsn};
+use tanda_model::{DeliveryItem, Lsn};
 
 use crate::delivery::LogChunk;
 

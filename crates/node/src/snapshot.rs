@@ -10,7 +10,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use tanda_engine::{Lsn, Millis};
+use tanda_model::{Lsn, Millis};
 use tanda_wal::{Disk, DiskCall, DiskError};
 
 use crate::NodeConfig;

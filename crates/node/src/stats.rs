@@ -1,6 +1,7 @@
 //! Node statistics.
 
-use tanda_engine::{Lsn, SegmentUse};
+use tanda_engine::SegmentUse;
+use tanda_model::Lsn;
 use tanda_wal::{Disk, LogStats};
 
 use crate::fetch::{ReadCounts, ReadFailure};
@@ -77,7 +78,7 @@ pub struct NodeStats {
     /// Whether the memory limit is reached.
     pub memory_full: bool,
     /// The queues and virtual hosts that are restricted for their memory use.
-    pub restrictions: Vec<tanda_engine::Restriction>,
+    pub restrictions: Vec<tanda_model::Restriction>,
     /// Whether the log cannot create a file. Publishes are rejected, but settling continues.
     pub storage_full: bool,
     /// The reason for `storage_full`.

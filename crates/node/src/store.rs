@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{ConnId, DeliveryBatch, Lsn, Millis};
+use tanda_model::{ConnId, DeliveryBatch, Lsn, Millis};
 use tanda_wal::{AppendError, Disk, DiskError, FlushJob, FlushOutcome, Log};
 
 use crate::background::{CopyWork, Exported};

@@ -49,7 +49,7 @@ pub struct StreamHeader {
     /// ID of the log whose state the stream holds.
     pub log_id: u128,
     /// The log position of that state.
-    pub at: tanda_engine::Lsn,
+    pub at: tanda_model::Lsn,
 }
 
 impl StreamHeader {

@@ -1,6 +1,6 @@
 //! Timers for the log's idle marker and for retries on a full disk. [`crate::Store`] acts on them.
 
-use tanda_engine::{Lsn, Millis};
+use tanda_model::{Lsn, Millis};
 
 /// A log that got no record for this long is idle and may write a marker.
 const IDLE_MS: u64 = 300;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Event, LeaseMode,
     MessageId, Millis, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent,
     QueueRequest, QueueSpec, QueueStats, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue,

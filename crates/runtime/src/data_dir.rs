@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use tanda_engine::CLUSTER_VERSION;
+use tanda_model::CLUSTER_VERSION;
 use tanda_node::NodeConfig;
 use tanda_wal::{Disk, stored_segment_bytes};
 

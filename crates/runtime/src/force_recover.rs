@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, fmt, path::Path, sync::Arc};
 
 use tanda_cluster::{Survivor, recreate_groups};
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 use tanda_node::NodeConfig;
 use tanda_wal::Disk;
 

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use tanda_engine::{ApiKeyHash, ApiKeyTable, Bootstrapped, CreateApiKeyError, Millis, admin_call};
+use tanda_model::{ApiKeyHash, ApiKeyTable, Bootstrapped, CreateApiKeyError, Millis, admin_call};
 use tanda_session::fila::Authentication;
 
 use crate::{
@@ -101,7 +101,7 @@ pub async fn bootstrap(
 pub fn advise(config: &Config, authentication: Authentication, keys: &ApiKeyTable, now: Millis) {
     let (mode, is_public) = (config.auth_enabled, config.bind_requires_credentials());
     let is_root =
-        |key: &&std::sync::Arc<tanda_engine::ApiKey>| key.is_superadmin && !key.is_expired(now);
+        |key: &&std::sync::Arc<tanda_model::ApiKey>| key.is_superadmin && !key.is_expired(now);
     let has_login = is_public || config.default_user.is_some();
     match authentication {
         // A token with the administrator tag can create keys.

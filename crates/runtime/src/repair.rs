@@ -10,7 +10,7 @@ use std::{
 };
 
 use tanda_cluster::Survivor;
-use tanda_engine::{EngineConfig, GroupId};
+use tanda_model::{EngineConfig, GroupId};
 use tanda_node::{
     Follower, Node, NodeConfig, OpenError, Restore, RestoreError, Salvage, SalvageError, Salvaged,
 };

@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::{
     ClockAnchor, MachineTime, Node, OpenError, Restore, StreamError, StreamHeader, StreamKind,
     StreamReader,

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tanda_engine::{Backoff, Defaults, EngineConfig, Limits, RetryPolicy, VhostId};
+use tanda_model::{Backoff, Defaults, EngineConfig, Limits, RetryPolicy, VhostId};
 use tanda_node::NodeConfig;
 use tanda_session::amaquet::{AmaquetLimits, Dialect};
 use tanda_session::amqp::AmqpConfig;

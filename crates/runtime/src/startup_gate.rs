@@ -2,7 +2,7 @@
 
 use std::future::pending;
 
-use tanda_engine::VhostId;
+use tanda_model::VhostId;
 use tokio::sync::watch;
 
 /// Opens once, with the virtual host that Fila serves. Cheap to clone.

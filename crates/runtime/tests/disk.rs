@@ -122,7 +122,7 @@ fn an_existing_directory_keeps_its_segment_size() {
     let mut config = NodeConfig::new(data_dir.log_id());
     config.log.set_segment_bytes(SEGMENT_BYTES);
     let disk = Arc::new(data_dir.shard().unwrap());
-    drop(Node::open(disk, config, tanda_engine::Millis(1)).unwrap());
+    drop(Node::open(disk, config, tanda_model::Millis(1)).unwrap());
     drop(data_dir);
     let server = TestServer::start_in(dir.path(), &[]);
     let mut peer = server.connect();

@@ -1,6 +1,6 @@
 //! The tables of docs/queue-settings.md come from the declarations of the settings.
 
-use tanda_engine::settings::{DefaultValue, Precedence, Reach, Setting, Spec, ValueType};
+use tanda_model::settings::{DefaultValue, Precedence, Reach, Setting, Spec, ValueType};
 
 const BEGIN: &str = "<!-- generated: begin -->\n";
 const END: &str = "\n<!-- generated: end -->";

@@ -1,11 +1,11 @@
 //! The event trace of a run: a digest, and optionally text.
 
 use std::collections::BTreeMap;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 use sha2::{Digest, Sha256};
 use tanda_cluster::TrafficClass;
-use tanda_engine::{ClusterView, Millis};
+use tanda_model::{ClusterView, Millis};
 
 /// Hashes every event so that two runs can be compared. Also keeps readable lines if requested.
 pub(crate) struct Trace {

@@ -1,6 +1,6 @@
 //! Runs fixed seeds and the canaries of the differential test.
 
-use tanda_engine::{DepartureReason, Ledger};
+use tanda_model::{DepartureReason, Ledger};
 use tanda_sim::differential::run;
 use tanda_sim::{Canary, Options};
 

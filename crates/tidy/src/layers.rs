@@ -51,7 +51,7 @@ pub const LAYERS: &[Layer] = &[
     ),
     pure("tanda-wal", &["tanda-base"]),
     pure("tanda-session", &["tanda-wire", "tanda-model"]),
-    pure("tanda-node", &["tanda-engine", "tanda-wal"]),
+    pure("tanda-node", &["tanda-model", "tanda-engine", "tanda-wal"]),
     pure("tanda-consensus", &[]),
     pure(
         "tanda-forward",
@@ -60,6 +60,7 @@ pub const LAYERS: &[Layer] = &[
     pure(
         "tanda-cluster",
         &[
+            "tanda-model",
             "tanda-engine",
             "tanda-wal",
             "tanda-node",
@@ -76,6 +77,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-node",
             "tanda-cluster",
             "tanda-session",
+            "tanda-model",
             "tanda-engine",
             "tanda-wal",
             "tanda-wire",
@@ -91,6 +93,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-node",
             "tanda-cluster",
             "tanda-session",
+            "tanda-model",
             "tanda-engine",
             "tanda-wire",
             "tanda-script",
@@ -106,6 +109,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-node",
             "tanda-cluster",
             "tanda-session",
+            "tanda-model",
             "tanda-engine",
             "tanda-wal",
             "tanda-wire",
@@ -130,6 +134,7 @@ pub const LAYERS: &[Layer] = &[
         "tanda-bench",
         &[
             "tanda-wire",
+            "tanda-model",
             "tanda-engine",
             "tanda-wal",
             "tanda-script",
@@ -142,6 +147,7 @@ pub const LAYERS: &[Layer] = &[
         "tanda-sim",
         &[
             "tanda-wire",
+            "tanda-model",
             "tanda-engine",
             "tanda-wal",
             "tanda-session",
@@ -153,6 +159,7 @@ pub const LAYERS: &[Layer] = &[
         "tanda-fuzz",
         &[
             "tanda-wire",
+            "tanda-model",
             "tanda-engine",
             "tanda-wal",
             "tanda-session",

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use tanda_engine::MessageId;
+use tanda_model::MessageId;
 use tanda_test_support::http;
 
 use super::Workload;

@@ -1,6 +1,6 @@
 //! Deletions of many queues, and new settings for a large queue.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, DeclareQueue, DeliveryDurability, LeaseMode, QueueChanges, QueueSpec,
     VhostId,
 };

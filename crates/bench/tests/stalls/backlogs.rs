@@ -1,10 +1,10 @@
 //! Operations on a queue that holds a million messages.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, LeaseMode, Ordering, QueueChanges, QueueRequest,
     QueueSpec, Reclassify, Request, ScriptFailure, ScriptFault, Settlement, VhostId,
 };
-use tanda_engine::{KeyKind, KeyPart, MissingOrderingKey, SettleBatch, SettleItem, SettleQueue};
+use tanda_model::{KeyKind, KeyPart, MissingOrderingKey, SettleBatch, SettleItem, SettleQueue};
 
 use crate::lab::{BATCH, CONN, Lab, MILLION, QUEUE, Shape, queue};
 

@@ -1,6 +1,6 @@
 //! Structures that grow with the number of messages.
 
-use tanda_engine::{
+use tanda_model::{
     Held, LeaseMode, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue, Settlement,
     SubRequest,
 };

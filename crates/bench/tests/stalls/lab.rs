@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tanda_engine::{
-    AdminReply, AdminRequest, CallContent, ConnId, ConnLimits, ConnRequest, ContentRead,
-    DeliveryBatch, Engine, EngineConfig, Event, Journal, LeaseMode, Lsn, Millis, Output, PageSlot,
-    PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest, QueueSpec, Replica,
-    ReplyTo, Request, ScriptFault, ScriptOutcome, ScriptTask, Span, SubId, SubRequest,
-    SubscribeSpec,
+use tanda_engine::{ContentRead, Engine, Journal, Replica};
+use tanda_model::{
+    AdminReply, AdminRequest, CallContent, ConnId, ConnLimits, ConnRequest, DeliveryBatch,
+    EngineConfig, Event, LeaseMode, Lsn, Millis, Output, PageSlot, PublishBatch, PublishItem,
+    PublishTarget, QueueEvent, QueueRequest, QueueSpec, ReplyTo, Request, ScriptFault,
+    ScriptOutcome, ScriptTask, Span, SubId, SubRequest, SubscribeSpec,
 };
 use tanda_script::thread_cpu_time;
 

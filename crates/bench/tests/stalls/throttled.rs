@@ -1,6 +1,6 @@
 //! A million messages wait for throttles.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, KeyKind, KeyPart, MissingThrottleKey, Request,
     SubscribeSpec, ThrottleLimit, ThrottleSpec, VhostId,
 };

@@ -1,7 +1,7 @@
 //! Computes the next step of a membership change from the state of the cluster.
 
 use tanda_consensus::Group;
-use tanda_engine::{
+use tanda_model::{
     ClusterChange, ClusterChangeError, GroupId, GroupView, Membership, Millis, NodeId, NodeInfo,
     NodeRole,
 };

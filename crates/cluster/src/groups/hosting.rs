@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tanda_engine::{ClusterView, GroupId, GroupView, Millis, NodeId, OwnState};
 use tanda_forward::Leader;
+use tanda_model::{ClusterView, GroupId, GroupView, Millis, NodeId, OwnState};
 
 use super::{
     Assignment, GroupPlan, Handoff, HandoffBody, LedGroup, ReplicaCommand, ReplicaReport,

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ClusterView, GroupId, NodeId, NodeView, OwnState, ReplicaView};
 use tanda_forward::Downstream;
+use tanda_model::{ClusterView, GroupId, NodeId, NodeView, OwnState, ReplicaView};
 
 use super::{Assignment, Handoff, HandoffBody, LedGroup, ReplicaReport};
 use crate::packet::{self, Envelope, Outbox};

@@ -1,7 +1,7 @@
 //! Decides how many data groups there are, which nodes have their replicas, and which lead them.
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::{GroupId, GroupView, NodeId};
+use tanda_model::{GroupId, GroupView, NodeId};
 
 use crate::voters::Health;
 

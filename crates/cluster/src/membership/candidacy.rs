@@ -1,7 +1,7 @@
 //! When a member may start an election, and when it starts one before the timeout.
 
 use tanda_consensus::Group;
-use tanda_engine::{Millis, NodeId};
+use tanda_model::{Millis, NodeId};
 use tanda_wal::Disk;
 
 use super::Cx;

@@ -1,6 +1,6 @@
 //! The context of one step of a member.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wal::Disk;
 
 use crate::MemberConfig;

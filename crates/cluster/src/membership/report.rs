@@ -1,7 +1,7 @@
 //! When a member sends its status, and the counters that it shows to operators.
 
 use tanda_consensus::{Group, TICK_MS};
-use tanda_engine::{Millis, NodeId};
+use tanda_model::{Millis, NodeId};
 use tanda_node::NodeStats;
 
 use crate::peers::Status;

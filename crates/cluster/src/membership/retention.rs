@@ -1,7 +1,7 @@
 //! How much of the log a member keeps for the others. Followers keep it too, since any of them may
 //! become the leader.
 
-use tanda_engine::{Millis, NodeId, NodeRole};
+use tanda_model::{Millis, NodeId, NodeRole};
 use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 

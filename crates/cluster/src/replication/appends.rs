@@ -5,7 +5,7 @@ use std::task::{Poll, ready};
 
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, Message};
-use tanda_engine::NodeId;
+use tanda_model::NodeId;
 use tanda_node::ReadFailure;
 use tanda_wal::Disk;
 

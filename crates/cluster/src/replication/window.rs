@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use tanda_consensus::{Body, Message};
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::Entries;
 
 /// Above what `raft` keeps in flight with entries of the usual size, and below a link's queue

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use tanda_consensus::{Group, Step};
-use tanda_engine::{Millis, NodeId};
+use tanda_model::{Millis, NodeId};
 use tanda_node::Follower;
 use tanda_wal::Disk;
 

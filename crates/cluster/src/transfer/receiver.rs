@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use tanda_consensus::Position;
-use tanda_engine::{Millis, NodeId};
+use tanda_model::{Millis, NodeId};
 use tanda_node::{Base, Follower};
 use tanda_wal::Disk;
 

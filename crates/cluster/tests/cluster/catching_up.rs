@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{NodeRole, OwnState, QueueRequest, Request};
+use tanda_model::{NodeRole, OwnState, QueueRequest, Request};
 use tanda_node::{NodeConfig, Restore, salvage};
 use tanda_wal::mem_disk::MemDisk;
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ConnId, ConnLimits, ConnRequest,
     DeliveryBatch, Event, GetSpec, GroupRequest, PublishBatch, PublishItem, PublishResult,
     PublishTarget, QueueEvent, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleItem,

@@ -1,8 +1,8 @@
 //! A consumer's throttles and timeouts outlast its queue's leader.
 
 use tanda_cluster::TrafficClass;
-use tanda_engine::manage::messages::{Action, OnMessage, Selector};
-use tanda_engine::{
+use tanda_model::manage::messages::{Action, OnMessage, Selector};
+use tanda_model::{
     AdminCall, ConnId, ConnRequest, Event, GetSpec, LeaseMode, MissingThrottleKey, QueueEvent,
     QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubId,
     SubRequest, SubscribeSpec, SubscriptionEnd, Take, ThrottleLimit, ThrottleSpec, VhostId,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_cluster::force_recover;
-use tanda_engine::{OwnState, QueueRequest, Request};
+use tanda_model::{OwnState, QueueRequest, Request};
 
 use crate::client::batch;
 use crate::net::Net;

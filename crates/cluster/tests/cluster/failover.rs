@@ -1,7 +1,7 @@
 //! Commits, and the loss of a leader.
 
-use tanda_engine::manage::quotas::ChangeQuota;
-use tanda_engine::{
+use tanda_model::manage::quotas::ChangeQuota;
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ApiKeyHash, ClusterChange, Event, NewApiKey, Outcome,
     OwnState, QueueRequest, Request, Resource, Subject,
 };

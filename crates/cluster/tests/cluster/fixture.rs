@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use tanda_engine::ClusterChange;
+use tanda_model::ClusterChange;
 use tanda_wal::mem_disk::MemDisk;
 
 use crate::net::Net;

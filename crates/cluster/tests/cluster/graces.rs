@@ -1,7 +1,7 @@
 //! How long a consumer keeps a message while its queue moves or its node leaves.
 
 use tanda_cluster::{Packet, TrafficClass};
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ClusterChange, ConnId, Event, FrameLimit, GetSpec, GroupId, LeaseMode,
     QueueEvent, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem,
     SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec, Take,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ConnId, DeclareQueue, Membership,
     NodeId, OwnState, QueueRequest, ReplyTo, Request,
 };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_cluster::{Member, MemberConfig, OpenError, Packet, RelayRoutes, ReplicaCommand};
-use tanda_engine::{ClusterView, ConnId, Event, GroupId, Millis, NodeId, OwnState};
+use tanda_model::{ClusterView, ConnId, Event, GroupId, Millis, NodeId, OwnState};
 use tanda_node::NodeConfig;
 use tanda_wal::FlushJob;
 use tanda_wal::mem_disk::MemDisk;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use tanda_cluster::RelayRoutes;
-use tanda_engine::{AdminRequest, ClusterChange, QueueRequest, Request};
+use tanda_model::{AdminRequest, ClusterChange, QueueRequest, Request};
 
 use crate::client::{QUEUE, batch};
 use crate::net::Net;

@@ -1,6 +1,6 @@
 //! Failures that meet: a restart with a wrong clock, and the loss of a node while another lags.
 
-use tanda_engine::Request;
+use tanda_model::Request;
 
 use crate::client::create_request;
 use crate::net::Net;

@@ -1,9 +1,9 @@
 //! Every node routes publishes, and sees each confirmed change. Host 0 leads the meta group.
 
 use tanda_cluster::{Packet, TrafficClass};
-use tanda_engine::manage::policy::{ClearPolicy, SetPolicy};
-use tanda_engine::manage::routing::SampleExchange;
-use tanda_engine::{
+use tanda_model::manage::policy::{ClearPolicy, SetPolicy};
+use tanda_model::manage::routing::SampleExchange;
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ApplyTo, BindingSpec, ClusterChange, ConnId, DeclareQueue,
     Destination, Event, ExchangeSpec, Form, Policy, PolicyKind, PublishBatch, PublishError,
     PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, ReplyTo, Request, Span,

@@ -2,10 +2,10 @@
 //! queue.
 
 use tanda_cluster::{Packet, TrafficClass};
-use tanda_engine::manage::policy::{ClearPolicy, SetPolicy};
-use tanda_engine::manage::settings::ChangeSettings;
-use tanda_engine::settings::{Changes, Setting};
-use tanda_engine::{
+use tanda_model::manage::policy::{ClearPolicy, SetPolicy};
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::settings::{Changes, Setting};
+use tanda_model::{
     AdminCall, AdminReply, ApplyTo, Event, Outcome, Policy, PolicyKind, QueueRequest, Request,
     VhostId,
 };
@@ -137,7 +137,7 @@ fn a_data_group_serves_throughout_a_meta_election() {
     for token in 2..60 {
         let now = net.now;
         net.member(1)
-            .on_request(now, publish(tanda_engine::ReplyTo { conn, token }));
+            .on_request(now, publish(tanda_model::ReplyTo { conn, token }));
         net.pass(100);
         assert!(net.has_answer(1, conn), "{token}");
         assert!(matches!(net.next_event(1, conn), Event::Queue(..)));
@@ -175,7 +175,7 @@ fn an_update_reaches_the_meta_group_although_its_report_is_lost() {
         let now = net.now;
         net.member(1).on_request(
             now,
-            update(tanda_engine::ReplyTo { conn, token: 2 }, "second-update"),
+            update(tanda_model::ReplyTo { conn, token: 2 }, "second-update"),
         );
         let event = net.answer(1, conn);
         assert!(

@@ -1,7 +1,7 @@
 //! Rolling upgrades to a release with the next cluster version.
 
 use tanda_cluster::CLUSTER_VERSION;
-use tanda_engine::{ClusterChange, ClusterChangeError};
+use tanda_model::{ClusterChange, ClusterChangeError};
 
 use crate::net::Net;
 

@@ -1,6 +1,6 @@
 //! Votes move to nodes that are up, and across zones.
 
-use tanda_engine::{AdminRequest, ClusterChange, Rebalancing};
+use tanda_model::{AdminRequest, ClusterChange, Rebalancing};
 
 use crate::net::Net;
 

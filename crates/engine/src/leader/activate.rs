@@ -1,6 +1,7 @@
 //! Derives a queue's schedule from its replicated state, after recovery or a move.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{EngineConfig, Millis, RemainingGraces, ReplayError};
 
 use crate::leader::agenda::receipts::QueuePair;
 use crate::leader::attach::graces::Graces;
@@ -19,7 +20,6 @@ use crate::leader::throttle::kept::KeptThrottles;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entry, Slot};
 use crate::throttle::registry::Throttles;
-use crate::{EngineConfig, Millis, RemainingGraces, ReplayError};
 
 /// Starts to serve a queue.
 #[derive(derive_more::Constructor)]

@@ -1,7 +1,9 @@
 //! What every part of the leader gets with a step: the time, the log and the outputs.
 
+use tanda_model::{AdminReply, ConnId, Event, Lsn, Millis, Outcome, Output, ReplyTo};
+
+use crate::Journal;
 use crate::record::RecordWriter;
-use crate::{AdminReply, ConnId, Event, Journal, Lsn, Millis, Outcome, Output, ReplyTo};
 
 /// The context of one engine step.
 pub(crate) struct Cx<'a> {

@@ -1,7 +1,10 @@
 //! Replies deferred until scripts have decided every item of a batch.
 
+use tanda_model::{
+    Event, Lsn, PublishError, PublishResult, QueueEvent, Reasons, ReplyTo, SettleResult,
+};
+
 use crate::leader::context::Cx;
-use crate::{Event, Lsn, PublishError, PublishResult, QueueEvent, Reasons, ReplyTo, SettleResult};
 
 /// A reference to an undecided item of a deferred reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::manage::messages::HistoryEvent;
-use crate::{MessageId, Millis, QueueId};
+use tanda_model::manage::messages::HistoryEvent;
+use tanda_model::{MessageId, Millis, QueueId};
 
 const EVENTS_MAX: usize = 16;
 const MESSAGES_MAX: usize = 10_000;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use tanda_kv::typed::{DataType, Objects};
 use tanda_kv::{Context, Keyspaces, Reply};
 use tanda_model::ids::ExchangeId;
+use tanda_model::{Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId};
 use tanda_routing::Topology;
 
 use crate::leader::context::Cx;
@@ -14,7 +15,6 @@ use crate::leader::routing::traffic::Traffic;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
 use crate::state::queues::Queues;
-use crate::{Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId};
 
 /// The queues and exchanges, whose names the published dialect shares with the keys.
 struct NamedObjects<'a> {

@@ -2,12 +2,14 @@
 
 use ahash::RandomState;
 use tanda_model::local_routes::RoutedTraffic;
+use tanda_model::manage::monitor::{BrokerReadings, Counter};
+use tanda_model::{
+    DeadLetterReason, DeliveryBatch, Ledger, Meter, Millis, PublishBatch, PublishResult,
+};
 
 use crate::leader::deferred::{DIVERTED, UNDECIDED};
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::{Activity, Meters};
-use crate::manage::monitor::{BrokerReadings, Counter};
-use crate::{DeadLetterReason, DeliveryBatch, Ledger, Meter, Millis, PublishBatch, PublishResult};
 
 /// The counters of the broker. Each event of a queue is also counted here, so that the totals
 /// outlive the queue.
@@ -86,7 +88,7 @@ impl Metrics {
     pub(crate) fn on_publish(&mut self, batch: &PublishBatch, results: &[PublishResult]) {
         // The group that stores a message counts it.
         let counted = results.iter().zip(&batch.items).filter(|(result, item)| {
-            **result != DIVERTED || item.target == crate::PublishTarget::Topic
+            **result != DIVERTED || item.target == tanda_model::PublishTarget::Topic
         });
         let counted = counted.count() as u64;
         let mut accepted = counted;

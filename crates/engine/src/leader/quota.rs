@@ -5,17 +5,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::call::ByteLimit;
+use tanda_model::manage::quotas::QuotaStatus;
+use tanda_model::{
+    Limit, PublishError, Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage,
+};
 use tanda_routing::{Topology, TopologyRecord};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::memory::Charge;
-use crate::manage::quotas::QuotaStatus;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
 use crate::record::users::UserRecord;
 use crate::state::State;
 use crate::state::queue::entries::NIL;
-use crate::{Limit, PublishError, Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
 
 /// Name prefix of direct reply-to queues.
 pub(crate) const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to.";

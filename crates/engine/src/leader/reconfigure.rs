@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
-use tanda_model::settings::HistoryMode;
-use tanda_model::settings::QueueSettings;
+use tanda_model::manage::policy::Reply;
+use tanda_model::settings::{HistoryMode, QueueSettings};
+use tanda_model::{Millis, ReplyTo};
 
 use crate::leader::consumers::Consumers;
 use crate::leader::consumers::flow::FlowControl;
@@ -16,14 +17,11 @@ use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
 use crate::leader::queue::policy::QueueThrottles;
 use crate::leader::queue::tenants::TenantGate;
-
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::{namespace, queue_keys};
-use crate::manage::policy::Reply;
 use crate::record::queue::QueueRecord;
 use crate::throttle::registry::Throttles;
-use crate::{Millis, ReplyTo};
 
 /// The work of one slice. Skipping an object costs 1, and so does a simple pattern.
 const SLICE_WORK: usize = 4096;

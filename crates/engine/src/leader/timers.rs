@@ -39,7 +39,7 @@ impl Timers<'_> {
             && at <= cx.now
         {
             self.store.agenda.timers.pop_first();
-            self.store.queue_mut(index).armed = crate::Millis::NEVER;
+            self.store.queue_mut(index).armed = tanda_model::Millis::NEVER;
             due.push(index);
         }
         due

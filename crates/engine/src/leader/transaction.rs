@@ -6,6 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::{
+    Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
+    PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
+    SettleResult, Settlement,
+};
 use tanda_routing::budget::COPY_STEPS;
 use tanda_routing::{LastRoute, WatchMatch};
 
@@ -30,11 +35,6 @@ use crate::leader::store::atomic::AtomicBudget;
 use crate::leader::watch::Watches;
 use crate::record::POSITIONS_MAX;
 use crate::throttle::registry::Throttles;
-use crate::{
-    Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
-    SettleResult, Settlement,
-};
 
 /// The result of valid messages in a transaction that failed for another reason.
 const NOT_STORED: PublishResult = PublishResult::Stored(MessageId::NIL);

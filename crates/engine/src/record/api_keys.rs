@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use super::reader::Reader;
-use super::{Kind, begin, put_len, put_short};
-use crate::{
+use tanda_model::{
     ApiKey, ApiKeyHash, ApiKeyId, Grant, Millis, Permission, QueueId, ReplayError, VhostId,
     VhostInfo,
 };
+
+use super::reader::Reader;
+use super::{Kind, begin, put_len, put_short};
 
 /// Subkinds of the `ApiKey` record.
 mod subkind {

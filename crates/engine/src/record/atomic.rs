@@ -1,6 +1,6 @@
 //! The `Atomic` record, which contains records that take effect together.
 
-use crate::Lsn;
+use tanda_model::Lsn;
 
 /// Marks a position as an offset within an `Atomic` record. Never set in log or cold segment
 /// positions.
@@ -24,7 +24,7 @@ pub(crate) const fn absolute(at: Lsn, base: Lsn) -> Lsn {
 /// Iterates over the records nested in an `Atomic` record, with their offsets.
 pub(crate) fn records_in(
     record: &[u8],
-) -> impl Iterator<Item = Result<(usize, &[u8]), crate::ReplayError>> {
+) -> impl Iterator<Item = Result<(usize, &[u8]), tanda_model::ReplayError>> {
     let mut at = HEADER;
     core::iter::from_fn(move || {
         let rest = record.get(at..).filter(|rest| !rest.is_empty())?;
@@ -37,7 +37,7 @@ pub(crate) fn records_in(
                 record.len()
             );
             at = record.len();
-            return Some(Err(crate::ReplayError { problem }));
+            return Some(Err(tanda_model::ReplayError { problem }));
         };
         let start = at + LENGTH;
         at = start + next.len();

@@ -1,5 +1,9 @@
 //! Records that change the catalog: everything but queued messages, key-value data and throttles.
 
+use tanda_model::ids::ExchangeId;
+use tanda_model::{ConfigChange, Millis, QueueId, Rebalancing, ReplayError};
+use tanda_routing::TopologyRecord;
+
 use super::api_keys::ApiKeyRecord;
 use super::control::ControlRecord;
 use super::orphan::OrphanRecord;
@@ -9,9 +13,6 @@ use super::reader::{Header, Reader};
 use super::topology::{self, put_exchanges, read_exchanges};
 use super::users::UserRecord;
 use super::{Kind, begin, runtime_config};
-use crate::{ConfigChange, Millis, QueueId, Rebalancing, ReplayError};
-use tanda_model::ids::ExchangeId;
-use tanda_routing::TopologyRecord;
 
 /// One catalog record.
 #[derive(Clone, Debug)]

@@ -1,8 +1,9 @@
 //! The `Classified` record: classifications and failed attempts of stored messages.
 
+use tanda_model::ReplayError;
+
 use super::reader::{Reader, decode_narrow};
 use super::{put_len, put_short, put_varint};
-use crate::ReplayError;
 
 /// Flags of a `Classified` entry.
 mod bit {

@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
+use tanda_model::group::{GroupId, QueuePlacement};
+use tanda_model::{ConnId, NodeId, Origin, ReplayError};
+
 use super::declared_throttles::DeclaredThrottles;
 use super::reader::Reader;
-use crate::{ConnId, NodeId, Origin, ReplayError};
-use tanda_model::group::{GroupId, QueuePlacement};
 
 const HAS_OWNER: u8 = 1;
 const HAS_SOLE: u8 = 2;

@@ -1,8 +1,9 @@
 //! The `Control` record: the pause and the overrides of a queue or of one fairness key.
 
+use tanda_model::{Millis, QueueId, ReplayError};
+
 use super::reader::Reader;
 use crate::record::{Kind, begin, put_short};
-use crate::{Millis, QueueId, ReplayError};
 
 const HAS_KEY: u8 = 1;
 const IS_PAUSED: u8 = 2;

@@ -1,9 +1,10 @@
 //! The throttles that the consumers of a queue have declared, as part of its clients.
 
+use tanda_model::{MissingThrottleKey, ReplayError, ThrottleLimit, ThrottleSpec};
+
 use super::definition::{decode_key, encode_key, put_u64, unknown};
 use super::reader::{Reader, decode_narrow};
 use super::{put_short, put_varint};
-use crate::{MissingThrottleKey, ReplayError, ThrottleLimit, ThrottleSpec};
 
 /// The cluster version from which a queue's record includes the declared throttles.
 pub(crate) const DECLARED_THROTTLES_VERSION: u16 = 3;

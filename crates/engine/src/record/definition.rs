@@ -3,14 +3,14 @@
 
 use bytes::Bytes;
 use tanda_model::settings::{QueueDefinition, QueueType, Values};
-
-use super::reader::Reader;
-use crate::record::{put_len, put_long, put_short};
-use crate::{
+use tanda_model::{
     AmqpPolicy, Backoff, Defaults, DeliveryDurability, KeyKind, KeyPart, MaxLength,
     MissingOrderingKey, Ordering, Overflow, QueueConfig, ReplayError, RetryPolicy, ScriptFailure,
     VhostId,
 };
+
+use super::reader::Reader;
+use crate::record::{put_len, put_long, put_short};
 
 const DURABLE: u8 = 1;
 const EXCLUSIVE: u8 = 2;

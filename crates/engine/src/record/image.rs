@@ -1,11 +1,12 @@
 //! Snapshot records: messages and deduplication keys as of one log position.
 
+use tanda_model::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
+
 use super::classified::UnclassifiedFields;
 use super::lifetime::Lifetime;
 use super::page::PagedLane;
 use super::reader::{Reader, decode_form, decode_narrow};
 use super::{Kind, begin, put_len, put_short, put_varint};
-use crate::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 /// Flags for the optional fields of a message image.
 mod has {

@@ -1,8 +1,9 @@
 //! The times from which a message's expiry follows, if its enqueue time is not enough.
 
+use tanda_model::{Millis, ReplayError};
+
 use super::definition::put_u64;
 use super::reader::Reader;
-use crate::{Millis, ReplayError};
 
 /// The cluster version from which records have [`Lifetime::ttl_from`].
 pub(crate) const TTL_START_VERSION: u16 = 3;

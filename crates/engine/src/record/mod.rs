@@ -32,7 +32,8 @@ pub(crate) use tanda_base::encode::{
 };
 
 use self::reader::{Header, Reader};
-use crate::{Journal, Millis, QueueId};
+use crate::Journal;
+use tanda_model::{Millis, QueueId};
 
 /// The type of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

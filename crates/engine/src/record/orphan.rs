@@ -1,11 +1,11 @@
 //! Records of *orphans*: the dead letters that still waited when their queue was deleted.
 
 use bytes::Bytes;
+use tanda_model::call::{Address, Letter, Message};
+use tanda_model::{DeadLetterReason, Form, MessageId, Millis, QueueId, ReplayError, VhostId};
 
 use super::reader::{Reader, decode_form};
 use super::{Kind, begin, put_long, put_positions, put_short};
-use crate::{DeadLetterReason, Form, MessageId, Millis, QueueId, ReplayError, VhostId};
-use tanda_model::call::{Address, Letter, Message};
 
 const HAS_ROUTING_KEY: u8 = 1;
 const AT_LEAST_ONCE: u8 = 2;

@@ -1,11 +1,13 @@
 //! Records about pages: their descriptors in snapshots, and their writing and loading in the log.
 
+use tanda_model::{Millis, PageSlot, QueueId, ReplayError};
+
 use super::image::{begin_counted, finish_counted};
 use super::reader::Reader;
 use super::{Kind, begin, put_len, put_positions, put_short, summary};
+use crate::SegmentUse;
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
-use crate::{Millis, PageSlot, QueueId, ReplayError, SegmentUse};
 
 /// A lane, as records name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,14 +2,14 @@
 //! (docs/formats/records.md).
 
 use bytes::Bytes;
-
-use super::reader::Reader;
-use super::{Kind, begin, put_long, put_short};
-use crate::manage::policy::{PolicyEntry, QueueTypes};
-use crate::{
+use tanda_model::manage::policy::{PolicyEntry, QueueTypes};
+use tanda_model::{
     ApplyTo, Millis, ParameterKey, Policy, PolicyKind, QueueId, QueueKind, Quota, ReplayError,
     Resource, VhostId, VhostMetadata,
 };
+
+use super::reader::Reader;
+use super::{Kind, begin, put_long, put_short};
 
 const HAS_VHOST: u8 = 1;
 const HAS_VALUE: u8 = 2;

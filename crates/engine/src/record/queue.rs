@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use tanda_model::settings::QueueDefinition;
+use tanda_model::{ApiKeyId, Millis, QueueId, ReplayError, Subject, VhostId};
 
 use super::clients::QueueClients;
 use super::definition::{self, put_u64, unknown};
 use super::reader::Reader;
 use crate::record::{Kind, begin, put_short};
-use crate::{ApiKeyId, Millis, QueueId, ReplayError, Subject, VhostId};
 
 /// A queue and its dead-letter queue, if any, as written to the log.
 #[derive(Clone, Debug, PartialEq, Eq)]

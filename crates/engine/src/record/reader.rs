@@ -2,8 +2,9 @@
 
 pub(crate) use tanda_base::Reader;
 
+use tanda_model::{Form, Millis, QueueId, ReplayError};
+
 use super::{Kind, VERSION};
-use crate::{Form, Millis, QueueId, ReplayError};
 
 /// The header common to all records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use tanda_model::relay::BatchStamp;
+use tanda_model::{MessageId, Millis, QueueId, ReplayError};
 
 use super::reader::Reader;
 use super::{Kind, begin, put_positions, put_short};
-use crate::{MessageId, Millis, QueueId, ReplayError};
 
 const RECEIVED: u8 = 1;
 const RELEASED: u8 = 2;

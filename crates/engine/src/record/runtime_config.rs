@@ -1,8 +1,9 @@
 //! Runtime configuration records (docs/formats/records.md).
 
+use tanda_model::{ConfigChange, ConfigScope, Millis, QueueId, ReplayError, VhostId};
+
 use super::reader::Reader;
 use super::{Kind, begin, put_long, put_short};
-use crate::{ConfigChange, ConfigScope, Millis, QueueId, ReplayError, VhostId};
 
 const HAS_VHOST: u8 = 1;
 const HAS_VALUE: u8 = 2;

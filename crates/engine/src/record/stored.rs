@@ -1,11 +1,12 @@
 //! The `Stored` record: new messages of one queue, with consecutive positions and ids.
 
+use tanda_model::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
+
 use super::atomic::HEADER;
 use super::classified::UnclassifiedFields;
 use super::lifetime::Lifetime;
 use super::reader::{Reader, decode_form};
 use super::{Kind, begin, put_short};
-use crate::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 /// Flags of a stored message that say which optional fields follow.
 mod has {

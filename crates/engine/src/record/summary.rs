@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::ReplayError;
+use tanda_model::manage::browse::Load;
+
 use super::image::Image;
 use super::reader::{Reader, decode_narrow};
 use super::{put_len, put_varint};
-use crate::ReplayError;
-use crate::manage::browse::Load;
 use crate::storage::id_filter::IdFilter;
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;

@@ -1,3 +1,5 @@
+use tanda_model::{Form, Lsn, MessageId, PageSlot};
+
 use super::classified::{
     Classified, ClassifiedFields, FailedTry, UnclassifiedFields, add_classified,
 };
@@ -6,9 +8,9 @@ use super::page::{PagedLane, decode_pages, encode_page_loaded, encode_pages};
 use super::reader::Header;
 use super::stored::{StoredAt, StoredHead, StoredMessage};
 use super::*;
+use crate::SegmentUse;
 use crate::record::lifetime::Lifetime;
 use crate::storage::page_ref::PageRef;
-use crate::{Form, Lsn, MessageId, PageSlot, SegmentUse};
 
 fn positions_of(list: &[u64]) -> (Vec<u64>, usize) {
     let mut out = Vec::new();
@@ -82,7 +84,7 @@ fn classifications_round_trip_and_truncated_ones_are_errors() {
     });
     finish_counted(&mut out, 3);
     type Read<'a> = (Kind, u32, Option<(usize, &'a [u8])>, String);
-    fn read(bytes: &[u8]) -> Result<Read<'_>, crate::ReplayError> {
+    fn read(bytes: &[u8]) -> Result<Read<'_>, tanda_model::ReplayError> {
         let mut reader = Reader::new(bytes);
         let kind = Header::decode(&mut reader)?.kind;
         let count = reader.u32()?;
@@ -169,7 +171,7 @@ fn truncated_records_are_errors() {
             StoredMessage::decode(reader)?,
             (second, StoredAt::Log(Lsn(12)))
         );
-        Ok::<_, crate::ReplayError>(())
+        Ok::<_, tanda_model::ReplayError>(())
     };
     assert_eq!(read(&out), Ok(()));
     for cut in 0..out.len() {
@@ -276,7 +278,7 @@ fn images_round_trip_and_truncated_ones_are_errors() {
         let ImageContent::Here { offset, bytes } = third.content else {
             return Err(reader.problem("not here"));
         };
-        Ok::<_, crate::ReplayError>((header.kind, count, first, offset, bytes == b"content"))
+        Ok::<_, tanda_model::ReplayError>((header.kind, count, first, offset, bytes == b"content"))
     };
     assert_eq!(read(&out), Ok((Kind::Image, 3, (true, true), offset, true)));
     for cut in 0..out.len() {
@@ -318,7 +320,7 @@ fn pages_round_trip_and_truncated_ones_are_errors() {
         let header = Header::decode(&mut reader)?;
         let lane = PagedLane::decode(&mut reader)?;
         let lane = (lane.key.to_owned(), lane.priority, lane.weight);
-        Ok::<_, crate::ReplayError>((header, lane, decode_pages(Kind::Pages, &mut reader)?))
+        Ok::<_, tanda_model::ReplayError>((header, lane, decode_pages(Kind::Pages, &mut reader)?))
     };
     let (header, read_lane, pages) = read(&out).unwrap();
     assert_eq!((header.kind, header.queue), (Kind::Pages, QueueId(3)));
@@ -372,7 +374,7 @@ fn dedup_keys_round_trip_and_truncated_ones_are_errors() {
             KeyImage::decode(&mut reader)?,
             KeyImage::decode(&mut reader)?,
         ];
-        Ok::<_, crate::ReplayError>((header.kind, count, read))
+        Ok::<_, tanda_model::ReplayError>((header.kind, count, read))
     };
     assert_eq!(read(&out), Ok((Kind::Remembered, 2, keys)));
     for cut in 0..out.len() {

@@ -1,13 +1,13 @@
 //! Records of virtual hosts, exchanges and bindings (docs/formats/records.md).
 
 use bytes::Bytes;
+use tanda_model::binding::{Binding, Target};
+use tanda_model::ids::ExchangeId;
+use tanda_model::{ExchangeKind, Millis, QueueId, ReplayError, VhostId};
 use tanda_routing::{Declaration, TopologyRecord};
 
 use super::reader::Reader;
 use super::{Kind, begin, put_len, put_long, put_short};
-use crate::{ExchangeKind, Millis, QueueId, ReplayError, VhostId};
-use tanda_model::binding::{Binding, Target};
-use tanda_model::ids::ExchangeId;
 
 // Subkinds. Only the `Vhost` record has `COUNTERS`.
 const CREATED: u8 = 1;

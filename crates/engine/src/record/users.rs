@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::reader::Reader;
-use super::{Kind, begin, put_short};
-use crate::{
+use tanda_model::{
     Millis, PasswordHash, QueueId, ReplayError, TopicPermissions, User, UserId, VhostPermissions,
 };
+
+use super::reader::Reader;
+use super::{Kind, begin, put_short};
 
 /// Subkinds of the `User` record.
 mod user_subkind {

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::VhostId;
+use tanda_model::manage::policy::PolicyEntry;
 use tanda_model::parameter::definition::Definition;
 use tanda_model::parameter::pattern::Pattern;
 use tanda_model::settings::Setting;
 
-use crate::VhostId;
-use crate::manage::policy::PolicyEntry;
 use crate::state::parameters::Parameters;
 use crate::state::queue::QueueState;
 

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::settings::QueueSettings;
+use tanda_model::{DeliveryDurability, Lsn, Millis, ReplayError};
+
 use crate::record::atomic::HEADER;
 use crate::record::image::{Image, ImageContent, KeyImage};
 use crate::record::page::PagedLane;
@@ -10,8 +13,6 @@ use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::parameters::Parameters;
-use crate::{DeliveryDurability, Lsn, Millis, ReplayError};
-use tanda_model::settings::QueueSettings;
 
 /// Describes a snapshot whose pages have been [expanded](crate::expand_state). Two nodes that
 /// applied the same log give the same lines, since these leave out:
@@ -40,7 +41,8 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
                 (queue.dead_letters, queue.definition.of_dead_letter_queue()),
                 (queue.id, queue.definition),
             ];
-            configs.extend(both.map(|(id, it)| (id, it.resolve(&crate::Defaults::default()))));
+            configs
+                .extend(both.map(|(id, it)| (id, it.resolve(&tanda_model::Defaults::default()))));
         }
     }
     let policy_window_ms = shortest_dedup_window_ms(&parameters);

@@ -1,13 +1,14 @@
 //! A hash of a replica's state, to compare replicas in tests.
 
 use ahash::RandomState;
+use tanda_model::{Lsn, ReplayError};
 
 use super::{ReadPage, Replica};
+use crate::expand_state;
 use crate::record::atomic::HEADER;
 use crate::record::image::{Image, KeyImage};
 use crate::record::reader::{Header, Reader};
 use crate::record::{Kind, ledger};
-use crate::{Lsn, ReplayError, expand_state};
 
 /// Reads the content at an address.
 type ReadContent<'a> = dyn FnMut(Lsn, u32) -> Option<Vec<u8>> + 'a;

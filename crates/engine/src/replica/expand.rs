@@ -3,6 +3,9 @@
 //! Pages that the snapshot references are read and split too, so that [`crate::inline_contents`]
 //! can add contents one record at a time with little memory.
 
+use tanda_model::ReplayError;
+
+use crate::ReadPage;
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
@@ -13,7 +16,6 @@ use crate::state::queue::mixed;
 use crate::storage::page::{PagedMessage, read_page};
 use crate::storage::page_ref::PageRef;
 use crate::throttle::log::detach_state;
-use crate::{ReadPage, ReplayError};
 
 /// Maximum content bytes per record, unless it holds a single message.
 const CONTENT_BYTES: usize = 1 << 20;

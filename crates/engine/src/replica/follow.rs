@@ -3,16 +3,18 @@
 
 use std::sync::Arc;
 
+use tanda_model::ids::QueueIndex;
+use tanda_model::{ApiKeyTable, Lsn, PageSlot, QuotaTable, UserTable, VhostId};
+use tanda_routing::TopologyRecord;
+
 use super::Replica;
 use super::dedup_windows::DedupWindows;
+use crate::SegmentUse;
 use crate::record::catalog::CatalogRecord;
 use crate::record::page::PageWritten;
 use crate::state::snapshot::SnapshotProgress;
 use crate::state::users::published::PublishedUsers;
 use crate::storage::page::PageKind;
-use crate::{ApiKeyTable, Lsn, PageSlot, QuotaTable, SegmentUse, UserTable, VhostId};
-use tanda_model::ids::QueueIndex;
-use tanda_routing::TopologyRecord;
 
 /// Queues, deduplication keys and throttle buckets that one [`Replica::sweep`] visits.
 const SWEEP_STEPS: u32 = 8192;

@@ -11,15 +11,17 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use tanda_model::group::QueuePlacement;
+use tanda_model::relay::BatchStamp;
+use tanda_model::{GroupId, Millis, QueueId, Rebalancing, ReplayError, VhostId};
+use tanda_routing::TopologyRecord;
+
+use crate::Replica;
 use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::relay::RelayRecord;
-use crate::{GroupId, Millis, QueueId, Rebalancing, ReplayError, Replica, VhostId};
-use tanda_model::group::QueuePlacement;
-use tanda_model::relay::BatchStamp;
-use tanda_routing::TopologyRecord;
 
 /// The position of the queue's ID in a record's header.
 const QUEUE_ID: core::ops::Range<usize> = 2..6;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
+use tanda_model::ids::QueueIndex;
+use tanda_model::{DepartureReason, EngineConfig, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 use super::ReplayCounts;
 use super::pages::PageOrigin;
@@ -23,8 +25,6 @@ use crate::state::queue::entries::{Flags, Slot};
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queues::QueueRole;
 use crate::storage::Storage;
-use crate::{DepartureReason, EngineConfig, Lsn, MessageId, Millis, QueueId, ReplayError};
-use tanda_model::ids::QueueIndex;
 
 /// A queue of a replica.
 #[derive(Debug)]

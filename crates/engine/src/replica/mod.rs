@@ -16,6 +16,9 @@ pub(crate) mod salvage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::ids::QueueIndex;
+use tanda_model::{EngineConfig, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError};
+
 use self::follow::Following;
 use self::messages::{Address, IndexedQueue, MessageReplay};
 use self::pages::{PageOrigin, PageReplay};
@@ -28,15 +31,10 @@ use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
 use crate::state::queue::location::ReleaseCursor;
 use crate::state::snapshot::SnapshotProgress;
-use tanda_model::ids::QueueIndex;
-
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::throttle::replay::ThrottleReplay;
-use crate::{
-    EngineConfig, Lsn, MessageId, Millis, PageSlot, PageStore, QueueId, ReplayError, SegmentUse,
-    page_bytes,
-};
+use crate::{PageStore, SegmentUse, page_bytes};
 
 /// Reads the page in a slot; returns false if it is unreadable.
 pub type ReadPage<'a> = dyn FnMut(PageSlot, &mut Vec<u8>) -> bool + 'a;

@@ -1,8 +1,9 @@
 //! Finds the pages that a record loads, so that a follower can fetch them before it applies it.
 
+use tanda_model::PageSlot;
+
 use super::Replica;
 use super::pages::PageOrigin;
-use crate::PageSlot;
 use crate::record::Kind;
 use crate::record::atomic::records_in;
 use crate::record::reader::{Header, Reader};

@@ -1,7 +1,11 @@
 //! Replays the records about pages. A replica writes the pages that the leader wrote, with its own
 //! log addresses, and so needs no more memory than the leader did.
 
+use tanda_model::ids::QueueIndex;
+use tanda_model::{PageSlot, QueueId, ReplayError};
+
 use super::messages::MessageReplay;
+use crate::PageStore;
 use crate::record::Kind;
 use crate::record::image::Image;
 use crate::record::page::{PageWritten, PagedLane, decode_pages};
@@ -12,8 +16,6 @@ use crate::state::queue::entries::{Flags, NIL, Slot};
 use crate::state::queue::{QueueState, mixed};
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
-use crate::{PageSlot, PageStore, QueueId, ReplayError};
-use tanda_model::ids::QueueIndex;
 
 /// How a replica got a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

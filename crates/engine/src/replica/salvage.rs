@@ -8,6 +8,8 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::{Lsn, QueueId, QueueSpec, ReplayError, VhostId};
+
 use super::expand::read_pages;
 use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
@@ -15,7 +17,7 @@ use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::storage::page::PagedMessage;
-use crate::{Lsn, QueueId, QueueSpec, ReadPage, ReplayError, Replica, VhostId};
+use crate::{ReadPage, Replica};
 
 /// Target size of an `Image` record.
 const RECORD_BYTES: usize = 1 << 20;
@@ -127,7 +129,7 @@ impl Replica {
                 name: name.clone(),
                 next_position: 1,
                 dead_letters_next_position: 1,
-                definition: crate::settings::QueueDefinition::of_fila(
+                definition: tanda_model::settings::QueueDefinition::of_fila(
                     &QueueSpec::default().resolve(&self.config.defaults),
                 ),
                 creator: None,

@@ -1,5 +1,8 @@
 //! The changes of messages, and how each is applied.
 
+use tanda_model::ids::QueueIndex;
+use tanda_model::{Ledger, MessageId, Millis};
+
 use super::queue::entries::{Flags, NIL, Slot};
 use super::queue::ledger::LedgerChange;
 use super::queue::moving::Moving;
@@ -14,8 +17,6 @@ use crate::record::stored::StoredMessage;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
 use crate::storage::segments::SegmentRefs;
-use crate::{Ledger, MessageId, Millis};
-use tanda_model::ids::QueueIndex;
 
 /// What happens to one message of a queue, or to one page of them.
 #[derive(Debug)]

@@ -23,8 +23,14 @@ pub(crate) mod users;
 use std::sync::Arc;
 
 use tanda_kv::Keyspaces;
-use tanda_model::QueueId;
+use tanda_model::ids::QueueIndex;
+use tanda_model::parameter::USER_QUOTA_COMPONENT;
+use tanda_model::{
+    ApiKeyId, EngineConfig, Lsn, ParameterKey, QueueId, QuotaTable, ReplayError, Subject, VhostInfo,
+};
 use tanda_routing::RouteTables;
+use tanda_routing::Topology;
+use tanda_routing::TopologyRecord;
 
 use self::api_keys::ApiKeys;
 use self::messages::MessageChange;
@@ -39,13 +45,6 @@ use crate::record::api_keys::ApiKeyRecord;
 use crate::record::catalog::CatalogRecord;
 use crate::record::users::UserRecord;
 use crate::storage::segments::SegmentRefs;
-use crate::{
-    ApiKeyId, EngineConfig, Lsn, ParameterKey, QuotaTable, ReplayError, Subject, VhostInfo,
-};
-use tanda_model::ids::QueueIndex;
-use tanda_model::parameter::USER_QUOTA_COMPONENT;
-use tanda_routing::Topology;
-use tanda_routing::TopologyRecord;
 
 /// The replicated state. `Q` is a queue together with what the node's role keeps for it.
 #[derive(Debug)]

@@ -3,7 +3,8 @@
 use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeMap;
 
-use crate::QueueId;
+use tanda_model::QueueId;
+
 use crate::record::orphan::{Orphan, OrphanRecord};
 
 #[derive(Debug, Default)]

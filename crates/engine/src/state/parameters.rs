@@ -4,10 +4,10 @@ use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use tanda_model::manage::policy::PolicyEntry;
+use tanda_model::{ParameterKey, Quota, VhostId, VhostMetadata};
 
-use crate::manage::policy::PolicyEntry;
 use crate::record::parameter::{ParameterRecord, decode_metadata, decode_policy, decode_quota};
-use crate::{ParameterKey, Quota, VhostId, VhostMetadata};
 
 /// The memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 160;

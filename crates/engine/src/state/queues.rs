@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
+use tanda_model::ids::QueueIndex;
 use tanda_model::settings::QueueDefinition;
+use tanda_model::{EngineConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
 use tanda_routing::{ScopedName, ScopedNameRef};
 
 use super::queue::QueueState;
@@ -13,8 +15,6 @@ use super::queue::snapshot::Generation;
 use crate::record::catalog::CatalogRecord;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{Identity, QueueRecord, Role};
-use crate::{EngineConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
-use tanda_model::ids::QueueIndex;
 
 /// ScopedName prefix of a queue whose record has not been replayed yet; clients cannot use it.
 pub(crate) const UNNAMED: char = '\0';

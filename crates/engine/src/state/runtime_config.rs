@@ -4,7 +4,7 @@ use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::{ConfigChange, ConfigScope, VhostId};
+use tanda_model::{ConfigChange, ConfigScope, VhostId};
 
 /// Identifies an entry.
 pub(crate) type ConfigKey = (ConfigScope, String);

@@ -1,6 +1,6 @@
 //! The rebalancing mode.
 
-use crate::{Millis, Rebalancing};
+use tanda_model::{Millis, Rebalancing};
 
 #[derive(Debug, Default)]
 pub(crate) struct Settings {

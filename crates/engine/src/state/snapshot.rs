@@ -7,8 +7,11 @@
 
 use std::sync::Arc;
 
-use super::State;
+use tanda_model::ids::QueueIndex;
+use tanda_model::{ApiKeyId, Lsn, Millis, ParameterKey, QueueId};
+use tanda_routing::TopologyCursor;
 
+use super::State;
 use super::queue::snapshot::QueueStage;
 use super::queues::{QueueRole, Queues};
 use super::runtime_config::{ConfigKey, RuntimeConfig};
@@ -17,9 +20,6 @@ use crate::record::ledger;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
-use crate::{ApiKeyId, Lsn, Millis, ParameterKey, QueueId};
-use tanda_model::ids::QueueIndex;
-use tanda_routing::TopologyCursor;
 
 /// A snapshot in progress.
 #[derive(Debug)]

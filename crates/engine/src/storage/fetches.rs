@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{ConnId, Lsn, PageSlot, ReplyTo};
 
-use crate::{ConnId, Journal, Lsn, PageSlot, ReplyTo};
+use crate::Journal;
 
 /// The completed reads that are remembered to detect repetitions.
 const RECENT_MAX: usize = 64;

@@ -2,8 +2,8 @@
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
+use tanda_model::MessageId;
 
-use crate::MessageId;
 use crate::storage::page_ref::PageRef;
 
 /// These give about 6 % of false matches.

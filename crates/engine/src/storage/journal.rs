@@ -1,8 +1,7 @@
 //! The engine's interface to the write-ahead log and the page file.
 
 use bytes::Bytes;
-
-use crate::{Lsn, PageSlot};
+use tanda_model::{Lsn, PageSlot};
 
 /// An append-only record log and a page file. Appending never blocks or fails: a broken log returns
 /// positions that never become durable.

@@ -10,11 +10,13 @@ pub(crate) mod page_ref;
 pub(crate) mod segments;
 pub(crate) mod summary;
 
+use tanda_model::{EngineConfig, QueueId};
+
 use self::fetches::Fetches;
 use self::page::PagedMessage;
 use self::page_ref::PageRef;
 use self::segments::SegmentRefs;
-use crate::{EngineConfig, Journal, QueueId};
+use crate::Journal;
 
 /// The storage state of one engine.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 //!
 //! The page file adds a checksum; this module checks only that a page is the expected one.
 
-use crate::{Lsn, MessageId, QueueId};
+use tanda_model::{Lsn, MessageId, QueueId};
 
 const MAGIC: [u8; 4] = *b"TDPG";
 pub(crate) const HEAD: usize = 24;

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use tanda_model::{MessageId, Millis, PageSlot, QueueId};
+
 use super::page::{PageHead, PageKind, PagedMessage, begin_page, page_bytes, put_paged, read_page};
 use super::segments::SegmentRefs;
 use super::summary::Summary;
-use crate::{MessageId, Millis, PageSlot, QueueId, SegmentUse};
+use crate::SegmentUse;
 
 /// A page's location and totals.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::Lsn;
+use tanda_model::Lsn;
 
 /// The live data in one segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

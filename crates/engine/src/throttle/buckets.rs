@@ -4,12 +4,11 @@ use std::collections::{BTreeSet, VecDeque};
 
 use ahash::RandomState;
 use tanda_base::collections::{Chunks, IncrementalTable};
+use tanda_model::ids::{NIL, QueueIndex};
+use tanda_model::{Millis, UsageByVhost, VhostId};
 
 use super::history::{History, NextAvailable};
 use super::rules::Rules;
-use crate::{Millis, UsageByVhost, VhostId};
-use tanda_model::ids::NIL;
-use tanda_model::ids::QueueIndex;
 
 /// Identifies a bucket: a throttle and the values of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

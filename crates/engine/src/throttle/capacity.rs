@@ -4,10 +4,11 @@
 //! Both kinds exist after an upgrade or a change of `throttles.broker_wide`. Each counts the
 //! other's deliveries, so no history has to be converted, and groups may switch at different times.
 
+use tanda_model::{Millis, ThrottleLimit};
+
 use super::buckets::BucketKey;
 use super::history::{History, NextAvailable};
 use super::registry::{Throttle, Throttles};
-use crate::{Millis, ThrottleLimit};
 
 /// A release wakes only its own bucket, so the overlapping buckets poll for it.
 const POLL_MS: u64 = 50;

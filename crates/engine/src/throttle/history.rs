@@ -7,8 +7,9 @@
 
 use std::collections::VecDeque;
 
+use tanda_model::{Millis, ThrottleLimit};
+
 use super::rules::Rules;
-use crate::{Millis, ThrottleLimit};
 
 /// Limits of at most this many deliveries are exact.
 pub(crate) const EXACT_MAX: u64 = 1024;

@@ -5,13 +5,14 @@
 //! as an upper bound for all charges up to a position. Recovery counts a charge at that bound, or
 //! at startup if the log has none.
 
+use tanda_model::{Lsn, Millis, QueueId};
+
 use super::buckets::BucketKey;
 use super::permits::Released;
 use super::registry::Throttles;
 use super::rules::Rules;
 use crate::record::definition::encode_key;
 use crate::record::{Kind, RecordWriter, begin, put_len, put_long, put_short, put_varint};
-use crate::{Lsn, Millis, QueueId};
 
 /// Subkinds of the `Throttle` record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,10 +6,10 @@
 
 use std::collections::VecDeque;
 
+use tanda_model::ids::{NIL, QueueIndex};
+use tanda_model::{Lsn, Millis};
+
 use super::registry::Throttles;
-use crate::{Lsn, Millis};
-use tanda_model::ids::NIL;
-use tanda_model::ids::QueueIndex;
 
 /// Maximum delay before a release is logged.
 const LOG_DELAY_MS: u64 = 100;

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use ahash::RandomState;
+use tanda_model::ids::{NIL, QueueIndex};
+use tanda_model::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
 use super::buckets::Buckets;
 use super::capacity::Capacity;
@@ -14,9 +16,6 @@ use super::history::NextAvailable;
 use super::permits::Permits;
 use super::rules::Rules;
 use super::tokens::{Need, Tokens};
-use crate::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
-use tanda_model::ids::NIL;
-use tanda_model::ids::QueueIndex;
 
 /// The granularity of a throttle's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

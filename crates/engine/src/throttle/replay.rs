@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ahash::RandomState;
+use tanda_model::{KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
 
 use super::buckets::BucketKey;
 use super::permits::Released;
@@ -10,7 +11,6 @@ use super::registry::Throttles;
 use crate::record::definition::decode_key;
 use crate::record::reader::{Header, Reader};
 use crate::throttle::values;
-use crate::{KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
 
 /// Throttles during replay. The log holds only an upper bound for the time of each delivery, so
 /// the result can be stricter than what the leader had, but never more permissive.

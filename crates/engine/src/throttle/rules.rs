@@ -1,7 +1,8 @@
 //! A throttle's limits: the declared ones, and withdrawn ones whose windows are still open.
 
+use tanda_model::{Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
+
 use super::history::EXACT_MAX;
-use crate::{Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
 
 /// Maximum withdrawn limits whose history is kept; each adds cost to every bucket.
 const WITHDRAWN_MAX: usize = 64;

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use tanda_model::call::{Ask, Grant, TokenRequest};
+use tanda_model::{GroupId, KeyPart, Millis, ThrottleSpec};
 
 use super::registry::Throttles;
-use crate::{GroupId, KeyPart, Millis, ThrottleSpec};
-use tanda_model::call::{Ask, Grant, TokenRequest};
 
 /// A token may be used for this long after it was asked for.
 pub(crate) const USE_MS: u64 = 1_000;

@@ -6,10 +6,10 @@ mod redrive;
 
 use std::collections::BTreeMap;
 
-use tanda_engine::manage::browse::{
+use tanda_model::manage::browse::{
     Filter, OpenRedrive, Page, Peek, Peeked, RedriveProgress, RedriveStep,
 };
-use tanda_engine::{AdminCall, Content, EngineConfig, Reclassify, VhostId};
+use tanda_model::{AdminCall, Content, EngineConfig, Reclassify, VhostId};
 
 use crate::harness::{Harness, build};
 

@@ -1,7 +1,7 @@
 //! What a peek shows, and how much work it does.
 
-use tanda_engine::manage::browse::{BrowseError, Filter, MessageState};
-use tanda_engine::{EngineConfig, Ordering, QueueSpec, Settlement};
+use tanda_model::manage::browse::{BrowseError, Filter, MessageState};
+use tanda_model::{EngineConfig, Ordering, QueueSpec, Settlement};
 
 use super::{ask, containing, page, paging, payload, peek_all, peek_request};
 use crate::harness::{CONN, Harness, Msg, delivered_ids};

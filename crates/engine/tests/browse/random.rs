@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use tanda_engine::manage::browse::{Filter, Peek, RedriveStep};
-use tanda_engine::{
+use tanda_model::manage::browse::{Filter, Peek, RedriveStep};
+use tanda_model::{
     AdminCall, AdminReply, Event, Held, LeaseMode, MessageId, Output, QueueRequest, ReplyTo,
     Request, Settlement, SubRequest,
 };
@@ -126,9 +126,9 @@ impl Run {
                     };
                     let (reply, request) = (self.reply(), QueueRequest::Publish(batch(&[message])));
                     let out = self.h.handle(Request::Queue(reply, request));
-                    if let Event::Queue(_, tanda_engine::QueueEvent::Published(results)) =
+                    if let Event::Queue(_, tanda_model::QueueEvent::Published(results)) =
                         &out[0].event
-                        && let tanda_engine::PublishResult::Stored(id) = results[0]
+                        && let tanda_model::PublishResult::Stored(id) = results[0]
                     {
                         self.present.insert(id, text);
                     }

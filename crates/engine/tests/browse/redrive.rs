@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::manage::browse::{BrowseError, Filter, RedriveStep};
-use tanda_engine::{KeyKind, QueueSpec, Reclassify, ScriptFailure};
+use tanda_model::manage::browse::{BrowseError, Filter, RedriveStep};
+use tanda_model::{KeyKind, QueueSpec, Reclassify, ScriptFailure};
 use tanda_wire::amqp::Value;
 
 use super::{ask, containing, content, payloads, peek_all, redrive, run};

@@ -1,8 +1,9 @@
 //! `x-dead-letter-strategy: at-least-once`: a dead letter waits until its queues accept it.
 
-use tanda_engine::{
+use tanda_engine::{Replica, record_kind};
+use tanda_model::{
     AdminReply, AdminRequest, DeadLetterFate, DeadLetterProblem, DeclareQueue, PublishError,
-    PublishResult, Replica, Settlement, VhostId, record_kind,
+    PublishResult, Settlement, VhostId,
 };
 use tanda_wire::amqp::Value;
 

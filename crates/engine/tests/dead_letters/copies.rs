@@ -1,6 +1,6 @@
 //! One publish causes a bounded number of dead letters, and every dropped one is counted.
 
-use tanda_engine::{DeadLetterFate, DeadLetterProblem};
+use tanda_model::{DeadLetterFate, DeadLetterProblem};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, REJECT, World, dead_to};

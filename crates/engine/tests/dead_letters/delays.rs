@@ -1,6 +1,6 @@
 //! Delayed messages under a queue's TTL and length limits, and what a quorum queue persists.
 
-use tanda_engine::{LeaseMode, Lsn, PublishError, PublishResult};
+use tanda_model::{LeaseMode, Lsn, PublishError, PublishResult};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, World, dead_to};

@@ -1,9 +1,9 @@
 //! Dead letters that pass between groups. The engine calls itself, and the test carries its calls.
 
-use tanda_engine::{
+use tanda_engine::Merge;
+use tanda_model::{
     AdminReply, AdminRequest, CALLS, DeadLetterFate, DeadLetterProblem, EngineConfig, Event,
-    GroupId, GroupReply, GroupRequest, Merge, PublishError, PublishResult, QueueRequest, ReplyTo,
-    Request,
+    GroupId, GroupReply, GroupRequest, PublishError, PublishResult, QueueRequest, ReplyTo, Request,
 };
 use tanda_wire::amqp::Value;
 

@@ -1,6 +1,6 @@
 //! Dead-letter routing and the `x-death` history.
 
-use tanda_engine::{EngineConfig, Limits, PublishError, PublishResult, Settlement};
+use tanda_model::{EngineConfig, Limits, PublishError, PublishResult, Settlement};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, REJECT, World, dead_to};

@@ -1,7 +1,7 @@
 //! Dead letters and redrives have the same results on one node and between groups.
 
-use tanda_engine::manage::monitor::ReadLedger;
-use tanda_engine::{
+use tanda_model::manage::monitor::ReadLedger;
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, DepartureReason, Event, QueueEvent, QueueRequest, Request,
     VhostId,
 };

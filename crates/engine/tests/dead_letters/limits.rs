@@ -1,6 +1,6 @@
 //! Queue TTL and delivery limits.
 
-use tanda_engine::{Held, LeaseMode, Request, Settlement, SubRequest};
+use tanda_model::{Held, LeaseMode, Request, Settlement, SubRequest};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, REQUEUE, World, dead_to};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_engine::call::CallKind;
-use tanda_engine::manage::browse::{Filter, OpenRedrive, Peeked, RedriveStep};
-use tanda_engine::{
+use tanda_model::call::CallKind;
+use tanda_model::manage::browse::{Filter, OpenRedrive, Peeked, RedriveStep};
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, CALLS, Call, DeclareQueue, EngineConfig, Event, GroupHint,
     GroupId, GroupReply, GroupRequest, NodeId, Output, PublishResult, QueueCounts, QueueEvent,
     QueueKey, QueueRequest, Reclassify, ReplyTo, Request, Return, VhostId,

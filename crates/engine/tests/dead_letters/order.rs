@@ -1,8 +1,8 @@
 //! Which messages become dead letters, and in which order they arrive, with and without groups.
 
-use tanda_engine::VhostId;
-use tanda_engine::manage::settings::ChangeSettings;
-use tanda_engine::settings::Changes;
+use tanda_model::VhostId;
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::settings::Changes;
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::at_least_once::{AT_LEAST_ONCE, NO_TTL, REJECT_PUBLISH, max_length};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
-use tanda_engine::{Lsn, PublishResult, Settlement};
+use tanda_model::{Lsn, PublishResult, Settlement};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::at_least_once::AT_LEAST_ONCE;

@@ -1,7 +1,7 @@
 //! Records stay writable and replayable regardless of the size of a message, its keys or a
 //! transaction.
 
-use tanda_engine::{
+use tanda_model::{
     EngineConfig, Event, Limits, PublishBatch, PublishError, PublishResult, QueueEvent,
     QueueRequest, ReplyTo, Request, SettleBatch, Span,
 };

@@ -1,6 +1,6 @@
 //! Delivery order and starvation freedom on declared queues.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, Event, FrameLimit, GetSpec, LeaseMode, PoolChange, QueueEvent, QueueRequest,
     ReplyTo, Request, Settlement, SubId, SubRequest, SubscribeSpec, Take, VhostId,
 };

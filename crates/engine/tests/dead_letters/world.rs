@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, Call, ConnId, ConnRequest, Content, DeclareQueue,
     DeliveryBatch, DeliveryItem, Destination, EngineConfig, Event, ExchangeSpec, Form, GroupReply,
     LeaseMode, Lsn, MessageId, Output, PublishBatch, PublishItem, PublishResult, PublishTarget,
@@ -349,7 +349,7 @@ impl World {
         Got {
             queue: batch.queue.to_string(),
             name: String::from_utf8(payload.to_vec()).unwrap(),
-            counts_returns: batch.delivery_count == tanda_engine::DeliveryCount::Requeues,
+            counts_returns: batch.delivery_count == tanda_model::DeliveryCount::Requeues,
             conn,
             deliveries: item.deliveries,
             queue_id: batch.queue_id,

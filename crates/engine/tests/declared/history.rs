@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, Event, GetSpec, Held, LeaseMode, Output,
     PublishError, PublishResult, QueueEvent, QueueRequest, ReplyTo, Request, Settlement, SubId,
     SubRequest, SubscribeSpec, Take, VhostId,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// The queue's arguments.
 #[derive(Clone, Copy, Debug, Default)]

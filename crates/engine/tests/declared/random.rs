@@ -2,7 +2,7 @@
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
-use tanda_engine::Settlement;
+use tanda_model::Settlement;
 
 use crate::dead_letters::world::{REJECT, REQUEUE};
 use crate::declared::history::{Draft, History, QUEUES};

@@ -1,6 +1,6 @@
 //! Constructors of common requests and their parts. Queues are in the default virtual host.
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ConnId, ConnLimits, EngineConfig, GetSpec, KeyKind, KeyPart, KvOp, KvWrite,
     LeaseMode, Limits, MaxLength, MessageId, MissingOrderingKey, Ordering, Overflow, QueueChanges,
     Reclassify, ReplyTo, Settlement, Span, SubscribeSpec, ThrottleSpec, VhostId,

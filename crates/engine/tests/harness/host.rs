@@ -9,7 +9,7 @@
 //!
 //! A script containing `syntax` does not compile.
 
-use tanda_engine::{
+use tanda_model::{
     CallContent, Classification, Content, Decision, EnqueueCall, Lsn, Output, Request, ScriptFault,
     ScriptJob, ScriptOutcome, ScriptTask,
 };

@@ -16,12 +16,12 @@ pub(crate) mod replica;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, ContentRead, DeliveryBatch, Engine,
-    EngineConfig, Event, Got, Journal, LeaseMode, Lsn, MessageId, Millis, Output, PageSlot,
-    PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, QueueSpec,
-    Replica, Request, SettleBatch, SettleItem, SettleQueue, SettleResult, Settlement, Span, SubId,
-    SubRequest, SubscribeSpec,
+use tanda_engine::{ContentRead, Engine, Journal, Replica};
+use tanda_model::{
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, Got,
+    LeaseMode, Lsn, MessageId, Millis, Output, PageSlot, PublishBatch, PublishItem, PublishResult,
+    PublishTarget, QueueEvent, QueueRequest, QueueSpec, Request, SettleBatch, SettleItem,
+    SettleQueue, SettleResult, Settlement, Span, SubId, SubRequest, SubscribeSpec,
 };
 
 use self::late_reads::{Data, LateReads, ReadMode};
@@ -248,7 +248,7 @@ impl Packer {
     }
 }
 
-/// The layout of `tanda_engine::Content`.
+/// The layout of `tanda_model::Content`.
 pub(crate) fn content(headers: &[(String, String)], payload: &[u8]) -> Vec<u8> {
     let mut out = u16::try_from(headers.len()).unwrap().to_be_bytes().to_vec();
     for text in headers.iter().flat_map(|(name, value)| [name, value]) {

@@ -1,9 +1,7 @@
 //! Compares a leader with a replica that has only applied its records.
 
-use tanda_engine::{
-    Engine, EngineConfig, Journal, Millis, PageSlot, PageStore, Replica, describe_snapshot,
-    expand_state,
-};
+use tanda_engine::{Engine, Journal, PageStore, Replica, describe_snapshot, expand_state};
+use tanda_model::{EngineConfig, Millis, PageSlot};
 
 use super::MemJournal;
 

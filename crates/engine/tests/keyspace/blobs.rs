@@ -1,9 +1,9 @@
 //! Blobs that stay in the chunks of their upload.
 
-use tanda_engine::typed::{Command, Expiry, Inspection, Precondition, Token, UploadStep};
-use tanda_engine::{
-    Caller, Datum, DatumForm, Engine, EngineConfig, KvOp, KvRead, KvReply, KvWrite, Lsn, Millis,
-    Replica, VhostId,
+use tanda_engine::{Engine, Replica};
+use tanda_model::typed::{Command, Expiry, Inspection, Precondition, Token, UploadStep};
+use tanda_model::{
+    Caller, Datum, DatumForm, EngineConfig, KvOp, KvRead, KvReply, KvWrite, Lsn, Millis, VhostId,
 };
 
 use super::world::{World, set};

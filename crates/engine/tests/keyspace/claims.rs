@@ -1,8 +1,8 @@
 //! The claims that map a client's IDs to the leased messages of a queue.
 
-use tanda_engine::admin_call::CreateQueue;
-use tanda_engine::typed::{Action, Argument, Arguments, Claim, Command, Detail, Rights};
-use tanda_engine::{AdminCall, KvOp, KvReply, Millis, QueueSpec};
+use tanda_model::admin_call::CreateQueue;
+use tanda_model::typed::{Action, Argument, Arguments, Claim, Command, Detail, Rights};
+use tanda_model::{AdminCall, KvOp, KvReply, Millis, QueueSpec};
 
 use super::world::World;
 

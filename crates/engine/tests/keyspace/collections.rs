@@ -1,6 +1,6 @@
 //! Maps, lists, sets and rankings.
 
-use tanda_engine::{
+use tanda_model::{
     AddedPart, Datum, DatumForm, IndexRange, KeyType, KvError, KvRead, KvReply, ListSide,
     RankingPart, RankingSpan, RemovedPart,
 };

@@ -1,6 +1,6 @@
 //! Key-value limits and memory accounting.
 
-use tanda_engine::{
+use tanda_model::{
     AddedPart, EngineConfig, IndexRange, KeyType, KvError, KvInput, KvOp, KvRead, KvRequest,
     KvWrite, Limits, ListSide, RemovedPart, Request, VhostId,
 };
@@ -99,7 +99,7 @@ fn memory_is_released() {
     assert!(left < empty + 100_000, "{empty} {left}");
     assert!(
         !w.engine
-            .run(tanda_engine::Millis(w.now), &mut w.log, &mut Vec::new())
+            .run(tanda_model::Millis(w.now), &mut w.log, &mut Vec::new())
     );
 }
 
@@ -108,7 +108,7 @@ fn a_deleted_virtual_host_has_no_keys() {
     let mut w = World::new();
     let ask = |vhost| {
         Request::Kv(
-            build::reply_to(tanda_engine::ConnId(1), 1),
+            build::reply_to(tanda_model::ConnId(1), 1),
             KvInput::Command(KvRequest {
                 vhost,
                 answer_bytes_max: 10,
@@ -120,9 +120,9 @@ fn a_deleted_virtual_host_has_no_keys() {
         )
     };
     let mut out = Vec::new();
-    let now = tanda_engine::Millis(w.now);
+    let now = tanda_model::Millis(w.now);
     w.engine.handle(now, &mut w.log, ask(VhostId(7)), &mut out);
-    let tanda_engine::Event::Kv { result, .. } = &out[0].event else {
+    let tanda_model::Event::Kv { result, .. } = &out[0].event else {
         panic!("{out:?}");
     };
     assert_eq!(*result, Err(KvError::VhostNotFound));
@@ -149,7 +149,7 @@ fn a_snapshot_slice_is_bounded_by_bytes() {
         w.did("list", push(&[&big], ListSide::Back));
         w.did("map", field(name, &big));
     }
-    w.engine.begin_snapshot(tanda_engine::Millis(w.now), &w.log);
+    w.engine.begin_snapshot(tanda_model::Millis(w.now), &w.log);
     let (mut all_bytes, mut is_done) = (0, false);
     while !is_done {
         let mut records = Vec::new();
@@ -168,7 +168,7 @@ fn data_over_its_share_of_memory_is_refused_until_some_is_deleted() {
         ..EngineConfig::default()
     });
     let measure = |w: &mut World| {
-        let now = tanda_engine::Millis(w.now);
+        let now = tanda_model::Millis(w.now);
         w.engine
             .on_memory_measured(now, &mut w.log, 0, &mut Vec::new());
     };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     AddedPart, IndexRange, KeyType, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, RankingSpan,
     RemovedPart,
 };
@@ -185,7 +185,7 @@ impl Model {
                         ends,
                         ..
                     }) => {
-                        let until = tanda_engine::Millis(ends.unwrap_or(u64::MAX));
+                        let until = tanda_model::Millis(ends.unwrap_or(u64::MAX));
                         if *wait_ms == 0 {
                             Some(format!("{:?}", KvError::Held { until }))
                         } else {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
-use tanda_engine::{
+use tanda_model::{
     AddedPart, Condition, IndexRange, KeyType, KvOp, KvRead, KvWrite, ListSide, Lsn, Millis,
     RankingPart, RankingSpan, RemovedPart, ReplyTo,
 };

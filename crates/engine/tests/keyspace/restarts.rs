@@ -1,8 +1,9 @@
 //! Persistence across restarts, the record format, and invalid records.
 
-use tanda_engine::{
-    AdminReply, AdminRequest, Engine, EngineConfig, IndexRange, Journal as _, KvError, KvRead,
-    KvReply, KvWrite, ListSide, Lsn, Millis, Replica, VhostId,
+use tanda_engine::{Engine, Journal as _, Replica};
+use tanda_model::{
+    AdminReply, AdminRequest, EngineConfig, IndexRange, KvError, KvRead, KvReply, KvWrite,
+    ListSide, Lsn, Millis, VhostId,
 };
 
 use super::world::{START, World, acquire, bool, field, pop, push, score, set};

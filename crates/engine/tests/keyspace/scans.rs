@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::{Caller, KeyScan, KvError, KvOp, KvReply, KvWrite};
+use tanda_model::{Caller, KeyScan, KvError, KvOp, KvReply, KvWrite};
 
 use super::world::{World, set};
 use crate::harness::build;
@@ -49,7 +49,7 @@ fn a_scan_returns_every_key_that_exists_throughout() {
     for n in 0..100 {
         let name = format!("k{n}");
         let is_there = w.engine.status().key_count(w.vhost) > 0
-            && w.read(&name, tanda_engine::KvRead::Exists) == super::world::bool(true);
+            && w.read(&name, tanda_model::KvRead::Exists) == super::world::bool(true);
         assert!(!is_there || met.contains(&*name), "{name}");
     }
 }

@@ -1,6 +1,6 @@
 //! Values, counters, and commands common to all key types.
 
-use tanda_engine::{
+use tanda_model::{
     AddedPart, Condition, Datum, DatumForm, KeyType, KvError, KvOp, KvRead, KvReply, KvWrite,
     ListSide, Millis, RemovedPart, VersionedDatum,
 };
@@ -168,7 +168,7 @@ fn removing_a_missing_entry_is_a_no_op() {
         (RemovedPart::Score("m".into()), bool(false)),
         (RemovedPart::Members(members(&["a"])), Ok(KvReply::Count(0))),
         (
-            RemovedPart::ItemsBut(tanda_engine::IndexRange { start: 0, stop: 1 }),
+            RemovedPart::ItemsBut(tanda_model::IndexRange { start: 0, stop: 1 }),
             Ok(KvReply::Count(0)),
         ),
     ] {

@@ -1,8 +1,7 @@
 //! Blocking pops and lock waits: fairness, cancellation and disconnects.
 
-use tanda_engine::{
-    IndexRange, Journal as _, KvError, KvRead, KvReply, KvWrite, ListSide, Lsn, Millis,
-};
+use tanda_engine::Journal as _;
+use tanda_model::{IndexRange, KvError, KvRead, KvReply, KvWrite, ListSide, Lsn, Millis};
 
 use super::world::{Answer, Outcome, World, acquire, bool, count, item, pop, push, set};
 use crate::harness::build;
@@ -205,7 +204,7 @@ fn a_lock_has_one_holder() {
     assert_eq!(w.write("l", renew(2, 300)), Err(KvError::NotFound));
     assert_eq!(locked(&w.does(acquire("l", 5, 0))).0, 3);
     let rename = KvWrite::Rename { to: "m".into() };
-    let found = tanda_engine::KeyType::Lock;
+    let found = tanda_model::KeyType::Lock;
     assert_eq!(w.write("l", rename), Err(KvError::WrongType { found }));
 }
 

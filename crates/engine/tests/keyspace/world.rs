@@ -1,12 +1,13 @@
 //! Key-value test harness: an engine with an in-memory journal and a manual clock.
 
 use crate::harness::build;
-use tanda_engine::typed::{Action, Command, Inspection, Token};
-use tanda_engine::{
-    AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ConnRequest, ContentRead,
-    Datum, DatumForm, Engine, EngineConfig, Event, IndexRange, Journal, KeyScan, KvError, KvInput,
-    KvOp, KvRead, KvReply, KvRequest, KvWrite, ListSide, Lsn, Millis, Output, PageSlot,
-    RankingPart, RankingSpan, RemovedPart, Replica, ReplyTo, Request, VhostId,
+use tanda_engine::{ContentRead, Engine, Journal, Replica};
+use tanda_model::typed::{Action, Command, Inspection, Token};
+use tanda_model::{
+    AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ConnRequest, Datum, DatumForm,
+    EngineConfig, Event, IndexRange, KeyScan, KvError, KvInput, KvOp, KvRead, KvReply, KvRequest,
+    KvWrite, ListSide, Lsn, Millis, Output, PageSlot, RankingPart, RankingSpan, RemovedPart,
+    ReplyTo, Request, VhostId,
 };
 
 pub(crate) type Outcome = Result<KvReply, KvError>;

@@ -1,6 +1,6 @@
 //! Admin operations, applied to the engine and the model.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Event, QueueChanges, QueueEvent, Redriven, Request, SubscriptionEnd,
 };
 
@@ -12,7 +12,7 @@ use crate::model::world::{ADMIN, World};
 impl World {
     pub(crate) fn create(&mut self, number: u8) {
         let spec = self.setup.queues[usize::from(number % SOURCES)].clone();
-        let config = spec.resolve(&tanda_engine::Defaults::default());
+        let config = spec.resolve(&tanda_model::Defaults::default());
         let is_new = self.model.create(&spec.name, &config);
         let reply = self.admin(AdminRequest::CreateQueue(Box::new(spec)));
         let is_created = matches!(reply, AdminReply::Created(Ok(_)));
@@ -26,7 +26,7 @@ impl World {
         let reply = self.admin(build::purge_queue(name));
         assert_eq!(
             reply,
-            AdminReply::Purged(purged.ok_or(tanda_engine::PurgeQueueError::NotFound))
+            AdminReply::Purged(purged.ok_or(tanda_model::PurgeQueueError::NotFound))
         );
     }
 
@@ -77,7 +77,7 @@ impl World {
         }
         let redriven = self.model.redrive(name, count);
         let name = dead_letters;
-        let reply = self.admin(build::redrive(name, count, tanda_engine::Reclassify::All));
+        let reply = self.admin(build::redrive(name, count, tanda_model::Reclassify::All));
         assert_eq!(
             reply,
             AdminReply::Redriven(Ok(Redriven {

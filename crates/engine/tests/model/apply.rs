@@ -1,7 +1,7 @@
 //! Applies one operation to the engine and the model.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnRequest, DeliveryBatch, Event, KeyKind, MessageId, Millis, Ordering, QueueEvent,
     QueueRequest, Request, SettleBatch, SettleItem, Settlement, Span, SubId, SubRequest,
     SubscribeError, ThrottleSpec,
@@ -38,7 +38,7 @@ impl World {
                     assert!(
                         self.handle(Request::Sub(
                             sub.id,
-                            SubRequest::Unsubscribe(tanda_engine::Held::Requeue)
+                            SubRequest::Unsubscribe(tanda_model::Held::Requeue)
                         ))
                         .is_empty()
                     );
@@ -112,7 +112,7 @@ impl World {
             }
             let new = self.new_message(message);
             self.model.publish_one(name, &new, *seen);
-            if let tanda_engine::PublishResult::Stored(id) = seen {
+            if let tanda_model::PublishResult::Stored(id) = seen {
                 self.known.push((name.clone(), *id));
                 open = Some(name.clone());
             }
@@ -219,7 +219,7 @@ impl World {
             let len = u32::try_from(name.len()).unwrap();
             data.extend_from_slice(name.as_bytes());
             items.push(SettleItem {
-                queue: tanda_engine::SettleQueue::Name(Span { start, len }),
+                queue: tanda_model::SettleQueue::Name(Span { start, len }),
                 id: *id,
                 settlement: *settlement,
             });
@@ -252,9 +252,9 @@ impl World {
         };
         let queue = queue_of(number);
         let lease = if is_connection {
-            tanda_engine::LeaseMode::Connection
+            tanda_model::LeaseMode::Connection
         } else {
-            tanda_engine::LeaseMode::Timed
+            tanda_model::LeaseMode::Timed
         };
         let spec = build::subscribe_spec(queue.clone(), credit, lease, self.throttles(&queue));
         let events = self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));

@@ -1,6 +1,6 @@
 //! Compares the statistics and explanations of the engine and the model.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, KeyStats, MessageId, MessageStatus, QueueCounts, QueueExplanation,
     QueueStats, QueueSummary, VhostId,
 };
@@ -44,7 +44,7 @@ impl World {
         let mut expected: Vec<_> = names
             .iter()
             .map(|name| QueueSummary {
-                group: tanda_engine::GroupId::META,
+                group: tanda_model::GroupId::META,
                 name: name.clone(),
                 counts: self.model.stats(name).counts,
             })
@@ -148,7 +148,7 @@ impl Model {
             .collect();
         let consumers = self.subs.iter().filter(|s| s.queue == name).count();
         QueueStats {
-            group: tanda_engine::GroupId::META,
+            group: tanda_model::GroupId::META,
             counts: QueueCounts {
                 depth: queue.depth(),
                 in_flight,

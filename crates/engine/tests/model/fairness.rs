@@ -1,7 +1,7 @@
 //! Checks that deliveries follow the documented weights exactly.
 
 use proptest::prelude::*;
-use tanda_engine::{QueueSpec, Request, SubRequest};
+use tanda_model::{QueueSpec, Request, SubRequest};
 
 use crate::harness::{CONN, Harness, Msg, deliveries};
 

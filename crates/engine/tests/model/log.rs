@@ -1,6 +1,7 @@
 //! An in-memory journal that never frees pages, so that snapshots stay valid.
 
-use tanda_engine::{ContentRead, Journal, Lsn, PageSlot};
+use tanda_engine::{ContentRead, Journal};
+use tanda_model::{Lsn, PageSlot};
 
 #[derive(Debug)]
 pub(crate) struct Log {

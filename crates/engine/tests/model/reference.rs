@@ -4,7 +4,7 @@
 //! and follows the engine.
 
 use crate::model::throttled::Throttle;
-use tanda_engine::{Backoff, ConnId, MessageId, Millis, Overflow, QueueConfig, SubId};
+use tanda_model::{Backoff, ConnId, MessageId, Millis, Overflow, QueueConfig, SubId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Location {

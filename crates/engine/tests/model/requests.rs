@@ -1,6 +1,6 @@
 //! The model's request handling.
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, MessageId, Millis, MissingOrderingKey, Ordering, Overflow, PublishError, PublishResult,
     QueueChanges, QueueConfig, SettleError, SettleResult, Settlement, SubId,
 };
@@ -45,7 +45,7 @@ impl Model {
                 queue.config = super::update::changed(
                     changes,
                     &queue.config,
-                    &tanda_engine::Defaults::default(),
+                    &tanda_model::Defaults::default(),
                 );
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{DeliveryDurability, MessageId, Millis};
+use tanda_model::{DeliveryDurability, MessageId, Millis};
 
 use crate::model::reference::{Lease, Location, Message, Model, Sub, Turn};
 

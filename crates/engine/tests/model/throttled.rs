@@ -4,7 +4,7 @@
 //! that a key's messages stay in order when the throttle leaves them in their lanes, and that no
 //! deliverable message waits.
 
-use tanda_engine::{
+use tanda_model::{
     KeyKind, KeyPart, MessageId, Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec,
 };
 

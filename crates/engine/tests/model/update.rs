@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Defaults, QueueChanges, QueueConfig};
+use tanda_model::{Defaults, QueueChanges, QueueConfig};
 
 /// `config` with these changes.
 pub(super) fn changed(

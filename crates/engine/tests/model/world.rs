@@ -1,8 +1,9 @@
 //! Runs the engine and the model side by side and compares every output.
 
-use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Engine, EngineConfig,
-    Event, Lsn, MessageId, Millis, Output, QueueEvent, Replica, Request,
+use tanda_engine::{Engine, Replica};
+use tanda_model::{
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, EngineConfig, Event,
+    Lsn, MessageId, Millis, Output, QueueEvent, Request,
 };
 
 use crate::harness::build;
@@ -176,7 +177,7 @@ impl World {
         self.capture = None;
         let mut replica = Replica::new(config(&self.setup));
         let pages = self.log.pages.clone();
-        let mut read = |slot: tanda_engine::PageSlot, into: &mut Vec<u8>| {
+        let mut read = |slot: tanda_model::PageSlot, into: &mut Vec<u8>| {
             into.clear();
             into.extend_from_slice(&pages[slot.0 as usize]);
             true

@@ -1,6 +1,6 @@
 //! AMQP and FireMQ consumers: unacknowledged messages, service order and cancellation.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, GetError, GetSpec, Held, LeaseMode, PoolChange, Request, SubscribeError,
     SubscribeSpec, Take,
 };
@@ -196,7 +196,7 @@ fn an_exclusive_consumer_is_the_only_one() {
     b.consumer(c, "y", consume("jobs", None));
 }
 
-fn single() -> (Broker, tanda_engine::ConnId, tanda_engine::ConnId) {
+fn single() -> (Broker, tanda_model::ConnId, tanda_model::ConnId) {
     let mut b = broker();
     let (c, d) = (b.client(), b.client());
     b.declared(

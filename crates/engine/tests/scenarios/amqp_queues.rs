@@ -1,7 +1,7 @@
 //! Queues declared through AMQP and FireMQ: equivalence, argument validation, exclusivity and
 //! deletion. Reply texts match RabbitMQ's.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, DeclareQueue, DeleteQueueError, Destination, GetError,
     PurgeQueueError, SubscribeError, TopologyCode, VhostId,
 };
@@ -466,7 +466,7 @@ fn transient_queues_are_gone_after_a_restart() {
     // Declaring a transient queue does not wait for the disk.
     let waited = b.declare(c, transient_queue("another"));
     assert!(waited.is_ok());
-    assert_eq!(b.after, tanda_engine::Lsn::ZERO);
+    assert_eq!(b.after, tanda_model::Lsn::ZERO);
     for _ in 0..2 {
         b.restart(0);
         let c = b.client();
@@ -600,7 +600,7 @@ fn an_auto_delete_queue_is_deleted_with_its_last_consumer() {
     let d = b.client();
     let first = b.consumer(c, "v", consume("jobs", Some(0)));
     b.consumer(d, "w", consume("jobs", Some(0)));
-    b.cancel(first, tanda_engine::Held::Keep);
+    b.cancel(first, tanda_model::Held::Keep);
     assert!(b.exists(c, "jobs"));
     b.leave(d);
     assert!(!b.exists(c, "jobs"));
@@ -624,7 +624,7 @@ fn an_unused_queue_expires() {
     let sub = b.consumer(c, "w", consume("jobs", Some(1)));
     b.advance(10_000);
     b.ack("jobs", ["a"]);
-    b.cancel(sub, tanda_engine::Held::Requeue);
+    b.cancel(sub, tanda_model::Held::Requeue);
     b.advance(999);
     assert_eq!(b.counts("jobs").depth, 0);
     b.advance(1);
@@ -655,14 +655,14 @@ fn fila_can_update_and_delete_a_declared_queue() {
     let c = b.client();
     b.declared(c, durable("jobs"));
     let update = |changes| build::update_queue("jobs", changes);
-    let lease = tanda_engine::QueueChanges {
+    let lease = tanda_model::QueueChanges {
         lease_ms: Some(5_000),
-        ..tanda_engine::QueueChanges::default()
+        ..tanda_model::QueueChanges::default()
     };
     assert_eq!(b.admin(update(lease)), AdminReply::Updated(Ok(())));
-    let attempts = tanda_engine::QueueChanges {
+    let attempts = tanda_model::QueueChanges {
         max_attempts: Some(2),
-        ..tanda_engine::QueueChanges::default()
+        ..tanda_model::QueueChanges::default()
     };
     assert_eq!(b.admin(update(attempts)), AdminReply::Updated(Ok(())));
     b.restart(0);

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, DeliveryBatch,
     DeliveryItem, Event, Form, Got, LeaseMode, Lsn, MessageId, Millis, Output, PublishResult,
     QueueCounts, QueueEvent, QueueRequest, QueueSpec, QueueStats, Redriven, Request, SettleError,
@@ -87,12 +87,12 @@ impl Broker {
     pub(crate) fn with_lease(lease_ms: u64) -> Self {
         Self::with(QueueSpec {
             lease_ms,
-            backoff: Some(tanda_engine::Backoff::None),
+            backoff: Some(tanda_model::Backoff::None),
             ..queue("jobs")
         })
     }
 
-    pub(crate) fn with_ordering(ordering: tanda_engine::Ordering) -> Self {
+    pub(crate) fn with_ordering(ordering: tanda_model::Ordering) -> Self {
         Self::with(QueueSpec {
             ordering,
             ..queue("jobs")
@@ -253,7 +253,7 @@ impl Broker {
     pub(crate) fn unsubscribe(&mut self, sub: SubId) {
         self.handle(Request::Sub(
             sub,
-            SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+            SubRequest::Unsubscribe(tanda_model::Held::Requeue),
         ));
         self.run();
     }
@@ -346,7 +346,7 @@ impl Broker {
     }
 
     pub(crate) fn redrive(&mut self, name: &str, count: u64) -> u64 {
-        match self.admin(build::redrive(name, count, tanda_engine::Reclassify::All)) {
+        match self.admin(build::redrive(name, count, tanda_model::Reclassify::All)) {
             AdminReply::Redriven(Ok(Redriven { redriven, .. })) => redriven,
             other => panic!("not {other:?}"),
         }

@@ -1,6 +1,6 @@
 //! What a queue and its clients do while a background read is in progress.
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnRequest, Event, GetError, GetSpec, MessageId, Output, QueueEvent, QueueRequest,
     Request, SubRequest, Take,
 };

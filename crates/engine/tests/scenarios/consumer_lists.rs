@@ -1,10 +1,10 @@
 //! Describing consumers to operators.
 
-use tanda_engine::manage::consumers::{
+use tanda_model::manage::consumers::{
     CONSUMERS_MAX, ConsumerInfo, ConsumerStatus, ConsumersOfConnection, ConsumersOfQueue, Cursor,
     ListConsumers,
 };
-use tanda_engine::{AdminCall, ConnRequest, Held, PoolChange, Request, SubscribeSpec, VhostId};
+use tanda_model::{AdminCall, ConnRequest, Held, PoolChange, Request, SubscribeSpec, VhostId};
 use tanda_wire::amqp::Value;
 
 use crate::harness::build;

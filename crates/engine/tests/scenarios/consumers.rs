@@ -1,6 +1,6 @@
 //! Consumers: credit, round-robin, and connections that do not read.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, DeliveryItem, Event, LeaseMode, QueueEvent, Request, SubId, SubRequest,
     SubscribeError,
 };
@@ -112,7 +112,7 @@ fn a_subscription_says_why_it_is_refused() {
 }
 
 /// A connection whose outbound budget fits `messages` test messages, and the cost of one.
-fn narrow(b: &mut Broker, messages: u64) -> (tanda_engine::ConnId, u64) {
+fn narrow(b: &mut Broker, messages: u64) -> (tanda_model::ConnId, u64) {
     // Two header bytes, four of the payload's length, one of payload.
     let each = DeliveryItem::OVERHEAD_BYTES + 7;
     let conn = b.connect(build::conn_limits(each * messages, 8));

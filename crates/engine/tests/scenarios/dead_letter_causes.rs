@@ -1,6 +1,6 @@
 //! The reason and last error that a dead letter keeps.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, DeadLetterCause, DeadLetterReason, QueueRequest, QueueSpec, Request, Settlement,
     Span,
 };

@@ -1,6 +1,6 @@
 //! Dead-letter queues and redrive.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Backoff, CreateQueueError, DeleteQueueError, Millis, Overflow,
     QueueChanges, QueueSpec, RedriveError, Settlement,
 };
@@ -245,7 +245,7 @@ fn only_dead_letter_queues_are_redriven() {
         ("jobs", RedriveError::NotDeadLetterQueue),
         ("none", RedriveError::NotFound),
     ] {
-        let reply = b.admin(build::redrive(name, 0, tanda_engine::Reclassify::All));
+        let reply = b.admin(build::redrive(name, 0, tanda_model::Reclassify::All));
         assert_eq!(reply, AdminReply::Redriven(Err(error)));
     }
 }

@@ -1,7 +1,7 @@
 //! Helpers for AMQP and FireMQ scenarios: declared queues and connection-bound leases.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeclareQueue, DeclaredQueue, Event, GetError,
     GetSpec, Got, Held, LeaseMode, QueueEvent, QueueRequest, ReplyTo, Request, Settlement, SubId,
     SubRequest, SubscribeError, SubscribeSpec, TopologyCode, VhostId,

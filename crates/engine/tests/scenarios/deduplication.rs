@@ -1,6 +1,6 @@
 //! Deduplication by every key type, for the message's lifetime plus the window.
 
-use tanda_engine::{KeyKind, QueueSpec, Settlement};
+use tanda_model::{KeyKind, QueueSpec, Settlement};
 
 use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, job, jobs, queue};

@@ -1,6 +1,6 @@
 //! Delayed messages are never delivered early.
 
-use tanda_engine::Ordering;
+use tanda_model::Ordering;
 
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 

@@ -1,7 +1,7 @@
 //! The shares of the memory limit for unacknowledged and unwritten deliveries.
 
-use tanda_engine::manage::consumers::{ConsumerStatus, ConsumersOfConnection};
-use tanda_engine::{
+use tanda_model::manage::consumers::{ConsumerStatus, ConsumersOfConnection};
+use tanda_model::{
     AdminCall, ConnRequest, DeliveryBatch, EngineConfig, GetSpec, LeaseMode, MessageId,
     PublishTarget, QueueId, QueueRequest, ReplyTo, Request, Span, SubId, Take,
 };

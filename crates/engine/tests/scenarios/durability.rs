@@ -1,8 +1,9 @@
 //! Durability of leases and acks: a crash loses none on a committed queue, and few on a fast one.
 
-use tanda_engine::{
-    AdminRequest, Backoff, DeliveryDurability, Lsn, Ordering, QueueChanges, QueueSpec, Replica,
-    Settlement, VhostId,
+use tanda_engine::Replica;
+use tanda_model::{
+    AdminRequest, Backoff, DeliveryDurability, Lsn, Ordering, QueueChanges, QueueSpec, Settlement,
+    VhostId,
 };
 
 use crate::harness::{CONN, Harness, Msg, build};

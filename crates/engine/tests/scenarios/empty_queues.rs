@@ -1,6 +1,6 @@
 //! The memory of queues that have no messages.
 
-use tanda_engine::{Ordering, QueueSpec};
+use tanda_model::{Ordering, QueueSpec};
 
 use crate::harness::Msg;
 use crate::scenarios::broker::{Broker, job, queue};

@@ -1,6 +1,6 @@
 //! Messages expire on time in every state.
 
-use tanda_engine::{
+use tanda_model::{
     KeyKind, LeaseMode, MissingOrderingKey, MissingThrottleKey, ThrottleLimit, ThrottleSpec,
 };
 

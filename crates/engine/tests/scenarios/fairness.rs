@@ -1,6 +1,6 @@
 //! Fairness: weighted turns between keys, exact in every window.
 
-use tanda_engine::{Backoff, EngineConfig, QueueSpec};
+use tanda_model::{Backoff, EngineConfig, QueueSpec};
 
 use crate::harness::{Harness, Msg};
 use crate::scenarios::broker::{Broker, job, jobs, queue};

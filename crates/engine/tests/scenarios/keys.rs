@@ -1,6 +1,6 @@
 //! API keys: creation, revocation and permissions, across restarts and snapshots.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
     CreateApiKeyError, CredentialError, EngineConfig, Grant, Limits, Millis, NewApiKey, Permission,
     SetAclError,
@@ -243,7 +243,7 @@ fn a_snapshot_holds_keys_permissions_and_revocations() {
     let after: Vec<_> = b.h.journal.records.clone();
     let mut replica = tanda_engine::Replica::new(EngineConfig::default());
     for record in &records {
-        replica.replay(tanda_engine::Lsn(0), record).unwrap();
+        replica.replay(tanda_model::Lsn(0), record).unwrap();
     }
     for (at, record) in after.iter().filter(|(at, _)| *at >= from) {
         replica.replay(*at, record).unwrap();

@@ -1,6 +1,6 @@
 //! A late settlement of an ended lease must not affect the next consumer's lease.
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, DeliveryBatch, Event, Held, LeaseMode, QueueEvent, QueueRequest, ReplyTo, Request,
     SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement, SubId,
     SubscribeSpec,

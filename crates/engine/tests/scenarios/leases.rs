@@ -1,6 +1,6 @@
 //! Leases outlive connections, can be extended, and count as a failed attempt on expiry.
 
-use tanda_engine::{Millis, Settlement};
+use tanda_model::{Millis, Settlement};
 
 use crate::scenarios::broker::{Broker, NACK, NOT_LEASED, OK, job, jobs};
 

@@ -1,6 +1,6 @@
 //! Unneeded log segments are released, and the rest suffices for a restart.
 
-use tanda_engine::{AdminReply, AdminRequest, Backoff, EngineConfig, Lsn, QueueSpec, Rebalancing};
+use tanda_model::{AdminReply, AdminRequest, Backoff, EngineConfig, Lsn, QueueSpec, Rebalancing};
 
 use crate::harness::{CONN, Harness, Msg, build};
 use crate::scenarios::broker::{Broker, job, jobs, queue};
@@ -171,7 +171,7 @@ fn positions_continue_after_a_snapshot() {
     b.restart(0);
     let w = b.worker("w", "jobs", Some(2));
     b.send(&jobs(["a", "b"]));
-    b.settle("jobs", &[("b", tanda_engine::Settlement::Ack)]);
+    b.settle("jobs", &[("b", tanda_model::Settlement::Ack)]);
     b.unsubscribe(w);
     b.restart(0);
     assert_eq!(b.held("jobs"), (0, 1));
@@ -192,7 +192,7 @@ fn a_snapshot_between_all_steps_changes_nothing() {
             expected.push(name);
         } else {
             let w = b.worker("w", "jobs", None);
-            b.h.settle("jobs", &[(b.id(&name), tanda_engine::Settlement::Ack)]);
+            b.h.settle("jobs", &[(b.id(&name), tanda_model::Settlement::Ack)]);
             // Its other delivery failed and was dead-lettered.
             b.unsubscribe(w);
         }

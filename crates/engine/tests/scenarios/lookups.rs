@@ -1,6 +1,6 @@
 //! The meta group tells nodes where queues are.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, CALLS, EngineConfig, Event, GroupHint, GroupId, GroupReply,
     GroupRequest, NodeId, Output, QueueKey, QueueSpec, ReplyTo, Request, VhostId,
 };

@@ -1,7 +1,8 @@
 //! With plenty of memory, a backlog of many keys costs by its keys: in memory, at a restart and in
 //! the pages that a drain reads.
 
-use tanda_engine::{EngineConfig, Journal, QueueSpec, Replica, expand_state};
+use tanda_engine::{Journal, Replica, expand_state};
+use tanda_model::{EngineConfig, QueueSpec};
 
 use crate::harness::{Harness, Msg};
 use crate::scenarios::broker::{Broker, job, queue};

@@ -1,7 +1,7 @@
 //! Backlogs that lane pages cannot hold stay within a fixed amount of memory, before and after a
 //! restart: transient, delayed, ordered and expiring messages, and those of many keys.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, Lsn, MessageStatus,
     MissingOrderingKey, Ordering, Overflow, QueueSpec, Settlement, VhostId,
 };

@@ -1,7 +1,7 @@
 //! Counters, rates and samples of queues.
 
-use tanda_engine::manage::monitor::{Counter, QueueSample, ReadBroker, SampleQueue};
-use tanda_engine::{AdminCall, DeadLetterReason, EngineConfig, Settlement, VhostId};
+use tanda_model::manage::monitor::{Counter, QueueSample, ReadBroker, SampleQueue};
+use tanda_model::{AdminCall, DeadLetterReason, EngineConfig, Settlement, VhostId};
 
 use crate::harness::{CONN, Harness, Msg, delivered_ids};
 use crate::scenarios::broker::Broker;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{QueueSpec, Settlement, Take};
+use tanda_model::{QueueSpec, Settlement, Take};
 
 use crate::harness::{Harness, build};
 use crate::scenarios::broker::{Broker, CLIENT, job, queue};

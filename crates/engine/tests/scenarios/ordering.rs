@@ -1,6 +1,6 @@
 //! Ordering groups: one message per group in flight, in arrival order, despite failures.
 
-use tanda_engine::{Backoff, KeyKind, MissingOrderingKey, Ordering, QueueSpec, Settlement};
+use tanda_model::{Backoff, KeyKind, MissingOrderingKey, Ordering, QueueSpec, Settlement};
 
 use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, fail, job, jobs, queue};

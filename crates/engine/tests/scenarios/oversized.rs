@@ -1,7 +1,7 @@
 //! Messages that exceed some consumers' frame size. Those consumers skip them; others receive them
 //! immediately and in order.
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ConnId, FrameLimit, GetSpec, LeaseMode, MessageId, MessageStatus,
     QueueExplanation, QueueSpec, SettleResult, Settlement, SubId, SubscribeSpec, Take, VhostId,
 };
@@ -62,7 +62,7 @@ fn refuse(b: &mut Broker, limit: FrameLimit, name: &str) -> SettleResult {
 fn explain(b: &mut Broker, message: Option<MessageId>) -> QueueExplanation {
     let request = build::explain("jobs", message);
     match b.admin(request) {
-        tanda_engine::AdminReply::Explained(Ok(it)) => it,
+        tanda_model::AdminReply::Explained(Ok(it)) => it,
         other => panic!("{other:?}"),
     }
 }
@@ -236,7 +236,7 @@ fn an_oversized_backlog_costs_nothing_once_classified() {
     let name = "jobs".to_owned();
     let vhost = VhostId::DEFAULT;
     let purged = b.admin(AdminRequest::PurgeQueue { vhost, name });
-    let all = tanda_engine::AdminReply::Purged(Ok(MANY as u64));
+    let all = tanda_model::AdminReply::Purged(Ok(MANY as u64));
     assert_eq!(purged, all);
     assert_eq!(oversized(&mut b), (0, None));
     b.disconnect(small);
@@ -271,7 +271,7 @@ fn explain_reports_messages_that_fit_no_consumer() {
 
 #[test]
 fn an_oversized_delivery_is_not_counted_in_any_durability_mode() {
-    use tanda_engine::DeliveryDurability::{Committed, Fast};
+    use tanda_model::DeliveryDurability::{Committed, Fast};
     for durability in [Fast, Committed] {
         let mut b = Broker::with(QueueSpec {
             durability,

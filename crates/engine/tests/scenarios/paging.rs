@@ -1,8 +1,8 @@
 //! Long backlogs are paged out, transparently to consumers.
 
-use tanda_engine::{
-    AdminReply, EngineConfig, MessageStatus, Overflow, PageErrors, QueueSpec, SettleResult,
-    Settlement,
+use tanda_engine::PageErrors;
+use tanda_model::{
+    AdminReply, EngineConfig, MessageStatus, Overflow, QueueSpec, SettleResult, Settlement,
 };
 
 use crate::harness::{Harness, Msg, build};
@@ -307,7 +307,7 @@ fn a_paged_message_is_found() {
 #[test]
 fn ordered_queues_have_no_lane_pages() {
     let mut b = paged(QueueSpec {
-        ordering: tanda_engine::Ordering::Queue,
+        ordering: tanda_model::Ordering::Queue,
         ..queue("jobs")
     });
     b.send(&messages(0, 100));

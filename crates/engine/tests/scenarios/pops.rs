@@ -1,6 +1,6 @@
 //! One-shot pops, whose leases outlive the connection, and peeks.
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnRequest, Event, GetSpec, Got, Held, QueueEvent, QueueRequest, ReplyTo, Request,
     Settlement, SubId, SubRequest, Take,
 };
@@ -196,13 +196,13 @@ fn a_cancelled_wait_is_answered_at_once_and_only_once() {
     assert_eq!(b.consumers(), 1);
 }
 
-fn undelivered(conn: ConnId, batch: tanda_engine::DeliveryBatch) -> Request {
+fn undelivered(conn: ConnId, batch: tanda_model::DeliveryBatch) -> Request {
     let batch = Box::new(batch);
     Request::Conn(conn, ConnRequest::GotUndelivered(batch))
 }
 
 /// Takes a connection's deliveries, so that the test can report them as undelivered.
-fn batch_of(b: &mut Broker, conn: ConnId) -> Vec<tanda_engine::DeliveryBatch> {
+fn batch_of(b: &mut Broker, conn: ConnId) -> Vec<tanda_model::DeliveryBatch> {
     let out = core::mem::take(&mut b.out);
     let mut all = Vec::new();
     for output in out {
@@ -339,7 +339,7 @@ fn a_pop_does_not_trigger_auto_delete() {
     let c = b.client();
     b.declared(
         c,
-        tanda_engine::DeclareQueue {
+        tanda_model::DeclareQueue {
             auto_delete: true,
             ..durable("jobs")
         },

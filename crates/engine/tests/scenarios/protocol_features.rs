@@ -1,7 +1,7 @@
 //! Engine features that AMQP, FireMQ and Amaquet queues need. For one publish into several queues,
 //! see `several_queues.rs`.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, KeyKind, LeaseMode, MaxLength, MissingOrderingKey, Ordering, Overflow, QueueSpec,
     Settlement,
 };
@@ -169,7 +169,7 @@ fn a_connections_leases_end_with_it() {
     b.send(&jobs(["a", "b", "c"]));
     assert_eq!(
         b.batches()[0].lease_expires_at,
-        tanda_engine::Millis(u64::MAX)
+        tanda_model::Millis(u64::MAX)
     );
     // The leases do not time out while the connection is open.
     b.advance(1_000_000);

@@ -1,7 +1,7 @@
 //! Quotas on queues and stored bytes, and the limit on each fairness key.
 
-use tanda_engine::manage::quotas::{ChangeQuota, ListQuotas};
-use tanda_engine::{
+use tanda_model::manage::quotas::{ChangeQuota, ListQuotas};
+use tanda_model::{
     BindingSpec, Classification, CreateQueueError, DeclareQueue, Destination, Event, NewUser,
     PasswordChange, PublishError, PublishResult, QueueEvent, QueueRequest, QueueSpec, Request,
     Resource, ScriptOutcome, Subject, VhostId, admin_call,
@@ -61,7 +61,7 @@ impl Broker {
     fn refusals(&mut self, messages: &[Msg]) -> Vec<Option<String>> {
         let reply = build::reply_to(CLIENT, self.h.token());
         let request = Request::Queue(reply, QueueRequest::Publish(batch(messages)));
-        let mut reasons = tanda_engine::Reasons::default();
+        let mut reasons = tanda_model::Reasons::default();
         for output in self.h.handle(request) {
             match output.event {
                 Event::Queue(_, QueueEvent::Reasons(texts)) => reasons = texts,
@@ -199,7 +199,7 @@ fn a_dead_letter_moves_within_a_full_quota_but_is_not_multiplied() {
 fn a_message_that_waited_for_its_script_meets_the_quota_too() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     let limit = change(vhost(), Resource::StoredBytes, MESSAGE_BYTES);
-    s.h.admin(tanda_engine::AdminCall::into_request(limit));
+    s.h.admin(tanda_model::AdminCall::into_request(limit));
     s.send(&[msg("a"), msg("b")]);
     let job = s.h.script_job();
     let outcome = ScriptOutcome::Enqueue(vec![Ok(Classification::default()); 2]);

@@ -1,7 +1,7 @@
 //! However messages are requeued into a full queue, the length limit holds and the oldest are
 //! dropped.
 
-use tanda_engine::{ConnId, Held, LeaseMode, SubId, SubscribeSpec};
+use tanda_model::{ConnId, Held, LeaseMode, SubId, SubscribeSpec};
 use tanda_wire::amqp::Value;
 
 use crate::harness::build;

@@ -1,6 +1,6 @@
 //! Failed deliveries: the queue's retry delay, then dead-lettering.
 
-use tanda_engine::{Backoff, QueueSpec, Settlement};
+use tanda_model::{Backoff, QueueSpec, Settlement};
 
 use crate::scenarios::broker::{Broker, NACK, OK, fail, job, jobs, queue};
 

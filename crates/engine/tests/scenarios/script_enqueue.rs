@@ -1,6 +1,6 @@
 //! The `on_enqueue` hook and the precedence of the scheduling metadata it returns.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, CheckScriptsError, ConnId, ConnRequest, Content, CreateQueueError,
     EngineConfig, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, QueueChanges, QueueRequest,
     QueueSpec, Request, ScriptFault, ScriptOutcome, ScriptTask, UpdateQueueError,
@@ -117,11 +117,11 @@ fn an_invalid_script_result_is_a_failure() {
     s.publish(&[msg("most").header("tenant", &long)]);
     s.send(&[msg("a"), msg("b"), msg("c")]);
     let job = s.h.script_job();
-    let too_long = tanda_engine::Classification {
+    let too_long = tanda_model::Classification {
         fairness_key: Some(long.clone() + "x"),
         ..Default::default()
     };
-    let too_many = tanda_engine::Classification {
+    let too_many = tanda_model::Classification {
         attributes: vec![("name".to_owned(), long)],
         ..Default::default()
     };
@@ -207,7 +207,7 @@ fn messages_of_a_producer_that_left_are_stored() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     let conn = ConnId(7);
     s.h.connect(conn);
-    let reply = tanda_engine::ReplyTo { conn, token: 1 };
+    let reply = tanda_model::ReplyTo { conn, token: 1 };
     let batch = batch(&[msg("a")]);
     s.h.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     s.h.handle(Request::Conn(conn, ConnRequest::Disconnect));

@@ -1,6 +1,6 @@
 //! The `on_failure` hook.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, Backoff, Content, DeliveryDurability, FailureReason, Form, MessageId,
     MessageStatus, QueueChanges, QueueSpec, ScriptJob, ScriptTask, Settlement,
 };
@@ -29,7 +29,7 @@ fn one_out(spec: QueueSpec) -> (Scripted, MessageId) {
     (s, ids[0])
 }
 
-fn call(job: &ScriptJob) -> tanda_engine::FailureCall {
+fn call(job: &ScriptJob) -> tanda_model::FailureCall {
     match &job.task {
         ScriptTask::Failure(calls) if calls.len() == 1 => calls[0].clone(),
         other => panic!("{other:?}"),
@@ -161,7 +161,7 @@ fn failures_are_batched_while_a_job_is_in_flight() {
     let ids = s.take("jobs");
     s.nack(ids[0], None);
     let first = s.h.script_job();
-    let error = tanda_engine::Span::default();
+    let error = tanda_model::Span::default();
     let fail = Settlement::Fail {
         error,
         retry_after_ms: None,
@@ -219,7 +219,7 @@ fn a_deleted_queue_answers_its_nacks() {
         .filter(|it| {
             matches!(
                 it.event,
-                tanda_engine::Event::Queue(_, tanda_engine::QueueEvent::Settled(_))
+                tanda_model::Event::Queue(_, tanda_model::QueueEvent::Settled(_))
             )
         })
         .cloned()
@@ -236,7 +236,7 @@ fn on_failure_is_not_run_for_dead_letters_or_rejections() {
     let lines = s.settle("jobs", &[(id, Settlement::Reject)]);
     assert_eq!(lines, ["#2 ok"]);
     let ids = s.take("jobs.dlq");
-    let error = tanda_engine::Span::default();
+    let error = tanda_model::Span::default();
     let fail = Settlement::Fail {
         error,
         retry_after_ms: Some(0),

@@ -1,6 +1,6 @@
 //! Messages that are parked after their script fails (`script_failure`).
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, EngineConfig, KeyKind, MessageId, MessageStatus, Millis, MissingOrderingKey,
     Ordering, QueueSpec, Reclassify,
 };
@@ -21,19 +21,17 @@ fn place(s: &mut Scripted, message: MessageId) -> MessageStatus {
 fn one(s: &mut Scripted, message: crate::harness::Msg) -> MessageId {
     let reply = build::reply_to(crate::harness::CONN, 77);
     let batch = crate::harness::batch(&[message]);
-    let mut out = s.h.handle(tanda_engine::Request::Queue(
+    let mut out = s.h.handle(tanda_model::Request::Queue(
         reply,
-        tanda_engine::QueueRequest::Publish(batch),
+        tanda_model::QueueRequest::Publish(batch),
     ));
     out.extend(s.h.run_scripts());
     let stored = out.into_iter().find_map(|output| match output.event {
-        tanda_engine::Event::Queue(_, tanda_engine::QueueEvent::Published(results)) => {
-            Some(results)
-        }
+        tanda_model::Event::Queue(_, tanda_model::QueueEvent::Published(results)) => Some(results),
         _ => None,
     });
     match stored.as_deref() {
-        Some([tanda_engine::PublishResult::Stored(id)]) => *id,
+        Some([tanda_model::PublishResult::Stored(id)]) => *id,
         other => panic!("{other:?}"),
     }
 }
@@ -139,7 +137,7 @@ fn a_restart_forgets_no_try_and_adds_none() {
     // A script changed before a restart is tried after it.
     let reply = build::reply_to(crate::harness::CONN, 99);
     let request = build::update_queue("jobs", build::on_enqueue_change(Some("v2".to_owned())));
-    s.h.handle(tanda_engine::Request::Admin { reply, request });
+    s.h.handle(tanda_model::Request::Admin { reply, request });
     let check = s.h.script_job();
     s.finish(check);
     s.h.restart(0);
@@ -263,7 +261,7 @@ fn a_late_duplicate_is_dropped_and_counted() {
     assert_eq!(s.counts("jobs").late_duplicates, 1);
     let totals = s.h.engine.status().ledger_totals().clone();
     assert_eq!(
-        totals.departed(tanda_engine::DepartureReason::LateDuplicate),
+        totals.departed(tanda_model::DepartureReason::LateDuplicate),
         1
     );
     assert_eq!(s.publish(&[of("again", "2")]), ["#2 =dup"]);
@@ -331,8 +329,8 @@ fn an_unreadable_parked_message_is_retried_without_counting() {
     s.h.now = s.h.now.after_ms(1_000);
     s.h.run();
     let mut job = s.h.script_job();
-    if let tanda_engine::ScriptTask::Enqueue(calls) = &mut job.task {
-        calls[0].content = tanda_engine::CallContent::Unreadable;
+    if let tanda_model::ScriptTask::Enqueue(calls) = &mut job.task {
+        calls[0].content = tanda_model::CallContent::Unreadable;
     }
     s.finish(job);
     let parked = MessageStatus::Parked {

@@ -1,6 +1,6 @@
 //! Redrive with reclassification by the queue's script.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, Ordering, QueueChanges, QueueSpec, Reclassify, Redriven, ScriptFailure,
 };
 
@@ -164,7 +164,7 @@ fn a_queue_deleted_under_a_redrive_ends_it() {
     let out = s.ask(request);
     let out: Vec<_> = out
         .into_iter()
-        .filter(|it| matches!(it.event, tanda_engine::Event::Admin { .. }))
+        .filter(|it| matches!(it.event, tanda_model::Event::Admin { .. }))
         .collect();
     let redriven = AdminReply::Redriven(Ok(Redriven::default()));
     assert_eq!(

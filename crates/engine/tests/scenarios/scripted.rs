@@ -4,7 +4,7 @@
 //! MessageNotFound`. A delivery reads `jobs: a(tenant*3)`: message `a` under the fairness key
 //! `tenant` of weight 3, on its first attempt; `a(*1)#2` is unkeyed, of weight 1, on its second.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Content, Event, Form, LeaseMode, MessageId, Millis, Output,
     PublishResult, QueueChanges, QueueCounts, QueueEvent, QueueRequest, QueueSpec, ReplyTo,
     Request, ScriptFailure, ScriptJob, SettleBatch, SettleItem, SettleQueue, Settlement, Span,

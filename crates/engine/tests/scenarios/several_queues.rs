@@ -1,6 +1,6 @@
 //! One publish into several queues: one body, one confirm, all or none.
 
-use tanda_engine::{
+use tanda_model::{
     EngineConfig, Event, Limits, Overflow, PublishTarget, QueueEvent, QueueId, QueueRequest,
     QueueSpec, Request, Span,
 };

@@ -1,6 +1,6 @@
 //! Long operations run in slices alongside other work, on the messages present when requested.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Event, MessageStatus, Ordering, Output, QueueEvent, Redriven,
     Request, SubRequest, Take, VhostId,
 };
@@ -97,7 +97,7 @@ fn a_redrive_moves_only_messages_present_at_the_request() {
     let nacks: Vec<_> = names.iter().map(|n| (n.as_str(), NACK)).collect();
     b.settle("jobs", &nacks);
     b.got();
-    let token = b.ask(build::redrive("jobs.dlq", 0, tanda_engine::Reclassify::All));
+    let token = b.ask(build::redrive("jobs.dlq", 0, tanda_model::Reclassify::All));
     // Each redriven message is dead-lettered again immediately, beyond the request's cutoff.
     let (mut delivered, mut answer) = (0, None);
     let is_answer = |o: &Output| matches!(o.event, Event::Admin { .. });
@@ -180,7 +180,7 @@ fn work_on_a_queue_that_is_deleted_is_answered() {
     let id = b.id("old4999");
     let name = || "jobs".to_owned();
     let purge = b.ask(build::purge_queue(name()));
-    let redrive = b.ask(build::redrive("jobs.dlq", 0, tanda_engine::Reclassify::All));
+    let redrive = b.ask(build::redrive("jobs.dlq", 0, tanda_model::Reclassify::All));
     let find = b.ask(build::explain(name(), Some(id)));
     b.pass();
     let delete = b.ask(build::delete_queue(name()));
@@ -192,7 +192,7 @@ fn work_on_a_queue_that_is_deleted_is_answered() {
     assert!((1..MANY as u64).contains(&purged), "{purged} is a part");
     let none = Redriven::default();
     assert_eq!(b.answer(redrive), AdminReply::Redriven(Ok(none)));
-    let gone = Err(tanda_engine::QueueNotFound);
+    let gone = Err(tanda_model::QueueNotFound);
     assert_eq!(b.answer(find), AdminReply::Explained(gone));
 }
 
@@ -223,7 +223,7 @@ fn a_message_search_runs_in_slices_and_covers_dead_letters() {
     };
     let last_dead = b.id("dead19999");
     assert_eq!(place(&mut b, last_dead), (4, dead));
-    let nobody = tanda_engine::MessageId(7);
+    let nobody = tanda_model::MessageId(7);
     assert_eq!(place(&mut b, nobody), (4, MessageStatus::Unknown));
     let last = b.id("old19999");
     let (passes, found) = place(&mut b, last);
@@ -324,7 +324,7 @@ fn a_redrive_skips_newer_delayed_dead_letters_in_slices() {
         while b.get_with(CLIENT, spec.clone()).unwrap().batch.is_some() {}
         b.h.settle("jobs.dlq", &all(build::failure(Some(delay_ms))));
         token.get_or_insert_with(|| {
-            b.ask(build::redrive("jobs.dlq", 0, tanda_engine::Reclassify::All))
+            b.ask(build::redrive("jobs.dlq", 0, tanda_model::Reclassify::All))
         });
     }
     b.pass();

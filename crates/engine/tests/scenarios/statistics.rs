@@ -1,6 +1,6 @@
 //! Every statistics counter matches a recount.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, KeyKind, KeyStats, MessageStatus, MissingOrderingKey, QueueCounts,
     QueueSpec, QueueStats, VhostId,
 };
@@ -42,7 +42,7 @@ fn broker() -> Broker {
     assert_eq!(b.got(), ["w: leased failed gone dead"]);
     b.nack("jobs", "failed");
     b.ack("jobs", ["gone"]);
-    b.settle("jobs", &[("dead", tanda_engine::Settlement::Reject)]);
+    b.settle("jobs", &[("dead", tanda_model::Settlement::Reject)]);
     b
 }
 
@@ -58,7 +58,7 @@ fn expected(active_consumers: u32) -> QueueStats {
     // Six bytes of framing per message; a header adds four plus its name and value.
     let bytes = names.iter().map(|name| name.len() as u64 + 6).sum::<u64>() + 3 * 6;
     QueueStats {
-        group: tanda_engine::GroupId::META,
+        group: tanda_model::GroupId::META,
         counts: QueueCounts {
             depth: 5,
             in_flight: 1,

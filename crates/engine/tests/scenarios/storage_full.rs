@@ -1,6 +1,6 @@
 //! A full disk rejects operations that need space and allows those that free it.
 
-use tanda_engine::{AdminReply, AdminRequest, CreateQueueError, Settlement, UpdateQueueError};
+use tanda_model::{AdminReply, AdminRequest, CreateQueueError, Settlement, UpdateQueueError};
 
 use crate::harness::build;
 use crate::scenarios::broker::{Broker, NACK, OK, job, jobs, queue};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, EngineConfig, Event, GetError, GetSpec, MessageId, MessageStatus, Overflow,
     QueueEvent, QueueRequest, QueueSpec, Request, Take, ThrottleSpec,
 };

@@ -1,6 +1,6 @@
 //! Throttle keys: which messages share a bucket. A full bucket blocks no other.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, EngineConfig, KeyKind, LeaseMode, MissingThrottleKey, Overflow, QueueSpec,
 };
 
@@ -208,7 +208,7 @@ fn throttled_messages_are_purged_dropped_and_redriven() {
     assert_eq!(b.admin(purge), AdminReply::Purged(Ok(2)));
     assert_eq!(b.counts("jobs").depth, 0);
     for name in ["a", "c"] {
-        b.settle("jobs", &[(name, tanda_engine::Settlement::Reject)]);
+        b.settle("jobs", &[(name, tanda_model::Settlement::Reject)]);
     }
     b.throttled("d", "jobs.dlq", None, &[by_key(per("dead", 1, 1_000))]);
     assert_eq!(b.order(), ["a"]);

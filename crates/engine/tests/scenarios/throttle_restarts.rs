@@ -1,6 +1,6 @@
 //! Throttle windows survive a restart.
 
-use tanda_engine::{DeliveryDurability, QueueSpec};
+use tanda_model::{DeliveryDurability, QueueSpec};
 
 use crate::scenarios::broker::{Broker, jobs, queue};
 use crate::scenarios::throttles::{by_header, per};

@@ -1,6 +1,6 @@
 //! Throttle statistics.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BucketStats, MessageStatus, Millis, MissingThrottleKey,
     ThrottleNotFound, ThrottleStats, ThrottleSummary, VhostId,
 };

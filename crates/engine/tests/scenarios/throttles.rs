@@ -1,6 +1,6 @@
 //! Throttles: at most N deliveries in any window of W, on one queue or several.
 
-use tanda_engine::{
+use tanda_model::{
     ConnRequest, EngineConfig, KeyKind, LeaseMode, MissingThrottleKey, QueueSpec, Request,
     Settlement, SubId, SubRequest, SubscribeError, ThrottleLimit, ThrottleSpec,
 };
@@ -296,7 +296,7 @@ fn several_throttles_charge_a_message_together_or_not_at_all() {
 fn a_throttled_head_holds_its_ordering_group_and_nothing_else() {
     let mut b = Broker::with_ordering(build::ordered_by(
         vec![build::key_part(KeyKind::Header, "account")],
-        tanda_engine::MissingOrderingKey::Unordered,
+        tanda_model::MissingOrderingKey::Unordered,
     ));
     b.throttled("w", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
     let of =
@@ -355,7 +355,7 @@ fn refusal(b: &mut Broker, throttles: &[ThrottleSpec]) -> Option<SubscribeError>
         .remove(0)
         .event
     {
-        tanda_engine::Event::Queue(_, tanda_engine::QueueEvent::SubscribeFailed(error)) => {
+        tanda_model::Event::Queue(_, tanda_model::QueueEvent::SubscribeFailed(error)) => {
             Some(error)
         }
         _ => None,

@@ -1,6 +1,6 @@
 //! Transactions are atomic.
 
-use tanda_engine::{
+use tanda_model::{
     Event, MessageId, Output, Overflow, PublishBatch, PublishResult, PublishTarget, QueueEvent,
     QueueId, QueueRequest, QueueSpec, Request, SettleBatch, SettleError, SettleItem, SettleQueue,
     SettleResult, Settlement, Span,

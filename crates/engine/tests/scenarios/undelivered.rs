@@ -1,6 +1,6 @@
 //! Unsent deliveries return to their position without side effects.
 
-use tanda_engine::{DeliveryDurability, LeaseMode, Ordering, QueueSpec, Settlement};
+use tanda_model::{DeliveryDurability, LeaseMode, Ordering, QueueSpec, Settlement};
 
 use crate::harness::build;
 use crate::scenarios::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Limits, NewTopicPermissions, NewUser, NewVhostPermissions,
     PasswordChange, PasswordHash, PermissionError, PutUserError, TopicPermissions, User,
     UserNotFound, UserReply, UserRequest, UserTable, VhostPermissions,

@@ -1,6 +1,6 @@
 //! Auto-delete exchanges are deleted with their last binding.
 
-use tanda_engine::ExchangeSpec;
+use tanda_model::ExchangeSpec;
 
 use crate::topology::world::{World, durable};
 

@@ -1,6 +1,6 @@
 //! Bindings whose arguments differ only in their encoding are one binding.
 
-use tanda_engine::ExchangeSpec;
+use tanda_model::ExchangeSpec;
 use tanda_wire::amqp::{Array, Table, Value};
 
 use crate::topology::world::{Msg, World, durable, table};

@@ -1,6 +1,6 @@
 //! Routing cost, in steps, and its limits.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Event, ExchangeSpec, PublishBatch, PublishError, PublishResult,
     QueueEvent, QueueRequest, Request, SettleBatch, TopologyCode, WatchEvent, WatchRequest,
 };

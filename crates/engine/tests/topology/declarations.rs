@@ -1,6 +1,6 @@
 //! Declaring, deleting, binding and unbinding, and the error texts.
 
-use tanda_engine::{ExchangeSpec, TopologyCode};
+use tanda_model::{ExchangeSpec, TopologyCode};
 use tanda_wire::amqp::Value;
 
 use crate::topology::world::{World, durable, table};
@@ -271,16 +271,16 @@ fn an_automatic_dead_letter_queue_takes_publishes_only_through_a_binding() {
     };
     assert!(matches!(
         w.publish(&routed).0,
-        tanda_engine::PublishResult::Stored(_)
+        tanda_model::PublishResult::Stored(_)
     ));
     let msg = crate::topology::world::Msg {
         key: "q1.dlq",
         ..Default::default()
     };
-    let refused = tanda_engine::PublishError::ReservedQueueName;
+    let refused = tanda_model::PublishError::ReservedQueueName;
     assert_eq!(
         w.publish(&msg).0,
-        tanda_engine::PublishResult::Refused(refused)
+        tanda_model::PublishResult::Refused(refused)
     );
 }
 
@@ -296,7 +296,7 @@ fn arguments_that_are_no_table_are_refused() {
     assert!(text.starts_with("invalid arguments: "), "{text}");
     let mut spec = crate::topology::world::binding("amq.direct", "q1", "k", &[]);
     spec.args = vec![0; 70_000].into();
-    let (code, text) = w.ask(tanda_engine::AdminRequest::Bind(spec)).unwrap_err();
+    let (code, text) = w.ask(tanda_model::AdminRequest::Bind(spec)).unwrap_err();
     assert_eq!(code, TopologyCode::PreconditionFailed);
     assert_eq!(text, "arguments of 70000 bytes, more than 65536");
 }

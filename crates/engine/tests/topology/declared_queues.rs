@@ -1,6 +1,6 @@
 //! Bindings and routing to AMQP-declared queues.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeclareQueue, Destination, ExchangeSpec,
     PublishResult, Request, TopologyCode, VhostId,
 };
@@ -63,7 +63,7 @@ fn another_connections_queue_cannot_be_bound_and_can_be_published_to() {
     for request in [bind, unbind] {
         let reply = build::reply_to(OTHER, 5);
         let out = w.h.handle(Request::Admin { reply, request });
-        let tanda_engine::Event::Admin { reply, .. } = &out[0].event else {
+        let tanda_model::Event::Admin { reply, .. } = &out[0].event else {
             panic!("{out:?}");
         };
         let (AdminReply::Bound(Err(error)) | AdminReply::Unbound(Err(error))) = &**reply else {

@@ -1,6 +1,6 @@
 //! A connection's exclusive queues and a virtual host are deleted in slices.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeclareQueue, EngineConfig, Event, ExchangeSpec,
     LeaseMode, Limits, Output, PublishError, PublishResult, QueueEvent, QueueRequest, Request,
     TopologyCode, VhostId,

@@ -1,7 +1,7 @@
 //! The `x-consistent-hash`, `x-local-random` and `x-delayed-message` exchanges.
 
-use tanda_engine::manage::routing::TestRoute;
-use tanda_engine::{AdminCall, ExchangeSpec, QueueRequest, Request, TopologyCode};
+use tanda_model::manage::routing::TestRoute;
+use tanda_model::{AdminCall, ExchangeSpec, QueueRequest, Request, TopologyCode};
 use tanda_wire::amqp::Value;
 
 use crate::topology::world::{Msg, QUEUES, World, batch_of, durable, table};

@@ -1,6 +1,6 @@
 //! Topology limits and a full disk.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, DeclareQueue, ExchangeSpec, Limits, QueueSpec, TopologyCode, VhostId,
 };
 

@@ -1,9 +1,9 @@
 //! Exchange counters, and the sliced lists of the management API.
 
-use tanda_engine::manage::routing::{
+use tanda_model::manage::routing::{
     BindingCursor, BindingFilter, ExchangeCounts, ReadBindings, SampleExchange,
 };
-use tanda_engine::{AdminCall, Destination, QueueRequest, Request, SettleBatch, VhostId};
+use tanda_model::{AdminCall, Destination, QueueRequest, Request, SettleBatch, VhostId};
 use tanda_wire::amqp::Value;
 
 use crate::topology::world::{Msg, World, batch_of};

@@ -1,7 +1,7 @@
 //! The alternate exchange that a policy sets.
 
-use tanda_engine::manage::policy::{ClearPolicy, SetPolicy};
-use tanda_engine::{AdminCall, ExchangeSpec, Policy, PolicyKind, VhostId};
+use tanda_model::manage::policy::{ClearPolicy, SetPolicy};
+use tanda_model::{AdminCall, ExchangeSpec, Policy, PolicyKind, VhostId};
 use tanda_wire::amqp::Value;
 
 use super::world::{World, durable, table};

@@ -1,6 +1,6 @@
 //! Queue requests are scoped to their virtual host.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, CreateQueueError, DeclareQueue, DeleteQueueError, QueueChanges,
     QueueDetails, QueueSpec, Reclassify, RedriveError, TopologyCode, UpdateQueueError, VhostId,
 };
@@ -191,7 +191,7 @@ fn nothing_is_created_or_found_in_a_deleted_virtual_host() {
         );
         assert_eq!(
             purge,
-            AdminReply::Purged(Err(tanda_engine::PurgeQueueError::NotFound))
+            AdminReply::Purged(Err(tanda_model::PurgeQueueError::NotFound))
         );
         assert_eq!(delete, AdminReply::Deleted(Err(DeleteQueueError::NotFound)));
         assert_eq!(update, AdminReply::Updated(Err(UpdateQueueError::NotFound)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Event, ExchangeSpec, Output, PublishResult, QueueEvent, QueueRequest,
     Request, TopologyCode, WatchEvent, WatchRequest,
 };
@@ -339,7 +339,7 @@ fn compare(w: &mut World, model: &Model) {
     let mut names: Vec<_> = model.exchanges.iter().map(|it| it.name.clone()).collect();
     names.sort();
     assert_eq!(w.exchanges(), names);
-    let vhost = tanda_engine::VhostId::DEFAULT;
+    let vhost = tanda_model::VhostId::DEFAULT;
     let AdminReply::Bindings(Ok(all)) = w.h.admin(AdminRequest::ListBindings { vhost }) else {
         panic!("no bindings");
     };

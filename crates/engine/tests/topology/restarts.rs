@@ -1,6 +1,6 @@
 //! Topology across restarts, and snapshots taken during changes.
 
-use tanda_engine::{AdminRequest, ExchangeSpec};
+use tanda_model::{AdminRequest, ExchangeSpec};
 use tanda_wire::amqp::Value;
 
 use crate::harness::build;
@@ -52,7 +52,7 @@ fn a_topology_reply_waits_for_its_record() {
     let mut w = World::new();
     let ask = |w: &mut World, request| {
         let reply = build::reply_to(crate::harness::CONN, 77);
-        let out = w.h.handle(tanda_engine::Request::Admin { reply, request });
+        let out = w.h.handle(tanda_model::Request::Admin { reply, request });
         assert_eq!(out[0].after, w.h.journal.end);
         w.h.journal.records.len()
     };

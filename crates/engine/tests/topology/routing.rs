@@ -1,6 +1,6 @@
 //! Message routing.
 
-use tanda_engine::{ExchangeSpec, PublishError, PublishResult};
+use tanda_model::{ExchangeSpec, PublishError, PublishResult};
 use tanda_wire::amqp::Value;
 
 use crate::harness::build;
@@ -210,15 +210,15 @@ fn a_body_is_logged_once_and_the_reply_waits_for_all_queues() {
 #[test]
 fn a_full_queue_refuses_and_the_others_get_it() {
     let mut w = World::new();
-    w.h.create(tanda_engine::QueueSpec {
+    w.h.create(tanda_model::QueueSpec {
         name: "full".to_owned(),
-        max_length: Some(build::max_length(0, tanda_engine::Overflow::Reject)),
-        ..tanda_engine::QueueSpec::default()
+        max_length: Some(build::max_length(0, tanda_model::Overflow::Reject)),
+        ..tanda_model::QueueSpec::default()
     });
     w.bind("amq.fanout", "q1", "");
     let mut spec = crate::topology::world::binding("amq.fanout", "q9", "", &[]);
-    spec.destination = tanda_engine::Destination::Queue("full".to_owned());
-    assert_eq!(w.ask(tanda_engine::AdminRequest::Bind(spec)), Ok(()));
+    spec.destination = tanda_model::Destination::Queue("full".to_owned());
+    assert_eq!(w.ask(tanda_model::AdminRequest::Bind(spec)), Ok(()));
     let (result, _) = w.publish(&Msg {
         exchange: "amq.fanout",
         ..Msg::default()

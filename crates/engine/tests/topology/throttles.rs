@@ -1,6 +1,6 @@
 //! Throttles in several virtual hosts.
 
-use tanda_engine::{
+use tanda_model::{
     AdminCall, ConnId, EngineConfig, LeaseMode, Limits, QueueSpec, SubscribeSpec, ThrottleName,
     ThrottleSpec, ThrottleStats, VhostId, admin_call,
 };

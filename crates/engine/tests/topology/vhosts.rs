@@ -1,6 +1,6 @@
 //! Virtual hosts: namespaces of exchanges and queues.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Destination, ExchangeSpec, PublishError, PublishResult, TopologyCode,
     TopologyError, VhostId,
 };

@@ -1,7 +1,7 @@
 //! Watches on topic exchanges: notification, dropped messages and termination.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, Event, ExchangeSpec, Lsn, Output, PublishError,
     PublishResult, PublishTarget, QueueEvent, Request, SubId, TopologyCode, VhostId, WatchEvent,
     WatchRequest, WatchSpec, WatchedMessage,
@@ -298,11 +298,11 @@ fn watchers_receive_dead_letters() {
         ),
         ("x-max-length", tanda_wire::amqp::Value::I32(1)),
     ];
-    let declare = tanda_engine::DeclareQueue {
+    let declare = tanda_model::DeclareQueue {
         name: "short".to_owned(),
         durable: true,
         args: crate::topology::world::table(&args).into(),
-        ..tanda_engine::DeclareQueue::default()
+        ..tanda_model::DeclareQueue::default()
     };
     w.h.admin(AdminRequest::DeclareQueue(Box::new(declare)));
     assert_eq!(w.send("", "short"), ["stored"]);

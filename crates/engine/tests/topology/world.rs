@@ -1,6 +1,6 @@
 //! A test broker with queues `q1` to `q4` and helpers for exchanges and bindings.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, Destination, EngineConfig, Event, ExchangeSpec, Form,
     Lsn, Output, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest,
     ReplyTo, Request, Span, TopologyCode, TopologyError, VhostId,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 use tanda_node::{Node, NodeConfig};
 use tanda_session::Session;
 use tanda_session::amaquet::{AmaquetConfig, AmaquetLimits, AmaquetSession, Dialect};

@@ -1,7 +1,7 @@
 //! Engine events for an Amaquet session: correct, wrong and unsolicited.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Datum, DatumForm, Event, Form, GetError, Got, KeyType, KvError,
     KvInput, KvReply, MessageId, Millis, PublishError, PublishResult, QueueEvent, QueueNotFound,
     QueueRequest, Redriven, Request, SettleError, TopologyCode, TopologyError, VersionedDatum,

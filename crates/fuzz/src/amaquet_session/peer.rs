@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Event, Request, WatchEvent};
+use tanda_model::{Event, Request, WatchEvent};
 use tanda_session::Session;
 use tanda_session::amaquet::{
     self, AmaquetConfig, AmaquetLimits, AmaquetSession, AmaquetShared, NodeIdentity, ServerFacts,

@@ -2,10 +2,11 @@
 
 use std::sync::OnceLock;
 
-use tanda_engine::{
-    AdminRequest, ConnId, ConnRequest, DeliveryDurability, Engine, EngineConfig, Event, KeyKind,
-    KeyPart, Lsn, MaxLength, Millis, MissingOrderingKey, Ordering, Overflow, QueueEvent, QueueSpec,
-    Rebalancing, Replica, Request, Settlement, VhostId,
+use tanda_engine::{Engine, Replica};
+use tanda_model::{
+    AdminRequest, ConnId, ConnRequest, DeliveryDurability, EngineConfig, Event, KeyKind, KeyPart,
+    Lsn, MaxLength, Millis, MissingOrderingKey, Ordering, Overflow, QueueEvent, QueueSpec,
+    Rebalancing, Request, Settlement, VhostId,
 };
 
 use super::journal::MemJournal;
@@ -133,7 +134,7 @@ fn clear(driver: &mut Driver) {
         vhost: VhostId::DEFAULT,
         name,
         count: 0,
-        reclassify: tanda_engine::Reclassify::All,
+        reclassify: tanda_model::Reclassify::All,
     });
     driver.admin(AdminRequest::PurgeQueue {
         vhost: VhostId::DEFAULT,
@@ -153,7 +154,7 @@ fn settle(driver: &mut Driver) {
         Settlement::Extend { by_ms: 2_000 },
         Settlement::Reject,
         Settlement::Fail {
-            error: tanda_engine::Span::default(),
+            error: tanda_model::Span::default(),
             retry_after_ms: Some(30),
         },
     ];

@@ -1,6 +1,7 @@
 //! A journal that keeps its records and pages in memory.
 
-use tanda_engine::{ContentRead, Journal, Lsn, PageSlot};
+use tanda_engine::{ContentRead, Journal};
+use tanda_model::{Lsn, PageSlot};
 
 pub(crate) struct MemJournal {
     pub(crate) records: Vec<Vec<u8>>,

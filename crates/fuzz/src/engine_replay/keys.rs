@@ -1,6 +1,6 @@
 //! Key-value commands of every kind.
 
-use tanda_engine::{
+use tanda_model::{
     AddedPart, Caller, Condition, ConnId, ConnRequest, Datum, DatumForm, IndexRange, KeyScan,
     KeyType, KvInput, KvOp, KvRead, KvRequest, KvWrite, ListSide, RankingPart, RankingSpan,
     RemovedPart, ReplyTo, Request, VhostId,

@@ -1,10 +1,11 @@
 //! Sends an engine a few requests of each kind and checks its invariants after each.
 
 use bytes::Bytes;
-use tanda_engine::{
-    AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Engine, Event, LeaseMode,
-    MessageId, Millis, Output, PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest,
-    ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest,
+use tanda_engine::Engine;
+use tanda_model::{
+    AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Event, LeaseMode, MessageId,
+    Millis, Output, PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest, ReplyTo,
+    Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest,
     SubscribeSpec, VhostId,
 };
 use tanda_wire::fila::enqueue::encode_content;
@@ -238,7 +239,7 @@ pub(super) fn serve(mut driver: Driver) {
         vhost: VhostId::DEFAULT,
         name,
         count: 2,
-        reclassify: tanda_engine::Reclassify::All,
+        reclassify: tanda_model::Reclassify::All,
     });
     driver.admin(AdminRequest::PurgeQueue {
         vhost: VhostId::DEFAULT,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Event, Form, Got, QueueEvent};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, Event, Form, Got, QueueEvent};
 use tanda_session::Session;
 use tanda_session::firemq::{FireConfig, FireSession};
 use tanda_wire::firemq::consume::{Ack, Credit, Get, Nack, Subscribe, Unsubscribe};

@@ -1,6 +1,6 @@
 //! A conversation for each data type of the published dialect.
 
-use tanda_engine::typed::DataType;
+use tanda_model::typed::DataType;
 
 use super::{Seed, byte_of, seed, short};
 use crate::amaquet_published::Step;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     AclOf, AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
     BucketStats, CheckScriptsError, ClusterStatus, CreateApiKeyError, CreateQueueError, Defaults,
     DeleteQueueError, Grant, KeyKind, KeyPart, KeyStats, Millis, MissingThrottleKey, Permission,
@@ -84,15 +84,15 @@ const INSPECT_REFUSED: Generator = |_| AdminReply::Inspected(Err(QueueNotFound))
 const EXPLAINED: Generator = |script| AdminReply::Explained(Ok(explanation(script)));
 const QUEUES: Generator = |script| {
     let summary = QueueSummary {
-        group: tanda_engine::GroupId::META,
+        group: tanda_model::GroupId::META,
         name: text(script),
         counts: counts(script),
     };
     AdminReply::Queues(vec![summary; script.pick(LIST_MAX)])
 };
 const HOMES: Generator = |script| {
-    let home = (text(script).into(), tanda_engine::GroupId(script.byte()));
-    tanda_engine::GroupReply::Homes(vec![home; script.pick(LIST_MAX)]).into()
+    let home = (text(script).into(), tanda_model::GroupId(script.byte()));
+    tanda_model::GroupReply::Homes(vec![home; script.pick(LIST_MAX)]).into()
 };
 const REDRIVEN: Generator = |script| {
     AdminReply::Redriven(Ok(Redriven {
@@ -290,7 +290,7 @@ fn stats(script: &mut Script<'_>) -> QueueStats {
         weight: script.u32(),
     };
     QueueStats {
-        group: tanda_engine::GroupId::META,
+        group: tanda_model::GroupId::META,
         counts: counts(script),
         keys: vec![key; script.pick(LIST_MAX)],
         quantum: script.u32(),

@@ -1,7 +1,7 @@
 //! Generates engine events from a script.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     DeliveryBatch, DeliveryItem, Event, GetError, MessageId, Millis, PublishError, PublishResult,
     QueueEvent, QueueId, QueueRequest, Request, SettleError, Span, SubRequest, SubscribeError,
     SubscriptionEnd,
@@ -162,7 +162,7 @@ pub(super) fn deliveries(script: &mut Script<'_>, now: Millis) -> DeliveryBatch 
             id: id(script),
             at: DeliveryItem::RESOLVED,
             len: at(chunk.len() - start),
-            form: tanda_engine::Form::Fila,
+            form: tanda_model::Form::Fila,
             has_attributes: false,
             is_leased: true,
             chunk: 0,

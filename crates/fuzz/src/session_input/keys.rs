@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use tanda_engine::{
-    AdminReply, AdminRequest, ApiKeyHash, ApiKeyTable, ConnId, Engine, EngineConfig, Event, Grant,
-    NewApiKey, Permission, Replica, ReplyTo, Request,
+use tanda_engine::{Engine, Replica};
+use tanda_model::{
+    AdminReply, AdminRequest, ApiKeyHash, ApiKeyTable, ConnId, EngineConfig, Event, Grant,
+    NewApiKey, Permission, ReplyTo, Request,
 };
 use tanda_session::secret::Entropy;
 
@@ -29,7 +30,7 @@ impl Entropy for Fixed {
 }
 
 fn build() -> Vec<Arc<ApiKeyTable>> {
-    let mut journal = MemJournal::new(tanda_engine::Lsn(4096));
+    let mut journal = MemJournal::new(tanda_model::Lsn(4096));
     let engine = Engine::start(Replica::new(EngineConfig::default()), START, &mut journal);
     let mut engine = engine.unwrap_or_else(|error| unreachable!("{}", error.problem));
     let mut ask = |request| {
@@ -93,7 +94,7 @@ fn key_id(reply: &AdminReply) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::Millis;
+    use tanda_model::Millis;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::{ConnId, ConnRequest, Event, Millis, QueueEvent, Request, SubRequest};
+use tanda_model::{ConnId, ConnRequest, Event, Millis, QueueEvent, Request, SubRequest};
 use tanda_session::Session;
 use tanda_session::fila::{Authentication, FilaSession, SessionConfig};
 use tanda_wire::fila::continuation::{Reassembler, ReassemblyLimits};

@@ -1,7 +1,7 @@
 //! Generates replies about virtual hosts, exchanges, bindings and declared queues.
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, BindingInfo, DeclaredQueue, Destination, ExchangeInfo, ExchangeKind, QueueInfo,
     QueueKind, QueueOrigin, TopologyCode, TopologyError, VhostId, VhostInfo,
 };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tanda_engine::{NewUser, PasswordChange, VhostId, admin_call};
+use tanda_model::{NewUser, PasswordChange, VhostId, admin_call};
 use tanda_runtime::{
     client::LocalClient,
     config::{ConfiguredPassword, ConfiguredUser},

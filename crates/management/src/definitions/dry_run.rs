@@ -7,10 +7,10 @@ use std::{
 };
 
 use tanda_api::definitions::Export;
-use tanda_engine::{
-    AdminCall, AdminReply, AdminRequest, ConnId, Engine, EngineConfig, Event, Lsn, Millis, NewUser,
-    NullJournal, PasswordChange, Replica, ReplyTo, Request, ScriptOutcome, User, UserRequest,
-    UserTable,
+use tanda_engine::{Engine, NullJournal, Replica};
+use tanda_model::{
+    AdminCall, AdminReply, AdminRequest, ConnId, EngineConfig, Event, Lsn, Millis, NewUser,
+    PasswordChange, ReplyTo, Request, ScriptOutcome, User, UserRequest, UserTable,
 };
 use tanda_runtime::{
     client::{ClientError, reply_to},
@@ -79,7 +79,7 @@ impl DryRun {
             script_limits,
             users: None,
             is_incomplete: false,
-            cluster_version: tanda_engine::CLUSTER_VERSION,
+            cluster_version: tanda_model::CLUSTER_VERSION,
         })
     }
 

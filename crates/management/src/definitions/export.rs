@@ -6,7 +6,7 @@ use std::{
 };
 
 use tanda_api::definitions::{Export, Queue, User, Vhost};
-use tanda_engine::{
+use tanda_model::{
     Destination, PolicyKind, QueueInfo, QueueOrigin, Subject, VhostInfo, VhostMetadata,
     manage::{policy::ListVhostMetadata, quotas::ListQuotas},
     settings::SETTINGS_VERSION,

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tanda_api::{definitions::FilaSettings, queue};
-use tanda_engine::{
+use tanda_model::{
     Backoff, Defaults, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey,
     Ordering, Overflow, QueueSpec, ScriptFailure,
     settings::{QueueDefinition, QueueType, Resolver},

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use tanda_api::policy::GlobalParameter;
-use tanda_engine::{
+use tanda_model::{
     ParameterKey,
     manage::policy::{ListParameters, SetParameter},
 };

@@ -1,7 +1,7 @@
 //! Keeps the meaning of keys in an export and its import.
 
 use serde_json::Value;
-use tanda_engine::settings::{KeyValue, Setting, SettingValue};
+use tanda_model::settings::{KeyValue, Setting, SettingValue};
 
 use super::entry::Object;
 use crate::settings::json;

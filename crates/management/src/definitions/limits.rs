@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use tanda_api::policy::Parameter;
-use tanda_engine::{Quota, Resource};
+use tanda_model::{Quota, Resource};
 
 use super::report::quote;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
+use tanda_model::{
     AdminCall, BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewVhostPermissions,
     PermissionError, Resource, Subject, TopologyError, VhostId, admin_call,
     manage::{

@@ -1,7 +1,7 @@
 //! Converts the metadata of a virtual host from and to JSON.
 
 use tanda_api::vhost::Metadata;
-use tanda_engine::{QueueKind, VhostMetadata};
+use tanda_model::{QueueKind, VhostMetadata};
 
 use super::entry::{Entry, Object};
 

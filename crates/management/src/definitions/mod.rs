@@ -45,7 +45,7 @@ pub use target::Broker;
 
 use std::collections::BTreeSet;
 
-use tanda_engine::{
+use tanda_model::{
     BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
     manage::{
         policy::{PolicyEntry, SetParameter},

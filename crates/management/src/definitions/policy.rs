@@ -11,7 +11,7 @@ pub(crate) mod store;
 
 use serde_json::{Value, json};
 use tanda_api::policy::{self, Parameter};
-use tanda_engine::{ApplyTo, Policy, PolicyKind, manage::policy::PolicyEntry, settings::KeyTable};
+use tanda_model::{ApplyTo, Policy, PolicyKind, manage::policy::PolicyEntry, settings::KeyTable};
 
 use super::{
     arguments,

@@ -5,7 +5,7 @@
 pub(super) mod export;
 pub(super) mod import;
 
-use tanda_engine::{
+use tanda_model::{
     DeclareQueue,
     settings::{Changes, Setting},
 };

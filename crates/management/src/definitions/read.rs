@@ -3,7 +3,7 @@
 mod objects;
 
 use serde_json::Value;
-use tanda_engine::{Destination, PolicyKind, Subject, manage::quotas::ChangeQuota};
+use tanda_model::{Destination, PolicyKind, Subject, manage::quotas::ChangeQuota};
 
 use super::{
     Definitions, FailedEntries, Item,

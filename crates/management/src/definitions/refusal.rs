@@ -1,6 +1,6 @@
 //! The engine's errors as the reasons in an import's report.
 
-use tanda_engine::{
+use tanda_model::{
     CreateQueueError, PermissionError, PutUserError, TopologyCode, TopologyError, UpdateQueueError,
 };
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt::Display};
 
 use serde_json::Value;
 use tanda_api::definitions::ImportReport;
-use tanda_engine::manage::policy::PolicyEntry;
+use tanda_model::manage::policy::PolicyEntry;
 
 /// Maximum number of messages kept per kind; further ones are only counted.
 const MESSAGES_MAX: usize = 10_000;

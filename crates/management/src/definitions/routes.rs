@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde_json::Value;
-use tanda_engine::Destination;
+use tanda_model::Destination;
 
 use super::{Definitions, InVhost, arguments};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminCall, NewUser, PasswordChange, User};
+use tanda_model::{AdminCall, NewUser, PasswordChange, User};
 use tanda_runtime::{
     client::{ClientError, LocalClient},
     users::Authenticator,

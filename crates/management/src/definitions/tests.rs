@@ -2,7 +2,7 @@ mod policies;
 mod settings;
 
 use serde_json::{Value, json};
-use tanda_engine::EngineConfig;
+use tanda_model::EngineConfig;
 
 use super::{dry_run::DryRun, read, report::Report, target::Target};
 

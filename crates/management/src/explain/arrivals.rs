@@ -1,7 +1,7 @@
 //! Findings about messages that do not enter the queue, or are parked in it.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{
+use tanda_model::{
     Overflow, ReachedLimit,
     manage::routing::{RecentKey, UnroutableAt},
     settings::Setting,

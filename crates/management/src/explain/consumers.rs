@@ -1,7 +1,7 @@
 //! Findings about consumers: why they take no message, and what they hold.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{
+use tanda_model::{
     MessageStatus, Millis,
     manage::consumers::{ConsumerInfo, ConsumerStatus},
 };

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{
+use tanda_model::{
     manage::controls::{KeyReport, PauseReport},
     settings::Setting,
 };

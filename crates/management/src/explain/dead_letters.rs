@@ -1,7 +1,7 @@
 //! Findings about dead letters: those of a source queue, and those that a queue holds.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{
+use tanda_model::{
     DeadLetterProblem, DeadLetterReason,
     settings::{Setting, SettingValue},
 };

@@ -1,7 +1,7 @@
 //! What a message's history adds to its findings.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{
+use tanda_model::{
     MessageId,
     manage::messages::{EventKind, HistoryEvent},
 };

@@ -1,7 +1,7 @@
 //! Findings about the memory of a queue, and the sentences for a restricted user of memory.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{MemoryUser, QueueMemory, Restriction, Size};
+use tanda_model::{MemoryUser, QueueMemory, Restriction, Size};
 use tanda_text::counted;
 
 use super::{

@@ -1,7 +1,7 @@
 //! Findings about one message.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{
+use tanda_model::{
     MessageId, MessageStatus, Millis,
     manage::{browse::MessageState, consumers::ConsumerStatus},
 };

@@ -17,7 +17,7 @@ mod waiting;
 
 use tanda_api::explain::{Finding, Object, ObjectKind, Severity};
 use tanda_api::redrive::Job;
-use tanda_engine::{
+use tanda_model::{
     ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation,
     manage::{controls::ControlReport, messages::MessageReport, settings::SettingsReport},
     settings::{Setting, SettingValue, Source},
@@ -48,7 +48,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_default_vhost: bool,
     pub(crate) alarms: Alarms,
     /// The virtual host's publish rate, if it is at its limit.
-    pub(crate) reached_rate: Option<tanda_engine::QuotaExceeded>,
+    pub(crate) reached_rate: Option<tanda_model::QuotaExceeded>,
     /// The running redrives of the virtual host.
     pub(crate) redrives: &'a [Job],
     pub(crate) now: Millis,

@@ -1,7 +1,7 @@
 //! Findings about settings that are not in effect yet.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::settings::Setting;
+use tanda_model::settings::Setting;
 
 use super::{Draft, Facts, text::quoted};
 

@@ -1,7 +1,7 @@
 //! Findings about quotas and limits per key that keep messages out of the queue.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{FullKey, QuotaExceeded, Resource};
+use tanda_model::{FullKey, QuotaExceeded, Resource};
 use tanda_text::{counted, grouped};
 
 use super::{Draft, Facts, text::quoted};

@@ -1,7 +1,7 @@
 //! Findings about messages that are not ready, or that no consumer can receive.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_engine::{
+use tanda_model::{
     BucketStats, HeldGroup, KeyKind, KeyPart, MessageId, ThrottleLimit, settings::Setting,
 };
 use tanda_text::{counted, durations::exact, grouped};

@@ -1,7 +1,7 @@
 //! What is wrong with the broker, and what an operator can do about it.
 
 use tanda_api::health::Alert;
-use tanda_engine::{ClusterView, Restriction};
+use tanda_model::{ClusterView, Restriction};
 use tanda_runtime::shard::ShardStatus;
 
 use super::{cluster::availability, principal::Principal};

@@ -16,7 +16,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use tanda_engine::{Caller, CredentialError, Permission, Subject};
+use tanda_model::{Caller, CredentialError, Permission, Subject};
 use tanda_runtime::{audit::Attempt, config::Config, listen::ClientAddr};
 use tanda_session::{
     access_token::{TokenError, is_jwt},

@@ -9,7 +9,7 @@ use axum::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tanda_api::Field;
-use tanda_engine::{TopologyCode, TopologyError};
+use tanda_model::{TopologyCode, TopologyError};
 
 use super::problem::Problem;
 

@@ -11,7 +11,7 @@ use tanda_api::{
     Field,
     controls::{self as api, Controls, KeyControls, LimitRequest, PauseRequest, ResumeRequest},
 };
-use tanda_engine::{
+use tanda_model::{
     QueueNotFound, VhostId,
     manage::controls::{
         ControlChange, ControlReport, ControlSummary, PauseReport, SetControl, ShowControls,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::ApiKeyId;
+use tanda_model::ApiKeyId;
 use tanda_runtime::oauth::Token;
 use tanda_session::login::Identity;
 

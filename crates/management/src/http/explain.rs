@@ -1,7 +1,7 @@
 //! Adds to the engine's explanation of a queue the findings that the caller may see.
 
 use tanda_api::explain::Explanation;
-use tanda_engine::{
+use tanda_model::{
     ConnId, MessageId, Millis, Permission, QueueExplanation, QuotaExceeded, Resource, Subject,
     VhostId,
     manage::messages::{Action, MessageReport, OnMessage, Selector},

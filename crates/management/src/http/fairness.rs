@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use tanda_api::queue::{FairnessKey, Stats};
-use tanda_engine::manage::monitor::Served;
+use tanda_model::manage::monitor::Served;
 
 use super::routes::Parameter;
 
@@ -22,7 +22,7 @@ pub(super) const PARAMETERS: &[Parameter] = &[
 /// backlog, and those with the longest backlog.
 pub(super) fn add_deliveries(stats: &mut Stats, served: &Served, top: Option<usize>) {
     let mut unlisted: BTreeMap<_, _> = served.keys.iter().map(|(key, it)| (&**key, *it)).collect();
-    let count = |key: &mut FairnessKey, reading: tanda_engine::Reading| {
+    let count = |key: &mut FairnessKey, reading: tanda_model::Reading| {
         (key.delivered, key.delivery_rate) = reading.into();
         key.share = served.share(reading);
     };

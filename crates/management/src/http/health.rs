@@ -2,7 +2,7 @@
 
 use axum::{extract::Extension, http::HeaderMap};
 use tanda_api::health::{Health, Status};
-use tanda_engine::{Caller, ClusterView};
+use tanda_model::{Caller, ClusterView};
 use tanda_runtime::{alarms::Alarms, shard::ShardStatus, users::open_listeners_warning};
 use tanda_session::fila::Authentication;
 

@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tanda_api::overview::{self, Sample};
-use tanda_engine::{
+use tanda_model::{
     Millis,
     manage::monitor::{Counter, ReadBroker},
 };

@@ -4,7 +4,7 @@ use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 use tanda_api::ledger::Ledger;
 use tanda_api::{explain, node, queue};
-use tanda_engine::{
+use tanda_model::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, KeyStats, MissingOrderingKey,
     MissingThrottleKey, Ordering, Overflow, QueueConfig, QueueCounts, QueueDetails,
     QueueExplanation, QueueLedger, QueueStats, QueueSummary, ScriptFailure, ThrottleLimit,

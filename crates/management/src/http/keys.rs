@@ -11,7 +11,7 @@ use tanda_api::{
     key::{self, CreateKey, CreatedKey, PutGrants},
     topology::Listing,
 };
-use tanda_engine::{
+use tanda_model::{
     ApiKey, ApiKeyNotFound, CreateApiKeyError, Grant, Millis, NewApiKey, Permission, SetAclError,
     admin_call,
 };

@@ -3,7 +3,7 @@
 
 use axum::{body::Bytes, extract::Path, http::StatusCode};
 use tanda_api::quota::{PutLimit, SubjectKind, SubjectLimits};
-use tanda_engine::{Quota, Subject, manage::quotas::ChangeQuota};
+use tanda_model::{Quota, Subject, manage::quotas::ChangeQuota};
 
 use super::{
     Answer, Api, ApiState, EmptyAnswer,

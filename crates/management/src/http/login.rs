@@ -8,7 +8,7 @@ use axum::{
 };
 use data_encoding::BASE64URL_NOPAD;
 use tanda_api::session::{Access, Account, AccountKind, Session};
-use tanda_engine::{Caller, Permission, settings::SETTINGS_VERSION};
+use tanda_model::{Caller, Permission, settings::SETTINGS_VERSION};
 use tanda_runtime::{listen::ClientAddr, random};
 
 use super::{
@@ -217,6 +217,6 @@ async fn access(
 
 async fn parent_of(state: &ApiState, vhost: &str, name: String) -> Option<String> {
     let vhost = super::vhosts::id_of(state, vhost).await.ok()?;
-    let request = tanda_engine::admin_call::InspectQueue { vhost, name };
+    let request = tanda_model::admin_call::InspectQueue { vhost, name };
     state.client.ask(request).await.ok()?.ok()?.parent
 }

@@ -1,7 +1,7 @@
 //! A message's state as JSON.
 
 use tanda_api::explain::{Leased, Location, Parked, Ready, Throttled};
-use tanda_engine::MessageStatus;
+use tanda_model::MessageStatus;
 
 pub(super) fn place(message: &MessageStatus) -> Location {
     match message.clone() {

@@ -9,7 +9,7 @@ use tanda_api::{
     node::{MemoryBreakdown, MemoryTotals, Node, NodeMemory},
     topology::Listing,
 };
-use tanda_engine::NodeView;
+use tanda_model::NodeView;
 use tanda_runtime::{open_files, platform, shard::ShardStatus};
 use tokio::task::spawn_blocking;
 

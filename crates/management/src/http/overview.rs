@@ -4,7 +4,7 @@ use tanda_api::{
     overview::{self, Context, ExchangeType, ObjectTotals, Overview, QueueTotals},
     rates::{ChurnRates, MessageStats, Rate},
 };
-use tanda_engine::{
+use tanda_model::{
     ExchangeKind, VhostInfo,
     manage::monitor::{BrokerReadings, Depths, ReadBroker, Readings},
 };

@@ -16,7 +16,7 @@ use tanda_api::{
     broker::ClusterName,
     policy::{GlobalParameter, Parameter},
 };
-use tanda_engine::{PolicyKind, Resource, Subject, manage::policy::ClearParameter};
+use tanda_model::{PolicyKind, Resource, Subject, manage::policy::ClearParameter};
 
 use super::{
     Answer, Api, ApiState, EmptyAnswer,

@@ -1,6 +1,6 @@
 //! Restricts a list of queues or exchanges to those on which the caller has one permission.
 
-use tanda_engine::Permission;
+use tanda_model::Permission;
 
 use super::{
     pagination::{Query, bad_query},

@@ -12,7 +12,7 @@ use tanda_api::{
     Field,
     user::{Permission, PutPermission, PutTopicPermission, TopicPermission},
 };
-use tanda_engine::{
+use tanda_model::{
     AdminCall, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions, User,
     VhostPermissions, admin_call,
 };

@@ -11,10 +11,12 @@ use axum::{
 };
 use serde_json::{Map, Value};
 use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus, Target};
-use tanda_engine::{
+use tanda_model::{
     AppliedPolicy, PolicyKind, VhostId, VhostInfo,
-    manage::policy::{ClearPolicy, PolicyEntry},
-    manage::routing::SampleExchanges,
+    manage::{
+        policy::{ClearPolicy, PolicyEntry},
+        routing::SampleExchanges,
+    },
 };
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKey, Caller, Permission, Subject, User, VhostInfo};
+use tanda_model::{ApiKey, Caller, Permission, Subject, User, VhostInfo};
 use tanda_runtime::oauth::Token;
 use tanda_session::login::{Identity, Role};
 

@@ -16,7 +16,7 @@ use tanda_api::{
     rates::{MessageStats, SampledRate},
     topology::Listing,
 };
-use tanda_engine::{
+use tanda_model::{
     ClusterView, Millis, QueueKind,
     manage::monitor::{Counter, Readings},
 };

@@ -1,11 +1,13 @@
 //! Finds and reads the queue that a request names.
 
 use tanda_api::rabbit_queue::{ListedQueue, Queue};
-use tanda_engine::{
+use tanda_model::{
     LEDGER_VERSION, Permission, QueueDetails, QueueLedger, QueueNotFound, VhostId, admin_call,
-    manage::consumers::CONSUMERS_MAX,
-    manage::controls::ControlSummary,
-    manage::monitor::{QueueSample, ReadLedger, SampleQueue},
+    manage::{
+        consumers::CONSUMERS_MAX,
+        controls::ControlSummary,
+        monitor::{QueueSample, ReadLedger, SampleQueue},
+    },
 };
 
 use super::{

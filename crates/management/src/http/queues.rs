@@ -11,7 +11,7 @@ use tanda_api::{
     queue::{Details, List, Purged, Stats},
     rabbit_queue::ListedQueue,
 };
-use tanda_engine::{
+use tanda_model::{
     MessageId, Permission, PurgeQueueError, QueueNotFound, admin_call, manage::monitor::ServedKeys,
 };
 use tanda_runtime::client::ClientError;

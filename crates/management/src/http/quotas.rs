@@ -2,7 +2,7 @@
 
 use axum::extract::Path;
 use tanda_api::quota::{LimitUse, Quota, SubjectKind};
-use tanda_engine::{
+use tanda_model::{
     ApiKeyId, Resource, Subject,
     manage::quotas::{ListQuotas, QuotaStatus},
 };

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use tanda_engine::{
+use tanda_model::{
     GroupId, Millis, NodeId,
     manage::monitor::{QueueSample, SampleQueues},
 };

@@ -7,7 +7,7 @@ mod groups;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tanda_engine::{
+use tanda_model::{
     ClusterView, Ledger, VhostInfo,
     manage::{controls::ControlSummary, monitor::QueueSample},
 };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::{Request, StatusCode, header};
 use tanda_api::identity;
-use tanda_engine::OwnState;
+use tanda_model::OwnState;
 use tokio::time::timeout;
 
 use super::{ApiState, auth, probe, problem::Problem};

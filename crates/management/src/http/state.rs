@@ -101,7 +101,7 @@ impl ApiState {
         }
     }
 
-    pub(super) fn queue_defaults(&self) -> tanda_engine::Defaults {
+    pub(super) fn queue_defaults(&self) -> tanda_model::Defaults {
         tanda_runtime::settings::defaults(&self.config)
     }
 

@@ -3,7 +3,7 @@
 use axum::extract::{Path, RawQuery};
 use data_encoding::BASE64;
 use tanda_api::store::{StoredEntry, StoredKey, StoredKeys, StoredValue};
-use tanda_engine::{
+use tanda_model::{
     Caller, Datum, DatumForm, IndexRange, KeyScan, KeyType, KvError, KvOp, KvRead, KvReply,
     KvRequest, Permission, RankingPart, RankingSpan, VhostId,
 };

@@ -3,7 +3,7 @@
 
 use axum::extract::{Path, RawQuery};
 use tanda_api::throttle::{Bucket, ScopedThrottle, ThrottleList, ThrottleState};
-use tanda_engine::{
+use tanda_model::{
     BucketStats, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo, admin_call,
     manage::throttles::ListThrottles,
 };

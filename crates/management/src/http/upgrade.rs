@@ -11,7 +11,7 @@ use axum::{
 };
 use hyper::upgrade::OnUpgrade;
 use tanda_api::upgrade::{PATH, Protocol};
-use tanda_engine::VhostInfo;
+use tanda_model::VhostInfo;
 use tanda_runtime::{listen::ConnectionSlot, users::Authenticated};
 use tanda_session::Actor;
 use tokio::sync::watch;

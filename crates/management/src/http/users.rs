@@ -13,7 +13,7 @@ use tanda_api::{
     topology::Listing,
     user::{self, Authenticate, Authenticated, BulkDelete, PutUser, Whoami},
 };
-use tanda_engine::{
+use tanda_model::{
     NewUser, PasswordChange, PasswordHash, PutUserError, QuotaTable, Subject, User, UserNotFound,
     admin_call,
 };

@@ -12,10 +12,12 @@ use tanda_api::{
     topology::Listing,
     vhost::{PutVhost, Vhost, VhostState},
 };
-use tanda_engine::{
+use tanda_model::{
     QueueKind, VhostId, VhostInfo, VhostMetadata, admin_call,
-    manage::monitor::Depths,
-    manage::policy::{ListVhostMetadata, SetVhostMetadata},
+    manage::{
+        monitor::Depths,
+        policy::{ListVhostMetadata, SetVhostMetadata},
+    },
 };
 
 use super::{
@@ -63,7 +65,7 @@ pub(super) async fn id_of(state: &ApiState, name: &str) -> Result<VhostId, Probl
 
 /// Fails until every node supports bound keys and a runtime configuration for each virtual host.
 pub(super) fn require_scopes(state: &ApiState, feature: &str) -> Result<(), Problem> {
-    if state.client.cluster_version() >= tanda_engine::VHOST_SCOPE_VERSION {
+    if state.client.cluster_version() >= tanda_model::VHOST_SCOPE_VERSION {
         return Ok(());
     }
     Err(Problem::new(

@@ -1,7 +1,7 @@
 //! Converts queue settings from and to JSON.
 
 use serde_json::{Map, Value};
-use tanda_engine::settings::{Changes, Setting, SettingValue};
+use tanda_model::settings::{Changes, Setting, SettingValue};
 
 use crate::definitions::arguments;
 

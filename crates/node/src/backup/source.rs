@@ -4,7 +4,8 @@ use core::fmt;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{ReplayError, expand_for_replica, expand_state, inline_contents};
+use tanda_engine::{expand_for_replica, expand_state, inline_contents};
+use tanda_model::ReplayError;
 use tanda_wal::{Disk, LogReader, Lsn, ReadError};
 
 use super::Guard;

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     DeliveryBatch, MessageId, Millis, PublishResult, QueueEvent, QueueId, SubscriptionEnd,
     WatchEvent,
 };

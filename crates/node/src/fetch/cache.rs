@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_engine::{DeliveryItem, Lsn, Millis};
+use tanda_model::{DeliveryItem, Lsn, Millis};
 
 use super::job::{Fetched, Target};
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{ConnId, DeliveryBatch, DeliveryItem, Lsn, QueueId};
+use tanda_model::{ConnId, DeliveryBatch, DeliveryItem, Lsn, QueueId};
 
 use super::job::Fetched;
 

@@ -1,6 +1,6 @@
 //! The reads that run on other threads.
 
-use tanda_engine::{Lsn, PageSlot};
+use tanda_model::{Lsn, PageSlot};
 use tanda_wal::{Disk, ReadError, ReadJob, ReadOutcome};
 
 use super::schedule::Account;

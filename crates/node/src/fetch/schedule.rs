@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::QueueId;
+use tanda_model::QueueId;
 
 use super::job::{Target, Ticket};
 

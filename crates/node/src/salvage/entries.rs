@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::Lsn;
+use tanda_model::Lsn;
 
 use crate::entries::record::{HEADER_BYTES, Header, Kind};
 

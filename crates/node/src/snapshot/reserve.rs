@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wal::{Disk, DiskError};
 
 use super::RETRY_MS;

@@ -234,7 +234,7 @@ fn decode(header: &[u8; HEADER_BYTES]) -> Result<StreamHeader, StreamError> {
         sequence: u64::from_be_bytes(cut(rest)?),
         taken_at_ms: u64::from_be_bytes(cut(rest)?),
         log_id: u128::from_be_bytes(cut(rest)?),
-        at: tanda_engine::Lsn(u64::from_be_bytes(cut(rest)?)),
+        at: tanda_model::Lsn(u64::from_be_bytes(cut(rest)?)),
     })
 }
 

@@ -1,4 +1,4 @@
-use tanda_engine::Lsn;
+use tanda_model::Lsn;
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::support::{CONSUMER, PRODUCER, START, World, config, named, publish_batch, span, sub};
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Backoff, DeclareQueue, Event, Form, LeaseMode, PublishBatch,
     PublishItem, PublishResult, PublishTarget, QueueEvent, QueueId, QueueRequest, QueueSpec,
     ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubRequest, SubscribeSpec,
@@ -283,7 +283,7 @@ fn a_dead_letter_is_in_one_queue_after_a_crash_at_any_disk_call() {
         for (token, name) in [(20, "in"), (21, "dead")] {
             for batch in world.deliveries(sub(CONSUMER, token)) {
                 for item in &batch.items {
-                    let content = tanda_engine::Content::new(item.form, batch.content(item));
+                    let content = tanda_model::Content::new(item.form, batch.content(item));
                     let body = content.payload().unwrap();
                     let n = usize::from(body[0] - b'a');
                     assert_eq!(body, payload(n), "{name}");

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{MessageId, Settlement};
+use tanda_model::{MessageId, Settlement};
 use tanda_node::{BackupError, BackupRefused, BackupSource, Node, NodeConfig, Restore, StreamKind};
 use tanda_wal::DiskCall;
 use tanda_wal::mem_disk::{Fault, MemDisk};

@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ConnRequest, Event, Held, LeaseMode, QueueRequest, ReplyTo, Request, Settlement,
     SubId, SubRequest, SubscribeSpec, VhostId,
 };

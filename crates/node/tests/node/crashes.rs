@@ -6,7 +6,7 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
-use tanda_engine::{Backoff, MessageId, PublishError, PublishResult, QueueSpec, Settlement};
+use tanda_model::{Backoff, MessageId, PublishError, PublishResult, QueueSpec, Settlement};
 use tanda_wal::mem_disk::MemDisk;
 
 /// What the test knows of one message.

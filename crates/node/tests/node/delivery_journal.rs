@@ -3,7 +3,7 @@
 
 use std::io;
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, ConnId, DeclareQueue, Event, GetSpec, LeaseMode, QueueEvent, QueueRequest,
     ReplyTo, Request, SubRequest, SubscribeSpec, Take, VhostId,
 };

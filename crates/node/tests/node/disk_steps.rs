@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{MessageId, Millis, Settlement};
+use tanda_model::{MessageId, Millis, Settlement};
 use tanda_node::{Node, NodeConfig, OpenError, Restore, RestoreError};
 use tanda_wal::mem_disk::MemDisk;
 

@@ -1,7 +1,7 @@
 //! Effects are released exactly when their records are durable.
 
 use crate::support::{CONSUMER, PRODUCER, World, named, stored, sub};
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, DeliveryDurability, Event, MessageId, QueueEvent, QueueSpec, SettleError,
     Settlement, SubscriptionEnd, VhostId,
 };

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, Event, KeyKind, KeyPart, MessageId, PublishError, PublishResult, QueueSpec,
     Settlement, VhostId,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ApiKeyHash, ApiKeyId, DeclareQueue, NewApiKey, NewUser,
     PasswordChange, PasswordHash, UserReply, UserRequest,
 };

@@ -1,6 +1,6 @@
 //! Contents that are larger than the log's caches.
 
-use tanda_engine::{PublishTarget, QueueId, QueueRequest, ReplyTo, Request, SettleBatch};
+use tanda_model::{PublishTarget, QueueId, QueueRequest, ReplyTo, Request, SettleBatch};
 
 use crate::support::{
     CONSUMER, OTHER, PRODUCER, World, crash_and_reopen, named, publish_batch, span, sub,

@@ -1,7 +1,7 @@
 //! What a node does at its memory limit.
 
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
-use tanda_engine::{MessageId, PublishError, PublishResult, Settlement};
+use tanda_model::{MessageId, PublishError, PublishResult, Settlement};
 use tanda_node::NodeConfig;
 use tanda_wal::mem_disk::MemDisk;
 

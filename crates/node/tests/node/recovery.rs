@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, DeclareQueue, DeliveryDurability, Settlement, VhostId,
 };
 use tanda_node::{Node, OpenError, RecoveryProgress};

@@ -1,7 +1,7 @@
 //! Unsent deliveries are requeued at their original position without counting an attempt.
 
 use crate::support::{CONSUMER, OTHER, World, named, sub};
-use tanda_engine::{ConnRequest, QueueSpec, Request, SubRequest};
+use tanda_model::{ConnRequest, QueueSpec, Request, SubRequest};
 
 fn world_with(messages: u8) -> World {
     let mut world = World::new();
@@ -50,7 +50,7 @@ fn an_unsubscribe_requeues_unreleased_deliveries() {
     world.run();
     world.handle(Request::Sub(
         consumer,
-        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+        SubRequest::Unsubscribe(tanda_model::Held::Requeue),
     ));
     world.run_until_idle();
     assert_eq!(world.received(consumer), []);
@@ -105,7 +105,7 @@ fn a_requeued_delivery_restores_budget_and_credit() {
     world.run();
     world.handle(Request::Sub(
         first,
-        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+        SubRequest::Unsubscribe(tanda_model::Held::Requeue),
     ));
     let second = sub(CONSUMER, 10);
     world.subscribe(second, "jobs", None);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
-use tanda_engine::{AdminReply, AdminRequest, Millis, Settlement, VhostId};
+use tanda_model::{AdminReply, AdminRequest, Millis, Settlement, VhostId};
 use tanda_node::{Node, NodeConfig, OpenError, Salvaged, salvage};
 use tanda_wal::inspect::{FileState, Survey};
 use tanda_wal::mem_disk::MemDisk;

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use crate::support::{CONSUMER, START, World, config, crash_and_reopen_with, named, stored, sub};
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, CallContent, Classification, Content, Form, QueueChanges, QueueSpec, Request,
     ScriptFailure, ScriptFault, ScriptJob, ScriptOutcome, ScriptTask, VhostId,
 };

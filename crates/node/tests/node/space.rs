@@ -1,6 +1,6 @@
 //! The node keeps settling when disk space runs out, and frees space so that alarms clear.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, MessageId, PublishError, PublishResult, Settlement, VhostId,
 };
 use tanda_node::NodeConfig;

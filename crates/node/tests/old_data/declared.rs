@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, ConnRequest, DeclareQueue, DeliveryBatch, Destination,
     Event, ExchangeSpec, Form, FrameLimit, GetSpec, NewTopicPermissions, NewUser,
     NewVhostPermissions, PasswordChange, PasswordHash, PublishBatch, PublishItem, PublishTarget,

@@ -1,6 +1,6 @@
 //! Mixed pages of each kind, in a snapshot and in the log after it.
 
-use tanda_engine::{Ordering, QueueSpec};
+use tanda_model::{Ordering, QueueSpec};
 use tanda_wal::mem_disk::MemDisk;
 
 use crate::old_data::config;

@@ -17,7 +17,7 @@ mod scenes;
 
 use std::sync::Arc;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::{Node, NodeConfig, salvage};
 use tanda_wal::mem_disk::MemDisk;
 

@@ -2,11 +2,11 @@
 
 use std::fmt::Write;
 
-use tanda_engine::manage::policy::{
+use tanda_model::manage::policy::{
     ClearPolicy, ListParameters, ListPolicies, ListVhostMetadata, SetParameter, SetPolicy,
     SetVhostMetadata,
 };
-use tanda_engine::{
+use tanda_model::{
     AdminCall, ApplyTo, DeclareQueue, ParameterKey, Policy, PolicyKind, QueueKind, VhostId,
     VhostMetadata, admin_call,
 };

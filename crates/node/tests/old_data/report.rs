@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, QueueCounts, QueueDetails, Request, Settlement, SubId, SubRequest,
     VhostId,
 };
@@ -191,13 +191,13 @@ fn drain(world: &mut World, text: &mut String, queue: &str, consumer: SubId) {
     }
     world.handle(Request::Sub(
         consumer,
-        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+        SubRequest::Unsubscribe(tanda_model::Held::Requeue),
     ));
     let counts = world.stats(queue).counts;
     assert_eq!((counts.depth, counts.in_flight, counts.bytes), (0, 0, 0));
 }
 
-fn take(world: &mut World, text: &mut String, consumer: SubId) -> Vec<tanda_engine::MessageId> {
+fn take(world: &mut World, text: &mut String, consumer: SubId) -> Vec<tanda_model::MessageId> {
     let mut ids = Vec::new();
     for batch in world.deliveries(consumer) {
         for item in &batch.items {

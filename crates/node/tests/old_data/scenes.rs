@@ -1,6 +1,6 @@
 //! The scenarios that created the fixtures.
 
-use tanda_engine::{
+use tanda_model::{
     AdminRequest, Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey,
     Ordering, Overflow, PublishBatch, PublishItem, PublishTarget, QueueId, QueueRequest, QueueSpec,
     Rebalancing, ReplyTo, Request, Settlement, Span, SubRequest, VhostId,
@@ -144,7 +144,7 @@ fn settle_some(world: &mut World) {
         vhost: VhostId::DEFAULT,
         name,
         count: 1,
-        reclassify: tanda_engine::Reclassify::All,
+        reclassify: tanda_model::Reclassify::All,
     });
     world.run_until_idle();
     world.handle(Request::Sub(consumer, SubRequest::Grant(2)));
@@ -158,7 +158,7 @@ fn settle_some(world: &mut World) {
     );
     world.handle(Request::Sub(
         consumer,
-        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+        SubRequest::Unsubscribe(tanda_model::Held::Requeue),
     ));
     for queue in ["seq", "fast"] {
         let consumer = sub(CONSUMER, 2);
@@ -169,7 +169,7 @@ fn settle_some(world: &mut World) {
         world.run_until_idle();
         world.handle(Request::Sub(
             consumer,
-            SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+            SubRequest::Unsubscribe(tanda_model::Held::Requeue),
         ));
     }
     world.run_until_idle();
@@ -204,7 +204,7 @@ fn id_of(world: &mut World, queue: &str) -> QueueId {
     });
     world.run_until_idle();
     match world.admin_reply(token) {
-        Some(tanda_engine::AdminReply::Inspected(Ok(details))) => {
+        Some(tanda_model::AdminReply::Inspected(Ok(details))) => {
             QueueId(details.id.trim_start_matches('q').parse().unwrap())
         }
         other => panic!("{other:?}"),
@@ -314,7 +314,7 @@ fn drain(world: &mut World, queue: &str, count: usize) {
     world.settle(queue, &ids, Settlement::Ack);
     world.handle(Request::Sub(
         consumer,
-        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+        SubRequest::Unsubscribe(tanda_model::Held::Requeue),
     ));
     world.run_until_idle();
 }

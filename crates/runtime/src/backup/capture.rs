@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tanda_engine::{ClusterView, GroupId, GroupReply, GroupRequest, NodeId};
+use tanda_model::{ClusterView, GroupId, GroupReply, GroupRequest, NodeId};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},

@@ -4,7 +4,7 @@ use std::{pin::pin, time::Duration};
 
 use bytes::Bytes;
 use tanda_cluster::BackupStep;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 use tanda_node::{BackupError, BackupSource};
 use tokio::{task::spawn_blocking, time::timeout};
 

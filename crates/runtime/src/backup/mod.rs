@@ -8,7 +8,8 @@ mod transfers;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{GroupId, Merge, WallOffset};
+use tanda_engine::Merge;
+use tanda_model::{GroupId, WallOffset};
 use tanda_node::{BackupSource, ClockAnchor, StreamHeader};
 use tokio::runtime::Handle;
 

@@ -4,7 +4,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tanda_cluster::BackupStep;
-use tanda_engine::{GroupId, NodeId};
+use tanda_model::{GroupId, NodeId};
 use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, timeout_at},

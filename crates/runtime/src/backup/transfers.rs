@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use parking_lot::Mutex;
 use tanda_cluster::{BackupPacket, BackupStep, Packet};
-use tanda_engine::{ClusterView, GroupId, NodeId};
+use tanda_model::{ClusterView, GroupId, NodeId};
 use tokio::sync::{mpsc, watch};
 
 use super::export;

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, ConnLimits, ConnRequest, Event, QueueEvent, QueueRequest, Reasons, ReplyTo, Request,
 };
 use tokio::time::timeout;

@@ -1,6 +1,6 @@
 //! Fetches messages one by one, and settles them together.
 
-use tanda_engine::{
+use tanda_model::{
     GetError, GetSpec, Got, QueueEvent, QueueRequest, SettleBatch, SettleItem, SettleQueue,
     Settlement,
 };

@@ -10,7 +10,7 @@ mod consumer;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tanda_engine::{
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ClusterView, Event, KvError, KvInput, KvReply, KvRequest,
     Outcome, PublishBatch, PublishResult, QueueEvent, QueueRequest, Reasons, ReplyTo, Request,
     Subject,
@@ -100,7 +100,7 @@ impl LocalClient {
     /// The cluster version in force. A single node always has the newest.
     pub fn cluster_version(&self) -> u16 {
         let view = self.shard.cluster();
-        view.map_or(tanda_engine::CLUSTER_VERSION, |it| it.borrow().version)
+        view.map_or(tanda_model::CLUSTER_VERSION, |it| it.borrow().version)
     }
 
     /// Watches this node's view of its cluster; `None` on a single node with one shard.

@@ -2,7 +2,7 @@
 
 use std::{io, path::Path};
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::{Boot, ClockAnchor, MachineTime};
 
 use crate::data_dir::{DataDirError, replace_file};

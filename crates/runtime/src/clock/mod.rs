@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use tanda_engine::{Millis, WallOffset};
+use tanda_model::{Millis, WallOffset};
 use tanda_node::{ClockAnchor, MachineTime};
 
 pub use self::watcher::ClockWatcher;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tanda_engine::{ClusterView, Millis, WallOffset};
+use tanda_model::{ClusterView, Millis, WallOffset};
 use tanda_node::ClockAnchor;
 use tanda_text::durations::rough;
 use tokio::{sync::watch, task::spawn_blocking, time::sleep};

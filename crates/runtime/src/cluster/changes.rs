@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use tanda_engine::{ClusterView, Membership, NodeId, OwnState};
+use tanda_model::{ClusterView, Membership, NodeId, OwnState};
 use tokio::sync::watch;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -114,7 +114,7 @@ fn describe(view: &ClusterView, before: Option<&OwnState>) -> Option<Line> {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{NodeInfo, NodeRole, NodeView};
+    use tanda_model::{NodeInfo, NodeRole, NodeView};
 
     use super::*;
 

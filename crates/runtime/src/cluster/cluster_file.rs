@@ -3,7 +3,7 @@
 
 use std::{fmt, fs, io, path::Path};
 
-use tanda_engine::ClusterView;
+use tanda_model::ClusterView;
 
 use crate::data_dir::{DataDirError, replace_file};
 

@@ -14,7 +14,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tanda_cluster::{Member, MemberConfig, OpenError, ReplicaSpec};
-use tanda_engine::{GroupId, Millis};
+use tanda_model::{GroupId, Millis};
 
 use crate::disk::RealDisk;
 use crate::{

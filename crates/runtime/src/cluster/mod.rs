@@ -9,7 +9,7 @@ pub mod rpc;
 pub mod secrets;
 
 use bytes::Bytes;
-use tanda_engine::{ClusterView, OwnState};
+use tanda_model::{ClusterView, OwnState};
 
 pub use self::{changes::log_changes, cluster_file::ClusterFile};
 use crate::shard::Shard;

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use tanda_engine::{ClusterView, OwnState};
+use tanda_model::{ClusterView, OwnState};
 use tokio::{sync::watch, task::spawn_blocking};
 
 use super::ClusterFile;

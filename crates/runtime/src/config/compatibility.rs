@@ -1,6 +1,6 @@
 //! The option `compatibility`. Only this module knows what each value means.
 
-use tanda_engine::settings::{Presets, QueueType, Setting as QueueSetting, SettingValue};
+use tanda_model::settings::{Presets, QueueType, Setting as QueueSetting, SettingValue};
 
 use super::setting::{Kind, Setting};
 

@@ -465,7 +465,7 @@ pub(super) fn is_default<T: Setting + PartialEq>(key: &str, value: &T) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::Limits;
+    use tanda_model::Limits;
 
     use super::*;
 

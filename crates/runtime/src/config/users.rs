@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
-use tanda_engine::{NewVhostPermissions, PasswordHash, VhostPermissions};
+use tanda_model::{NewVhostPermissions, PasswordHash, VhostPermissions};
 use toml::{Table, Value};
 
 use crate::users::{Pattern, PatternOf, normalize_tag, password};

@@ -23,7 +23,7 @@ pub use socket::TlsDetails;
 use std::{collections::HashMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
 
 use rustls::ServerConfig;
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,

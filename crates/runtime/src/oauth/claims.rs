@@ -7,7 +7,7 @@ use std::{
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_session::access_token::TokenError;
 
 use super::{Token, pairs, token::Claims};

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use percent_encoding::percent_decode_str;
-use tanda_engine::Permission;
+use tanda_model::Permission;
 
 #[derive(Clone, Debug)]
 pub(super) struct Scope {

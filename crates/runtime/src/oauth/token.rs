@@ -1,7 +1,7 @@
 //! The identity that a verified token gives.
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::{Grant, Millis};
+use tanda_model::{Grant, Millis};
 use tanda_session::login::{Identity, Permission, Role, TopicAccess};
 
 use super::scope::Scope;

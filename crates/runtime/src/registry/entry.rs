@@ -6,7 +6,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tanda_engine::{ConnId, Meter, Millis};
+use tanda_model::{ConnId, Meter, Millis};
 use tanda_session::status::{ChannelStatus, Status};
 
 use crate::{listen::TlsDetails, shard::Mailbox};

@@ -9,7 +9,7 @@ mod presence;
 use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
-use tanda_engine::ConnId;
+use tanda_model::ConnId;
 use tanda_session::status::Summary;
 
 pub use self::{

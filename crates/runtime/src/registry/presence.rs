@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 use tanda_session::{Session, status::Summary};
 
 use super::{Entry, Registry, Snapshot, Transport, entry::advance};

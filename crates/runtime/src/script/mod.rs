@@ -22,7 +22,7 @@ mod worker;
 
 use std::{io, sync::Arc, thread::JoinHandle};
 
-use tanda_engine::{ScriptJob, ScriptOutcome};
+use tanda_model::{ScriptJob, ScriptOutcome};
 use tanda_script::Limits;
 
 use self::scheduler::{Scheduler, ScriptThread};

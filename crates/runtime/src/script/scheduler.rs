@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tanda_engine::ScriptJob;
+use tanda_model::ScriptJob;
 
 use super::{
     pace::{Paces, Spent},

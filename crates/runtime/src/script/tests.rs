@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     CallContent, Decision, EnqueueCall, FailureCall, FailureReason, Form, MessageId, QueueId,
     QueueScripts, ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
 };

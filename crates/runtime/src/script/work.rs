@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use tanda_engine::{
+use tanda_model::{
     CallContent, Classification, Content, Decision, EnqueueCall, FailureCall, FailureReason, Form,
     ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
 };

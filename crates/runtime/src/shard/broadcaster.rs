@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
-use tanda_engine::{ClusterView, ConnId};
+use tanda_model::{ClusterView, ConnId};
 use tokio::sync::watch;
 
 use super::{Shard, mailbox::Mailbox};

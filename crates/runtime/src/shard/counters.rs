@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 use tanda_cluster::Member;
-use tanda_engine::{GroupId, Ledger, manage::monitor::BrokerReadings};
+use tanda_model::{GroupId, Ledger, manage::monitor::BrokerReadings};
 use tanda_node::{Node, ReadCounts, Store};
 
 use crate::disk::RealDisk;

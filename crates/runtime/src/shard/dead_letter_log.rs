@@ -1,7 +1,7 @@
 //! Logs dead letters that are dropped or have to wait, and expired queues, at a bounded rate.
 
-use tanda_engine::expired_queues::ExpiredQueues;
-use tanda_engine::{DeadLetterFate, DeadLetterReports, Millis};
+use tanda_model::expired_queues::ExpiredQueues;
+use tanda_model::{DeadLetterFate, DeadLetterReports, Millis};
 
 /// Minimum time between two log writes; reports accumulate meanwhile.
 const INTERVAL_MS: u64 = 10_000;

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
-use tanda_engine::{ConnId, Event, PublishBatch, PublishItem, QueueRequest, Request, VhostId};
+use tanda_model::{ConnId, Event, PublishBatch, PublishItem, QueueRequest, Request, VhostId};
 
 use super::{
     inbox::InboxLimits,

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tanda_engine::{ConnId, ConnRequest, Millis, PublishBatch, PublishItem, Request};
+use tanda_model::{ConnId, ConnRequest, Millis, PublishBatch, PublishItem, Request};
 use tanda_node::Node;
 use tanda_wal::Disk;
 

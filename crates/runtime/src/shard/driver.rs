@@ -9,7 +9,7 @@
 
 use std::{sync::Arc, time::Instant};
 
-use tanda_engine::{ConnId, Event, Millis, ScriptJob};
+use tanda_model::{ConnId, Event, Millis, ScriptJob};
 use tanda_node::{BackgroundJob, Node};
 use tanda_wal::{Disk, FlushJob};
 

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use tanda_engine::{ConnRequest, QueueRequest, Request, SubRequest, Take};
+use tanda_model::{ConnRequest, QueueRequest, Request, SubRequest, Take};
 
 /// A delayed flush begins this long after the previous flush began.
 pub(super) const INTERVAL: Duration = Duration::from_millis(2);
@@ -75,7 +75,7 @@ impl FlushDelay {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{
+    use tanda_model::{
         ConnId, MessageId, QueueId, ReplyTo, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
     };
 

@@ -6,7 +6,7 @@
 
 use std::{future::poll_fn, task::Poll};
 
-use tanda_engine::{KvInput, QueueRequest, Request};
+use tanda_model::{KvInput, QueueRequest, Request};
 
 use super::inbox::Inbox;
 

@@ -17,7 +17,7 @@ use std::{
     time::Instant,
 };
 
-use tanda_engine::{ConnId, ConnRequest, KvInput, Request, SubRequest, VhostId, WatchRequest};
+use tanda_model::{ConnId, ConnRequest, KvInput, Request, SubRequest, VhostId, WatchRequest};
 use tokio::sync::Notify;
 
 use super::{

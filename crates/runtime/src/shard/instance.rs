@@ -3,7 +3,7 @@
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 use tanda_api::identity::{ClusterIdentity, Identity};
-use tanda_engine::{ClusterView, NodeView};
+use tanda_model::{ClusterView, NodeView};
 
 use crate::random;
 

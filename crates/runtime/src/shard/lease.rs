@@ -6,7 +6,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// The latest value of [`tanda_cluster::Member::lease`].
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use tanda_engine::Event;
+use tanda_model::Event;
 
 /// Pending events for one connection. The session bounds them by limiting its unanswered requests
 /// and the bytes of its deliveries in flight.

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use tanda_cluster::Member;
-use tanda_engine::{ConnId, Millis, PublishBatch, PublishItem, QueueRequest, Request, VhostId};
+use tanda_model::{ConnId, Millis, PublishBatch, PublishItem, QueueRequest, Request, VhostId};
 use tanda_node::Node;
 
 use super::{deferred::Handler, dispatch::SLICE_TIME};

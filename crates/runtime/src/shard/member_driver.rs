@@ -14,7 +14,7 @@ use std::{
 
 use prometheus_client::metrics::histogram::Histogram;
 use tanda_cluster::{Handoff, Member, Packet};
-use tanda_engine::{ConnId, ConnRequest, Event, GroupId, Millis, Request, ScriptJob};
+use tanda_model::{ConnId, ConnRequest, Event, GroupId, Millis, Request, ScriptJob};
 use tanda_node::Node;
 use tokio::sync::watch;
 

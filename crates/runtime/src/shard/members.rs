@@ -10,7 +10,7 @@ use std::{
 
 use parking_lot::RwLock;
 use tanda_cluster::Handoff;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 use super::{ShardInbox, sync::Finished};
 use crate::disk::RealDisk;

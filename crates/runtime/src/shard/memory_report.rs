@@ -1,6 +1,6 @@
 //! Logs each change in the state of memory once, and raises the memory alarm.
 
-use tanda_engine::Restriction;
+use tanda_model::Restriction;
 use tanda_node::Node;
 use tanda_wal::Disk;
 use tokio::sync::watch;

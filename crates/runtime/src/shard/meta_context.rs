@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_cluster::Member;
-use tanda_engine::ClusterView;
+use tanda_model::ClusterView;
 use tanda_node::Tables;
 use tokio::sync::watch;
 

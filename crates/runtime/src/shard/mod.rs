@@ -54,7 +54,7 @@ use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
 use tanda_api::identity::Identity;
 use tanda_cluster::{BackupPacket, Member, Packet};
-use tanda_engine::{ClusterView, ConnId, GroupId, Request, VhostId};
+use tanda_model::{ClusterView, ConnId, GroupId, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats, Tables};
 use tanda_session::quota::Ledger;
 use tanda_wal::Disk;

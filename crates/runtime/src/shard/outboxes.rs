@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_engine::{ConnId, ConnRequest, Event, KvInput, KvReply, QueueEvent, ReplyTo, Request};
+use tanda_model::{ConnId, ConnRequest, Event, KvInput, KvReply, QueueEvent, ReplyTo, Request};
 
 use super::mailbox::Mailbox;
 
@@ -97,7 +97,7 @@ fn undo_request(conn: ConnId, event: Event) -> Option<Request> {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{KvError, VhostId};
+    use tanda_model::{KvError, VhostId};
 
     use super::*;
 
@@ -152,7 +152,7 @@ mod tests {
             Ok(KvReply::Locked {
                 key: "k".into(),
                 token,
-                expires_at: tanda_engine::Millis(9),
+                expires_at: tanda_model::Millis(9),
                 waited: true,
             })
         };

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use tanda_engine::{
+use tanda_model::{
     ConnId, Event, Outcome, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueId,
     QueueRequest, Reasons, ReplyTo, Request, SettleBatch, SettleItem, SettleResult,
 };

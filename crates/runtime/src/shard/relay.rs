@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tanda_cluster::{Packet, RelayRoutes};
-use tanda_engine::ClusterView;
+use tanda_model::ClusterView;
 
 pub(super) struct Relay {
     /// Queues a packet on its direct link.

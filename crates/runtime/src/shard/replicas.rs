@@ -11,7 +11,7 @@ use std::{
 };
 
 use tanda_cluster::{Member, ReplicaCommand, ReplicaSpec};
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 use super::{
     ShardInbox, Threads,

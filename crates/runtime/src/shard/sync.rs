@@ -18,7 +18,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{ShardInbox, guard::abort_on_panic, readers::Completion};
 use crate::cluster::group_dirs::ReplicaFailure;
 use tanda_cluster::Handoff;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 /// After a job, the background thread rests this many times as long as the job took, which leaves
 /// most of the disk's time to the log.

@@ -4,7 +4,7 @@ mod delayed_flushes;
 
 use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, DeliveryDurability,
     Destination, Event, Form, GetSpec, Millis, PublishBatch, PublishItem, PublishResult,
     PublishTarget, QueueEvent, QueueRequest, QueueSpec, ReplyTo, Request, Span, Take, VhostId,

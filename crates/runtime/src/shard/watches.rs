@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, atomic};
 
-use tanda_engine::QuotaTable;
+use tanda_model::QuotaTable;
 use tanda_node::{Node, Tables};
 use tanda_session::quota::Ledger;
 use tanda_wal::Disk;

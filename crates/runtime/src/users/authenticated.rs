@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use tanda_engine::{ApiKey, Millis, User};
+use tanda_model::{ApiKey, Millis, User};
 use tanda_session::login::Identity;
 
 use super::{Authenticator, Principals, key_identity::KeyIdentity};

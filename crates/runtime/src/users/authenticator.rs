@@ -6,7 +6,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tanda_engine::{ApiKeyTable, PasswordHash, User, UserId, admin_call::Rehash};
+use tanda_model::{ApiKeyTable, PasswordHash, User, UserId, admin_call::Rehash};
 use tanda_session::{
     access_token::{TokenError, is_jwt},
     login::{Authentication, Identity, Login, LoginError, Proof},
@@ -175,7 +175,7 @@ impl Authenticator {
     }
 
     /// The virtual host in which this key's grants apply.
-    pub fn vhost_of(&self, key: &tanda_engine::ApiKey) -> Arc<str> {
+    pub fn vhost_of(&self, key: &tanda_model::ApiKey) -> Arc<str> {
         let bound = key.vhost.as_ref();
         bound.map_or_else(|| self.grants_vhost(), |it| it.name.as_str().into())
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use tanda_engine::{Subject, User};
+use tanda_model::{Subject, User};
 use tanda_session::login::{Identity, Permission, Role, TopicAccess};
 
 use super::pattern::{Pattern, topic_variables};
@@ -121,7 +121,7 @@ impl Identity for UserIdentity {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{TopicPermissions, UserId, VhostPermissions};
+    use tanda_model::{TopicPermissions, UserId, VhostPermissions};
 
     use super::*;
 

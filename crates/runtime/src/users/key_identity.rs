@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKey, Permission as Granted, Subject};
+use tanda_model::{ApiKey, Permission as Granted, Subject};
 use tanda_session::login::{Identity, Permission, TopicAccess};
 
 const DEFAULT_EXCHANGE: &str = "amq.default";

@@ -40,7 +40,7 @@ pub use tags::tag_warning;
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, User, UserTable};
+use tanda_model::{ApiKeyTable, User, UserTable};
 
 /// A consistent snapshot of the API keys and users.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! The warning that users do not protect every listener.
 
-use tanda_engine::{User, UserTable};
+use tanda_model::{User, UserTable};
 use tanda_session::fila::Authentication;
 
 use super::GUEST;

@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tanda_engine::{PasswordHash, User};
+use tanda_model::{PasswordHash, User};
 use tokio::{sync::Semaphore, task::spawn_blocking, time::sleep};
 
 use super::{
@@ -210,7 +210,7 @@ impl PasswordAttempt {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{UserId, VhostPermissions};
+    use tanda_model::{UserId, VhostPermissions};
     use tokio::task::{JoinSet, yield_now};
 
     use super::*;

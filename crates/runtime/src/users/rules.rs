@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, PasswordHash, UserTable};
+use tanda_model::{ApiKeyTable, PasswordHash, UserTable};
 
 use super::{
     GUEST,

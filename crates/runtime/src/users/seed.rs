@@ -1,6 +1,6 @@
 //! The first user of a data directory.
 
-use tanda_engine::{
+use tanda_model::{
     NewUser, NewVhostPermissions, PasswordChange, PasswordHash, UserTable, VhostPermissions,
     admin_call,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Millis, Subject};
+use tanda_model::{Millis, Subject};
 use tanda_session::login::{Identity, Permission, Role, TopicAccess};
 
 /// Has every permission on queues and exchanges, as in the HTTP API. Topic permissions and the

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis};
 use tanda_management::http::SessionLogin;
+use tanda_model::{ConnId, Millis};
 use tanda_runtime::{clock::Clock, connection_limit::ConnectionLimit, platform};
 use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, ServerFacts};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 use tanda_session::amqp::{AmqpConfig, AmqpSession};
 
 use super::{protocol::Protocol, stream::Stream};

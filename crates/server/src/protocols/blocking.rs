@@ -1,6 +1,6 @@
 //! Encoding and decoding work that would block other tasks for too long.
 
-use tanda_engine::{AdminReply, Event, QueueEvent, WatchEvent};
+use tanda_model::{AdminReply, Event, QueueEvent, WatchEvent};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 

@@ -17,7 +17,7 @@ mod waiting;
 use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use tanda_api::identity;
-use tanda_engine::{Event, Millis, Request};
+use tanda_model::{Event, Millis, Request};
 use tanda_runtime::{
     listen::{Busy, ConnectionSlot},
     registry::Presence,

@@ -1,7 +1,7 @@
 //! The Fila protocol adapter.
 
-use tanda_engine::{ConnId, Millis};
 use tanda_management::http::SessionLogin;
+use tanda_model::{ConnId, Millis};
 use tanda_session::fila::{FilaSession, SessionConfig};
 
 use super::{SessionConfigs, protocol::Protocol, stream::Stream, upgrade::Upgradable};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis};
 use tanda_management::http::SessionLogin;
+use tanda_model::{ConnId, Millis};
 use tanda_session::firemq::{FireConfig, FireSession};
 
 use super::{protocol::Protocol, stream::Stream, upgrade::Upgradable};

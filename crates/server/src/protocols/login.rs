@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use tanda_engine::{ClusterView, OwnState};
+use tanda_model::{ClusterView, OwnState};
 use tanda_runtime::{
     listen::ClientAddr,
     users::{Authenticated, Authenticator},

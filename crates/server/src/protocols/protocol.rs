@@ -2,7 +2,7 @@
 
 use std::{fmt, ops::Deref, sync::Arc, time::Duration};
 
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 use tanda_runtime::{
     audit::Audit,
     clock::Clock,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, ConnRequest, Request};
+use tanda_model::{ConnId, ConnRequest, Request};
 use tanda_runtime::shard::{Mailbox, Shard};
 
 /// Tracks whether the shard knows a connection, and disconnects it if the task panics or is

@@ -6,10 +6,10 @@ use axum::http::StatusCode;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use tanda_api::upgrade;
-use tanda_engine::VhostId;
 use tanda_management::http::{
     Problem, SessionEndpoint, SessionLogin, SessionUpgrade, UpgradedConnection,
 };
+use tanda_model::VhostId;
 use tanda_runtime::{
     connection_limit::{ConnectionLimit, Permit},
     listen::{ConnectionSlot, Socket},

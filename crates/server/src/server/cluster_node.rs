@@ -9,7 +9,7 @@ use std::{
 };
 
 use tanda_cluster::{CLUSTER_VERSION, Member, MemberConfig, Packet};
-use tanda_engine::{ClusterView, GroupId, GroupView, NodeId, NodeInfo, OwnState};
+use tanda_model::{ClusterView, GroupId, GroupView, NodeId, NodeInfo, OwnState};
 use tanda_node::NodeConfig;
 use tanda_runtime::{
     clock::Clock,

@@ -2,8 +2,8 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use tanda_engine::VhostId;
 use tanda_management::http;
+use tanda_model::VhostId;
 use tanda_runtime::{
     client::LocalClient,
     clock::{Clock, ClockWatcher},

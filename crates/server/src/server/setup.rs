@@ -5,8 +5,8 @@
 
 use std::{future::pending, sync::Arc, time::Duration};
 
-use tanda_engine::{ClusterView, OwnState, VhostId};
 use tanda_management::definitions;
+use tanda_model::{ClusterView, OwnState, VhostId};
 use tanda_runtime::{
     config::ConfiguredSecret,
     keys::{self, BootstrapError},

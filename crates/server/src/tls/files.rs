@@ -18,7 +18,7 @@ use rustls::{
     server::{WebPkiClientVerifier, danger::ClientCertVerifier},
     sign::{CertifiedKey, SingleCertAndKey},
 };
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_runtime::{
     config::{ClientAuth, Config},
     listen::TlsConfig,

@@ -6,7 +6,7 @@ use rustls::{
     crypto::CryptoProvider,
     pki_types::{CertificateDer, UnixTime},
 };
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use webpki::{EndEntityCert, Error, KeyUsage};
 use x509_cert::{Certificate, der::Decode};
 

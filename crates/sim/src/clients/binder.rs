@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, ConnId, DeclareQueue, Destination, Event, Form,
     PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest, ReplyTo, Request, VhostId,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{Millis, Permission};
+use tanda_model::{Millis, Permission};
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::keys::{
     CreateApiKey, CreateApiKeyResult, PERMISSION_ADMIN, PERMISSION_CONSUME, PERMISSION_PRODUCE,

@@ -14,7 +14,7 @@ mod producer;
 pub(crate) mod settings;
 mod settle;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wire::fila::error::{ErrorFrame, META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
 use tanda_wire::fila::{ErrorCode, Opcode};
 

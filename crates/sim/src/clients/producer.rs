@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{Millis, Permission};
+use tanda_model::{Millis, Permission};
 use tanda_wire::fila::enqueue::{EnqueueItem, EnqueueResult, EnqueueWriter, encode_content};
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::{ErrorCode, Opcode};

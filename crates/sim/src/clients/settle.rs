@@ -1,6 +1,6 @@
 //! Pending Fila settlements and their encoding.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wire::fila::Opcode;
 use tanda_wire::fila::settle::{
     AckItem, AckWriter, ExtendItem, ExtendWriter, NackItem, NackWriter,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{ConnRequest, Millis, Request};
+use tanda_model::{ConnRequest, Millis, Request};
 
 use crate::invariants::commit_first::CONN_BITS;
 

@@ -8,7 +8,7 @@ mod operator;
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{ConnId, Event, GroupId, Millis};
+use tanda_model::{ConnId, Event, GroupId, Millis};
 
 use crate::failure::Check;
 use crate::host::MemberSettings;

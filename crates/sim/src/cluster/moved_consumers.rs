@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
-    AdminRequest, ConnId, ConnRequest, Engine, Event, GroupRequest, Millis, QueueEvent, Request,
+use tanda_engine::Engine;
+use tanda_model::{
+    AdminRequest, ConnId, ConnRequest, Event, GroupRequest, Millis, QueueEvent, Request,
 };
 
 use super::attachments::GRACE_MS;

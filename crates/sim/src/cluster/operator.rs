@@ -1,13 +1,13 @@
 //! An operator that stores the configured key, and drains, removes and wipes nodes.
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ClusterChange, ClusterView, Event, Membership, NodeId, OwnState,
 };
 
 use crate::host::{Host, Hosts, bootstrap_request};
 use crate::random::Random;
 use std::collections::BTreeSet;
-use tanda_engine::{GroupRequest, GroupView, VhostId};
+use tanda_model::{GroupRequest, GroupView, VhostId};
 
 /// The interval at which the operator repeats a request that has had no effect.
 const REPEAT_MS: u64 = 500;

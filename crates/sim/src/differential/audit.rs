@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::DepartureReason as Reason;
-use tanda_engine::manage::browse::MessageState;
-use tanda_engine::settings::Setting;
+use tanda_model::DepartureReason as Reason;
+use tanda_model::manage::browse::MessageState;
+use tanda_model::settings::Setting;
 
 use super::ledger::Change;
 use super::message::Tag;

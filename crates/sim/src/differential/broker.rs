@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_cluster::{Member, MemberConfig, Packet, ReplicaCommand};
-use tanda_engine::{ConnId, Event, GroupId, Millis, NodeId, OwnState, Request, Status};
+use tanda_engine::Status;
+use tanda_model::{ConnId, Event, GroupId, Millis, NodeId, OwnState, Request};
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::mem_disk::MemDisk;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 use tanda_session::Session;
 use tanda_session::amqp::AmqpSession;
 use tanda_session::login::Unrestricted;

@@ -1,7 +1,7 @@
 //! Sends requests to one broker, and lets time pass until it has answered or become quiet.
 
-use tanda_engine::manage::monitor::Counter;
-use tanda_engine::{
+use tanda_model::manage::monitor::Counter;
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, QueueEvent,
     Rebalancing, ReplyTo, Request,
 };

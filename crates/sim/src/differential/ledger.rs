@@ -2,9 +2,9 @@
 
 use core::ops::RangeInclusive;
 
-use tanda_engine::DepartureReason as Reason;
-use tanda_engine::manage::browse::MessageState;
-use tanda_engine::settings::Setting;
+use tanda_model::DepartureReason as Reason;
+use tanda_model::manage::browse::MessageState;
+use tanda_model::settings::Setting;
 
 use super::observation::{Observation, QueueState};
 use super::script::{Action, Step, Verdict};

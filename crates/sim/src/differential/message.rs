@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use tanda_engine::{Form, PublishBatch, PublishItem, PublishTarget};
+use tanda_model::{Form, PublishBatch, PublishItem, PublishTarget};
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
 use crate::clients::settings::requests::{append, encode_fila, span};

@@ -16,7 +16,7 @@ mod topology;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use tanda_engine::Ledger;
+use tanda_model::Ledger;
 
 use self::audit::Audit;
 use self::broker::{Broker, Layout};

@@ -3,11 +3,11 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
-use tanda_engine::admin_call::InspectQueue;
-use tanda_engine::manage::browse::{Filter, MessageState, Peek, Peeked};
-use tanda_engine::manage::monitor::ReadLedger;
-use tanda_engine::settings::{Setting, SettingValue, Values};
-use tanda_engine::{Content, Ledger, QueueCounts, QueueLedger, VhostId};
+use tanda_model::admin_call::InspectQueue;
+use tanda_model::manage::browse::{Filter, MessageState, Peek, Peeked};
+use tanda_model::manage::monitor::ReadLedger;
+use tanda_model::settings::{Setting, SettingValue, Values};
+use tanda_model::{Content, Ledger, QueueCounts, QueueLedger, VhostId};
 
 use super::client::Client;
 use super::message::Tag;

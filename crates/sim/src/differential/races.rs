@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::settings::Setting;
+use tanda_model::settings::Setting;
 
 use super::message::Tag;
 use super::observation::{Message, Observation};

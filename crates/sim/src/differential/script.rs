@@ -3,7 +3,7 @@
 use core::fmt;
 use core::ops::Range;
 
-use tanda_engine::settings::{Changes, Setting, SettingValue, Values};
+use tanda_model::settings::{Changes, Setting, SettingValue, Values};
 
 use super::broker::Layout;
 use super::message::Tag;
@@ -281,7 +281,7 @@ fn list(changes: &Changes) -> String {
             .iter()
             .map(|it| format!("{:?}({})", it.kind, it.name))
             .collect(),
-        None => tanda_engine::args::display_value(&value.to_amqp()),
+        None => tanda_model::args::display_value(&value.to_amqp()),
     };
     let entries = changes.0.iter().map(|(setting, value)| {
         let value = value.as_ref().map_or_else(|| "default".to_owned(), text);

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::admin_call::{Bind, DeclareExchange};
-use tanda_engine::manage::browse::{Filter, MessageState, OpenRedrive, RedriveSource, RedriveStep};
-use tanda_engine::manage::messages::RemovalStep;
-use tanda_engine::manage::settings::ShowSettings;
-use tanda_engine::settings::{Setting, Values};
-use tanda_engine::{
+use tanda_model::admin_call::{Bind, DeclareExchange};
+use tanda_model::manage::browse::{Filter, MessageState, OpenRedrive, RedriveSource, RedriveStep};
+use tanda_model::manage::messages::RemovalStep;
+use tanda_model::manage::settings::ShowSettings;
+use tanda_model::settings::{Setting, Values};
+use tanda_model::{
     AdminReply, BindingSpec, Destination, Event, ExchangeSpec, GroupRequest, PublishResult,
     QueueEvent, QueueRequest, Reclassify, Request, VhostId,
 };

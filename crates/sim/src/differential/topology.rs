@@ -3,8 +3,8 @@
 //! No result may depend on which of two queues is faster. Each queue therefore gets dead letters
 //! from one source only. The exception is [`SINK`], in which the order of messages has no effect.
 
-use tanda_engine::settings::{QueueType, Setting, SettingValue, Values};
-use tanda_engine::{KeyKind, KeyPart};
+use tanda_model::settings::{QueueType, Setting, SettingValue, Values};
+use tanda_model::{KeyKind, KeyPart};
 
 use super::message::{GROUP_HEADER, JOB_HEADER, PRIORITY_MAX};
 use crate::random::Random;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::failure::Check;
 use crate::invariants::amaquet as invariant;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::manage::browse::Peeked;
-use tanda_engine::manage::controls::ControlChange;
-use tanda_engine::manage::messages::{Action, RemovalProgress, RemovalStep};
-use tanda_engine::{MessageId, Millis};
+use tanda_model::manage::browse::Peeked;
+use tanda_model::manage::controls::ControlChange;
+use tanda_model::manage::messages::{Action, RemovalProgress, RemovalStep};
+use tanda_model::{MessageId, Millis};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct JobHistory {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::{Millis, Permission};
+use tanda_model::{Millis, Permission};
 
 use crate::random::Random;
 

@@ -3,8 +3,8 @@
 use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
 
-use tanda_engine::call::{CallKind, Order};
-use tanda_engine::{AdminRequest, GroupRequest, Millis, Request};
+use tanda_model::call::{CallKind, Order};
+use tanda_model::{AdminRequest, GroupRequest, Millis, Request};
 
 #[derive(Debug, Default)]
 pub(crate) struct Leaders {

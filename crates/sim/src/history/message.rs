@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::{Order, Right};
 

@@ -18,7 +18,8 @@ mod settled;
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{AdminRequest, Engine, GroupRequest, Millis, QueueRequest, Request};
+use tanda_engine::Engine;
+use tanda_model::{AdminRequest, GroupRequest, Millis, QueueRequest, Request};
 use tanda_wire::fila::delivery::DeliveryMessage;
 
 use crate::coverage::CheckCounter;

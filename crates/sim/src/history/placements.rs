@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{Engine, GroupId, Millis, QueueKey, VhostId};
+use tanda_engine::Engine;
+use tanda_model::{GroupId, Millis, QueueKey, VhostId};
 
 /// The groups of some queues, by name.
 pub(crate) type QueueGroups = BTreeMap<String, GroupId>;

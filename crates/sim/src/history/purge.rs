@@ -1,6 +1,6 @@
 //! Purges, which may remove messages without an ack.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::{History, enqueued_at, main_of};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::manage::browse::Peeked;
+use tanda_model::manage::browse::Peeked;
 
-use tanda_engine::settings::{QueueType, Setting, SettingValue};
-use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Millis};
+use tanda_model::settings::{QueueType, Setting, SettingValue};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, Millis};
 
 use super::TAG_HEADER;
 use super::jobs::{JobHistory, Lease};

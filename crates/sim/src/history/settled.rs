@@ -1,6 +1,6 @@
 //! Records Fila settlements and their outcomes.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::message::{ExtendSend, Sending, SettleSend};
 use super::queue::earlier;

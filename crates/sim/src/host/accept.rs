@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 use tanda_session::Session;
 use tanda_session::amaquet::{AmaquetSession, Dialect};
 use tanda_session::amqp::AmqpSession;

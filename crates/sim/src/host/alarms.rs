@@ -3,7 +3,7 @@
 //! A session learns of an alarm when it next runs, as connection tasks do in the server. Runs with
 //! only AMQP clients have no alarms.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::Host;
 use super::Replica;

@@ -1,6 +1,6 @@
 //! Takes a backup and encodes it record by record, as `tanda backup` does.
 
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 use tanda_node::{BackupError, BackupRefused, BackupSource, StreamHeader, StreamWriter};
 
 use super::{Host, Process};

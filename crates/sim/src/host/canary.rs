@@ -1,9 +1,9 @@
 //! Canaries: deliberate bugs between the sessions and the node.
 
-use tanda_engine::manage::browse::Filter;
-use tanda_engine::manage::controls::{self, ControlChange};
-use tanda_engine::manage::messages::{self, Action};
-use tanda_engine::{
+use tanda_model::manage::browse::Filter;
+use tanda_model::manage::controls::{self, ControlChange};
+use tanda_model::manage::messages::{self, Action};
+use tanda_model::{
     AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, CallProbe, ConnId, DeliveryItem, Event, Form,
     GroupRequest, KvInput, KvOp, KvWrite, MessageId, Millis, PublishResult, QueueEvent,
     QueueRequest, ReplyTo, Request, SettleQueue, Settlement, SubRequest, manage,
@@ -39,7 +39,7 @@ impl CanaryCounters {
             Request::Queue(reply, QueueRequest::Settle(batch))
                 if canary == Canary::ForgottenAcks =>
             {
-                let is_ack = |item: &tanda_engine::SettleItem| item.settlement == Settlement::Ack;
+                let is_ack = |item: &tanda_model::SettleItem| item.settlement == Settlement::Ack;
                 if !batch.items.iter().all(is_ack) {
                     return None;
                 }

@@ -1,6 +1,6 @@
 //! The clock of one machine.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// Converts between the time of the run and the time that a machine reads.
 #[derive(Clone, Copy, Debug, Default)]

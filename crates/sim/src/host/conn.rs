@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::{
+use tanda_model::{
     ApiKeyTable, ClusterView, ConnRequest, DeliveryItem, Event, Got, Millis, QueueEvent,
     QueueRequest, Request, WatchEvent,
 };

@@ -1,6 +1,6 @@
 //! The flush, background and reader threads, paced by the disk's speed.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::{BackgroundJob, BackgroundOutcome};
 use tanda_wal::mem_disk::MemDisk;
 use tanda_wal::{DiskCall, FlushJob, FlushOutcome};

@@ -3,9 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
-    AdminReply, Event, GroupId, GroupReply, GroupRequest, Merge, Millis, ReplyTo, Request,
-};
+use tanda_engine::Merge;
+use tanda_model::{AdminReply, Event, GroupId, GroupReply, GroupRequest, Millis, ReplyTo, Request};
 use tanda_node::BackupSource;
 
 use super::backup::{Backup, BackupFile};

@@ -1,7 +1,7 @@
 //! Finds a host's member of each group, starts and discards replicas, and carries handoffs.
 
 use tanda_cluster::{Member, OpenError, ReplicaCommand};
-use tanda_engine::{GroupId, Millis};
+use tanda_model::{GroupId, Millis};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::{Clock, Host, Input, Replica};

@@ -2,7 +2,7 @@
 
 use core::ops::{Index, IndexMut};
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::{CONNS_PER_HOST, Conn, Host};
 use crate::Canary;

@@ -1,9 +1,9 @@
 //! Administrative requests that Fila lacks, sent one at a time as the HTTP API would.
 
-use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, ReplyTo, Request};
+use tanda_model::{AdminReply, AdminRequest, ConnId, Event, ReplyTo, Request};
 
 use super::{CHANNEL_MAX, Host};
-use tanda_engine::{ConnLimits, ConnRequest};
+use tanda_model::{ConnLimits, ConnRequest};
 
 /// The connection ID of the HTTP API. It is the same on all hosts, so the IDs of a cluster collide.
 pub(super) const HTTP_CONN: ConnId = ConnId(u64::MAX);

@@ -5,7 +5,7 @@ use core::fmt;
 use core::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, AdminRequest, ApiKeyHash, ConnId, Event, Millis, ReplyTo, Request};
+use tanda_model::{AdminReply, AdminRequest, ApiKeyHash, ConnId, Event, Millis, ReplyTo, Request};
 use tanda_node::{Node, OpenError};
 use tanda_session::fila::Authentication;
 use tanda_session::secret::Entropy;

@@ -1,6 +1,6 @@
 //! Connections without a session, like those of the in-process client.
 
-use tanda_engine::{ConnId, ConnLimits, ConnRequest, Request};
+use tanda_model::{ConnId, ConnLimits, ConnRequest, Request};
 
 use super::{CHANNEL_MAX, Host};
 

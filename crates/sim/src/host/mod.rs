@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use tanda_cluster::{Handoff, Member};
-use tanda_engine::{ConnId, ConnRequest, Event, GroupId, Millis, Request};
+use tanda_model::{ConnId, ConnRequest, Event, GroupId, Millis, Request};
 use tanda_node::{Node, NodeConfig, OpenError};
 use tanda_session::amaquet::AmaquetConfig;
 use tanda_session::amqp::AmqpConfig;

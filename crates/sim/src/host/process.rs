@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_cluster::Member;
-use tanda_engine::{ApiKeyTable, Millis, QuotaTable, ScriptJob};
+use tanda_model::{ApiKeyTable, Millis, QuotaTable, ScriptJob};
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, FetchJob, FetchOutcome, Node,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{QuotaTable, Subject};
+use tanda_model::{QuotaTable, Subject};
 use tanda_session::quota::Ledger;
 
 /// The virtual host of all clients.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{ConnId, Event, KvInput, KvOp, Request};
+use tanda_model::{ConnId, Event, KvInput, KvOp, Request};
 
 use crate::Canary;
 

@@ -1,7 +1,7 @@
 //! The reader threads. Their jobs have random sizes and durations, run in any order, and return in
 //! any order. The disk's injected faults make them fail.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::{FetchJob, FetchOutcome};
 
 use super::{Pace, Process};

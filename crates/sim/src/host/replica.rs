@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_cluster::{Handoff, Member, MemberConfig, OpenError};
-use tanda_engine::{ConnId, Decision, Event, FailureCall, Millis, Request};
+use tanda_model::{ConnId, Decision, Event, FailureCall, Millis, Request};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::shard::{is_backlogged, plan_routes};

@@ -2,7 +2,7 @@
 //! seeded rates.
 
 use tanda_cluster::Member;
-use tanda_engine::{
+use tanda_model::{
     CallContent, Classification, Content, Decision, FailureCall, Form, Millis, Request,
     ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
 };
@@ -13,7 +13,7 @@ use crate::Canary;
 use crate::history::TAG_HEADER;
 use crate::invariants::scripted;
 use crate::random::Random;
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 pub(super) struct Scripts {
     random: Random,

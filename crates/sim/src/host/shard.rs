@@ -1,8 +1,6 @@
 //! The shard thread: passes requests to the node or the member, and its events to the connections.
 
-use tanda_engine::{
-    ConnId, ConnRequest, Event, GroupId, Millis, QueueEvent, QueueRequest, Request,
-};
+use tanda_model::{ConnId, ConnRequest, Event, GroupId, Millis, QueueEvent, QueueRequest, Request};
 use tanda_node::Node;
 
 use super::http::BACKUP_CONN;

@@ -1,6 +1,6 @@
 //! The wall clock of one machine, which is wrong at times, and the anchor that its node stores.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_node::{Boot, ClockAnchor, MachineTime};
 
 use super::Death;

@@ -2,7 +2,7 @@
 //!
 //! On a committed queue an ack succeeds only once it is on disk.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wire::fila::delivery::DeliveryMessage;
 
 use crate::coverage::Skippable;

@@ -4,7 +4,7 @@
 //!
 //! Source: `docs/amaquet-tanda.md` and the command descriptions.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::failure::{Check, Violation, ensure};
 use crate::history::amaquet::{Amaquet, Granted, LEASE_MS, Presence, Queued};

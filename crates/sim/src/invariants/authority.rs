@@ -7,7 +7,7 @@
 //! A change takes effect at the latest when its requester receives the response. A frame that began
 //! before then may be completed. An operation that was allowed stays allowed until the key changes.
 
-use tanda_engine::{ApiKey, ApiKeyId, ApiKeyTable, Millis};
+use tanda_model::{ApiKey, ApiKeyId, ApiKeyTable, Millis};
 
 use crate::failure::{Check, ensure};
 use crate::history::{History, Holder, KeyFacts, Keys, Right};

@@ -2,7 +2,7 @@
 //!
 //! Source: `docs/internals/invariants.md`, "Clusters".
 
-use tanda_engine::PublishResult;
+use tanda_model::PublishResult;
 
 use crate::coverage::{CheckCounter, Skippable};
 use crate::failure::{Check, ensure};

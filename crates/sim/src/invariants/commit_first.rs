@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{ConnId, Event, Millis, NodeId, QueueEvent, ReplyTo};
+use tanda_model::{ConnId, Event, Millis, NodeId, QueueEvent, ReplyTo};
 
 use crate::failure::{Check, ensure};
 

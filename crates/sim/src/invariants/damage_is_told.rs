@@ -3,7 +3,7 @@
 //!
 //! Source: `docs/formats/log.md`, "Errors".
 
-use tanda_engine::MessageStatus;
+use tanda_model::MessageStatus;
 use tanda_node::OpenError;
 
 use crate::failure::{Check, ensure};

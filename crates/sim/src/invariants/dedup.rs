@@ -3,7 +3,7 @@
 //! A key is committed with its message, and is remembered while the message is in the queue or its
 //! DLQ and for `dedup_window` afterwards. A duplicate is confirmed with the original's ID.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};

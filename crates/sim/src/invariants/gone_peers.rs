@@ -3,7 +3,7 @@
 //! It pings after 15 s of silence and closes after 30 s without a Pong. `limits.frame_timeout`
 //! covers a peer that does not read or stops mid-frame.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::failure::{Check, ensure};
 use crate::host::SOCKET_TIMEOUT_MS;

@@ -2,7 +2,7 @@
 //!
 //! Source: `docs/cluster.md`, "What clients see".
 
-use tanda_engine::{Event, Outcome};
+use tanda_model::{Event, Outcome};
 
 use crate::failure::{Check, ensure};
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::failure::{Check, ensure};
 use crate::history::{Held, History, Holding, Sending, main_of};

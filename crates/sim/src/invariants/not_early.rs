@@ -3,7 +3,7 @@
 //! A message is due at `enqueued_at + delay_ms`, even after a redrive. A nack's `retry_after_ms`
 //! replaces the backoff. `lease_expires_at` is exactly `leased_at` plus the visibility timeout.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wire::fila::delivery::DeliveryMessage;
 
 use crate::failure::{Check, ensure};

@@ -2,7 +2,7 @@
 //!
 //! A confirmed enqueue is durable, and so is a confirmed ack on a committed queue.
 
-use tanda_engine::MessageStatus;
+use tanda_model::MessageStatus;
 
 use crate::failure::{Check, ensure};
 use crate::history::History;

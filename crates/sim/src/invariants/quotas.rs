@@ -2,7 +2,7 @@
 //!
 //! Source: `docs/quotas.md`. The engine's own invariants cover queues and stored bytes.
 
-use tanda_engine::{Millis, OwnState, Resource};
+use tanda_model::{Millis, OwnState, Resource};
 
 use crate::failure::{Check, ensure};
 use crate::host::Host;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::MessageStatus;
+use tanda_model::MessageStatus;
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, origin_of};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::failure::{Check, ensure};
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 pub(crate) const NAME: &str = "replicas are equal at equal index";
 

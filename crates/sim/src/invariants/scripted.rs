@@ -4,7 +4,7 @@
 //! A script's fields override the producer's, a parked message is not deliverable, and the
 //! `on_failure` decision is final.
 
-use tanda_engine::{Decision, FailureCall, FailureReason, Millis};
+use tanda_model::{Decision, FailureCall, FailureReason, Millis};
 use tanda_wire::fila::delivery::DeliveryMessage;
 
 use crate::failure::{Check, ensure};

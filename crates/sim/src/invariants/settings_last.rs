@@ -3,10 +3,10 @@
 //!
 //! Source: `docs/guarantees.md`.
 
-use tanda_engine::manage::controls::ControlChange;
-use tanda_engine::manage::settings::{SettingsReport, ShowSettings};
-use tanda_engine::settings::{DefaultValue, Setting, SettingValue, Source};
-use tanda_engine::{AdminCall, AdminReply, Millis};
+use tanda_model::manage::controls::ControlChange;
+use tanda_model::manage::settings::{SettingsReport, ShowSettings};
+use tanda_model::settings::{DefaultValue, Setting, SettingValue, Source};
+use tanda_model::{AdminCall, AdminReply, Millis};
 use tanda_wire::amqp::Table;
 
 use crate::coverage::{CheckCounter, Skippable};

@@ -1,10 +1,10 @@
 //! The ways in which a queue can get its settings.
 
-use tanda_engine::manage::policy::{ClearPolicy, SetPolicy};
-use tanda_engine::manage::settings::{ChangeSettings, DefineQueue};
-use tanda_engine::manage::{self, policy};
-use tanda_engine::settings::{Changes, QueueType, Setting, SettingValue, Values};
-use tanda_engine::{
+use tanda_model::manage::policy::{ClearPolicy, SetPolicy};
+use tanda_model::manage::settings::{ChangeSettings, DefineQueue};
+use tanda_model::manage::{self, policy};
+use tanda_model::settings::{Changes, QueueType, Setting, SettingValue, Values};
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ApplyTo, BindingSpec, CreateQueueError, DeclareQueue,
     Destination, Policy, PolicyKind, QueueSpec, VhostId,
 };

@@ -1,7 +1,7 @@
 //! Draws any combination of settings from their table, with limits low enough to be reached.
 
-use tanda_engine::settings::{Changes, QueueType, Setting, SettingValue, ValueType, Values};
-use tanda_engine::{KeyKind, KeyPart};
+use tanda_model::settings::{Changes, QueueType, Setting, SettingValue, ValueType, Values};
+use tanda_model::{KeyKind, KeyPart};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::creator::is_policy_key;

@@ -1,10 +1,10 @@
 //! Reads all that an idle broker has of a queue.
 
-use tanda_engine::manage::browse::{Filter, Peek, Peeked};
-use tanda_engine::manage::controls::{ControlReport, KeyReport, ShowControls};
-use tanda_engine::manage::settings::{SettingsReport, ShowSettings};
-use tanda_engine::settings::{Setting, SettingValue};
-use tanda_engine::{AdminCall, AdminReply, AdminRequest, VhostId};
+use tanda_model::manage::browse::{Filter, Peek, Peeked};
+use tanda_model::manage::controls::{ControlReport, KeyReport, ShowControls};
+use tanda_model::manage::settings::{SettingsReport, ShowSettings};
+use tanda_model::settings::{Setting, SettingValue};
+use tanda_model::{AdminCall, AdminReply, AdminRequest, VhostId};
 
 use crate::failure::Violation;
 use crate::invariants::{recovers, settings_last};

@@ -1,10 +1,10 @@
 //! Gives the queues of the protocols' workloads other creators and types, but the same behaviour,
 //! so that all of their invariants still apply.
 
-use tanda_engine::settings::{
+use tanda_model::settings::{
     QueueDefinition, QueueType, Resolver, Setting, SettingValue, ValueType, Values,
 };
-use tanda_engine::{Defaults, KeyKind, KeyPart};
+use tanda_model::{Defaults, KeyKind, KeyPart};
 use tanda_wire::amqp::Table;
 
 use super::{Creator, Operation};

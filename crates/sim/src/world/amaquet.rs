@@ -1,6 +1,6 @@
 //! Connects Amaquet clients, and drains and deletes their data at the end of a run.
 
-use tanda_engine::{AdminReply, AdminRequest, VhostId};
+use tanda_model::{AdminReply, AdminRequest, VhostId};
 
 use super::World;
 use crate::clients::{AmaquetClient, Client, Role};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{AdminReply, AdminRequest, VhostId};
+use tanda_model::{AdminReply, AdminRequest, VhostId};
 
 use crate::clients::{AmqpClient, Client, Job, Role};
 use crate::coverage::Skippable;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tanda_engine::{GroupRequest, Millis};
+use tanda_model::{GroupRequest, Millis};
 use tanda_node::{BackupError, Node, Restore, StreamReader};
 use tanda_wal::mem_disk::MemDisk;
 

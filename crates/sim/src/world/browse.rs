@@ -2,10 +2,10 @@
 //!
 //! The invariants on attempts, order and loss show if either changes a message wrongly.
 
-use tanda_engine::manage::browse::{
+use tanda_model::manage::browse::{
     Filter, OpenRedrive, Page, Peek, RedriveSource, RedriveStep, Reply,
 };
-use tanda_engine::{AdminCall, AdminReply, Reclassify, VhostId, manage};
+use tanda_model::{AdminCall, AdminReply, Reclassify, VhostId, manage};
 
 use super::World;
 use crate::failure::{Check, Violation, ensure};

@@ -1,6 +1,6 @@
 //! Founds a cluster, and injects the faults and operations that only a cluster has.
 
-use tanda_engine::{ClusterChange, GroupId};
+use tanda_model::{ClusterChange, GroupId};
 
 use super::World;
 use super::examine::segments;
@@ -10,7 +10,7 @@ use crate::cluster::ClusterFault;
 use crate::failure::{Check, ensure};
 use crate::host::{Death, MemberSettings};
 use crate::invariants::recovers;
-use tanda_engine::NodeId;
+use tanda_model::NodeId;
 
 impl World {
     /// Makes every later start that of a member. A single node that runs is stopped first.

@@ -1,6 +1,6 @@
 //! Brings a cluster back to health after its faults, and checks a planned change of leader.
 
-use tanda_engine::ClusterChange;
+use tanda_model::ClusterChange;
 
 use super::World;
 use crate::Canary;

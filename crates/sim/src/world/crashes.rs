@@ -1,7 +1,7 @@
 //! Injects faults, and ends and restarts processes.
 
 use tanda_cluster::{OpenError, REMOVED};
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::World;
 use crate::Canary;

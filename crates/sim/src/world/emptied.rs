@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, DeliveryBatch, Event,
     LeaseMode, Millis, QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch, SettleItem,
     SettleQueue, Settlement, SubId, SubRequest, SubscribeSpec, VhostId,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, Event, MessageId, MessageStatus, Millis, ReplyTo, Request,
     VhostId,
 };

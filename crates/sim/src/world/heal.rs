@@ -1,7 +1,7 @@
 //! The healing phase of a run: faults stop, and all queues are counted and drained.
 
-use tanda_engine::manage::settings::ShowSettings;
-use tanda_engine::{AdminCall, AdminRequest, VhostId};
+use tanda_model::manage::settings::ShowSettings;
+use tanda_model::{AdminCall, AdminRequest, VhostId};
 
 use crate::clients::{Behavior, Client, Consumer, Role};
 use crate::coverage::Skippable;

@@ -1,6 +1,6 @@
 //! Chooses the API keys that clients present, and checks the keys after a restart.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::clients::{Client, Cx, Hello};
 use crate::failure::Check;

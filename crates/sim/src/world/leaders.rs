@@ -1,6 +1,6 @@
 //! Follows the leader of each group and its clock, and checks the members' indexes.
 
-use tanda_engine::{GroupId, Millis};
+use tanda_model::{GroupId, Millis};
 
 use super::World;
 use crate::cluster::Leader;

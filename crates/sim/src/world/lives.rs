@@ -1,6 +1,6 @@
 //! Checks ephemeral queues after the clients have disconnected.
 
-use tanda_engine::{AdminReply, AdminRequest, VhostId};
+use tanda_model::{AdminReply, AdminRequest, VhostId};
 
 use super::World;
 use super::topology::is_amqp_queue;

@@ -1,7 +1,7 @@
 //! Runs the members of a cluster, and carries their packets.
 
 use tanda_cluster::{Member, Packet, RelayRoutes, TrafficClass};
-use tanda_engine::{Event, GroupId, GroupView, OwnState};
+use tanda_model::{Event, GroupId, GroupView, OwnState};
 
 use super::World;
 use crate::Canary;

@@ -31,7 +31,7 @@ mod topology;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::clients::Client;
 use crate::clients::binder::Binder;

@@ -4,8 +4,8 @@
 //! queues rebuild their expiry indexes, measure their backlogs and start or stop paging.
 //! An import also has limits of zero, which lose messages if they ever apply.
 
-use tanda_engine::manage::policy::{ClearPolicy, PolicyEntry, QueueTypes, SetPolicies, SetPolicy};
-use tanda_engine::{AdminCall, AdminRequest, ApplyTo, Policy, PolicyKind, VhostId};
+use tanda_model::manage::policy::{ClearPolicy, PolicyEntry, QueueTypes, SetPolicies, SetPolicy};
+use tanda_model::{AdminCall, AdminRequest, ApplyTo, Policy, PolicyKind, VhostId};
 use tanda_wire::amqp::{ShortStr, TableWriter, Value};
 
 use crate::random::Random;

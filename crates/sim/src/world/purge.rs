@@ -1,9 +1,9 @@
 //! An operator that purges queues through the HTTP API.
 
-use tanda_engine::manage::Reply;
-use tanda_engine::manage::policy::Reply::{ClearPolicy, SetPolicies, SetPolicy};
-use tanda_engine::manage::quotas::ChangeQuota;
-use tanda_engine::{AdminCall, AdminReply, AdminRequest, Millis, VhostId};
+use tanda_model::manage::Reply;
+use tanda_model::manage::policy::Reply::{ClearPolicy, SetPolicies, SetPolicy};
+use tanda_model::manage::quotas::ChangeQuota;
+use tanda_model::{AdminCall, AdminReply, AdminRequest, Millis, VhostId};
 
 use crate::failure::{Check, Violation};
 use crate::host::Answer;

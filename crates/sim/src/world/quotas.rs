@@ -3,8 +3,8 @@
 //! The publish rate is low enough to pause and refuse publishers. The other limits are too high to
 //! be reached, so they only make the broker count and check.
 
-use tanda_engine::manage::quotas::ChangeQuota;
-use tanda_engine::{AdminCall, AdminRequest, Resource};
+use tanda_model::manage::quotas::ChangeQuota;
+use tanda_model::{AdminCall, AdminRequest, Resource};
 
 use crate::host::quotas::subject;
 use crate::random::Random;

@@ -3,7 +3,7 @@
 use tanda_cluster::{
     Member, OpenError, Packet, REMOVED, RelayRoutes, ReplicaCommand, TrafficClass,
 };
-use tanda_engine::GroupId;
+use tanda_model::GroupId;
 
 use super::World;
 use super::members::{Effort, altered};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, DeliveryBatch, Event,
     LeaseMode, Millis, QueueChanges, QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch,
     SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest, SubscribeSpec, VhostId,

@@ -1,6 +1,6 @@
 //! Returns script results to the engine, and replaces scripts at the end of a run.
 
-use tanda_engine::{AdminReply, AdminRequest, QueueChanges, UpdateQueueError, VhostId};
+use tanda_model::{AdminReply, AdminRequest, QueueChanges, UpdateQueueError, VhostId};
 
 use crate::clients::SCRIPT;
 use crate::failure::{Check, Violation, ensure};

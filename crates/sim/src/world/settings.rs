@@ -1,6 +1,6 @@
 //! Runs the settings workload, and checks its queues on the broker and on copies of its data.
 
-use tanda_engine::{AdminReply, AdminRequest, Millis, VhostId};
+use tanda_model::{AdminReply, AdminRequest, Millis, VhostId};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::World;

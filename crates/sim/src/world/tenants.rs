@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, ApiKeyHash, ApiKeyId, ConfigRequest, NewApiKey, VhostId,
 };
 

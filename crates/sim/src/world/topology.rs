@@ -1,7 +1,7 @@
 //! Checks the exchanges, queues and bindings on a copy of the disk.
 
-use tanda_engine::manage::settings::ShowSettings;
-use tanda_engine::{
+use tanda_model::manage::settings::ShowSettings;
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ConnId, Event, Millis, ReplyTo, Request, VhostId,
 };
 use tanda_node::Node;

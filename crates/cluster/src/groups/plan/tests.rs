@@ -1,4 +1,4 @@
-use tanda_engine::{Membership, ReplicaView};
+use tanda_model::{Membership, ReplicaView};
 
 use super::*;
 

@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::binding::Target;
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::{
+    AdminReply, AdminRequest, Destination, Lsn, QueueId, ReplyTo, Request, Subject, VhostId, manage,
+};
 use tanda_routing::Cascade;
 
 use super::remove::slice_queues;
@@ -16,9 +19,6 @@ use crate::leader::context::{Cx, reply_after};
 use crate::leader::queue::awaited::CLOSED;
 use crate::leader::store::QueueStore;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
-use crate::{
-    AdminReply, AdminRequest, Destination, Lsn, QueueId, ReplyTo, Request, Subject, VhostId, manage,
-};
 
 /// The closed connections that still have queues.
 #[derive(Default)]

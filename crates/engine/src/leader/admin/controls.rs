@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::manage::controls::{
+    CONTROLLED_KEY_BYTES_MAX, CONTROLLED_KEYS_MAX, ControlChange, ControlReport, KeyReport,
+    PauseReport, Reply, Request, SetControl,
+};
 use tanda_model::policy::arguments::refused;
 use tanda_model::settings::NEEDS_FINALIZE;
+use tanda_model::{Millis, QueueNotFound, TopologyCode, TopologyError};
 
 use super::validate::DURATION_MS_MAX;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
-use crate::manage::controls::{
-    CONTROLLED_KEY_BYTES_MAX, CONTROLLED_KEYS_MAX, ControlChange, ControlReport, KeyReport,
-    PauseReport, Reply, Request, SetControl,
-};
 use crate::record::control::{Control, Pause};
-use crate::{Millis, QueueNotFound, TopologyCode, TopologyError};
 
 /// Leases whose keys a report lists.
 const REPORTED_LEASES_MAX: usize = 1024;

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::settings::DefineQueue;
 use tanda_model::settings::{QueueDefinition, Setting, SettingError, Values};
+use tanda_model::{AdminReply, CheckScriptsError, CreateQueueError, QueueId, QueueSpec, ReplyTo};
 
 use super::validate::{check_name, check_spec, script_bytes, storable};
 use crate::leader::consumers::Consumers;
@@ -13,11 +15,9 @@ use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
-use crate::manage::settings::DefineQueue;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 use crate::throttle::registry::Throttles;
-use crate::{AdminReply, CheckScriptsError, CreateQueueError, QueueId, QueueSpec, ReplyTo};
 
 /// Creates queues whose name must be free.
 #[derive(derive_more::Constructor)]
@@ -71,7 +71,7 @@ impl Creator<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         to: ReplyTo,
-        vhost: Option<crate::VhostId>,
+        vhost: Option<tanda_model::VhostId>,
         (on_enqueue, on_failure): (Option<String>, Option<String>),
     ) {
         let mut values = Values::default();
@@ -112,7 +112,7 @@ impl Creator<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         new: NewQueue,
-        owner: Option<crate::Origin>,
+        owner: Option<tanda_model::Origin>,
     ) -> QueueIndex {
         let (id, mut definition) = (self.store.state.queues.next_id(), new.definition);
         // The older layout would give the scripts the runtime configuration of `fila.vhost`.

@@ -1,10 +1,13 @@
 //! Declares queues for AMQP and FireMQ.
 
-use data_encoding::BASE64URL_NOPAD;
 use tanda_model::ids::QueueIndex;
 use tanda_model::policy::arguments::{QueueText, queue_text, refused};
 use tanda_model::policy::equivalence::check_same;
 use tanda_model::settings::{QueueType, Setting};
+use tanda_model::{
+    AdminReply, ConnId, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind, ReplyTo,
+    TopologyCode, TopologyError, VhostId,
+};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::create::Creator;
@@ -22,10 +25,7 @@ use crate::leader::store::QueueStore;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queues::UNNAMED;
 use crate::throttle::registry::Throttles;
-use crate::{
-    AdminReply, ConnId, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind, ReplyTo,
-    TopologyCode, TopologyError, VhostId,
-};
+use data_encoding::BASE64URL_NOPAD;
 
 const NAME_BYTES_MAX: usize = 255;
 /// Waiting declarations that one pass tries again.

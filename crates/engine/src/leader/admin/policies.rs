@@ -1,6 +1,8 @@
 //! Policies and other parameters.
 
+use tanda_model::manage::policy::{ListPolicies, PolicyEntry, Reply, Request};
 use tanda_model::settings::NEEDS_FINALIZE;
+use tanda_model::{PolicyKind, ReplyTo, TopologyError, VhostId};
 
 use crate::leader::catalog::Catalog;
 use crate::leader::consumers::Consumers;
@@ -11,9 +13,7 @@ use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::manage::policy::{ListPolicies, PolicyEntry, Reply, Request};
 use crate::throttle::registry::Throttles;
-use crate::{PolicyKind, ReplyTo, TopologyError, VhostId};
 
 /// Stores policies and parameters.
 #[derive(derive_more::Constructor)]

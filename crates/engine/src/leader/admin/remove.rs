@@ -1,6 +1,10 @@
 //! Deletes queues. The engine passes each deletion to the other handlers.
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::{
+    ConnId, DeleteQueueError, EngineConfig, Lsn, Millis, QueueId, TopologyCode, TopologyError,
+    VhostId,
+};
 use tanda_routing::TopologyRecord;
 
 use crate::leader::cleanup::{DeletedQueue, DeletedQueues};
@@ -13,10 +17,6 @@ use crate::leader::store::QueueStore;
 use crate::record::POSITIONS_MAX;
 use crate::record::catalog::CatalogRecord;
 use crate::throttle::registry::Throttles;
-use crate::{
-    ConnId, DeleteQueueError, EngineConfig, Lsn, Millis, QueueId, TopologyCode, TopologyError,
-    VhostId,
-};
 
 /// Throttle buckets detached in one slice.
 const SLICE_BUCKETS: usize = 1024;

@@ -2,7 +2,9 @@
 
 use tanda_model::call::{ReturnKind, SettingsReport};
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::settings::{Changes, QueueDefinition, Resolver, Setting, SettingError, Source};
+use tanda_model::{AdminReply, GroupId, QueueChanges, QueueId, ReplyTo, UpdateQueueError, VhostId};
 
 use super::validate::{check_changes, script_bytes, storable};
 use crate::leader::consumers::Consumers;
@@ -13,10 +15,8 @@ use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::updates::Admission;
 use crate::leader::script::{AfterCheck, ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
-use crate::manage::settings::ChangeSettings;
 use crate::record::queue::QueueRecord;
 use crate::throttle::registry::Throttles;
-use crate::{AdminReply, GroupId, QueueChanges, QueueId, ReplyTo, UpdateQueueError, VhostId};
 
 /// Maximum script size accepted while disk or memory is full.
 const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;
@@ -103,11 +103,11 @@ impl Updater<'_> {
             .lookup()
             .is_elsewhere(self.store.find_in(it.vhost, &it.name))
         {
-            let (token, outcome) = (to.token, crate::Outcome::Elsewhere);
+            let (token, outcome) = (to.token, tanda_model::Outcome::Elsewhere);
             return cx.emit(
                 to.conn,
                 cx.journal.end(),
-                crate::Event::Unavailable { token, outcome },
+                tanda_model::Event::Unavailable { token, outcome },
             );
         }
         let checked = self.check(it);

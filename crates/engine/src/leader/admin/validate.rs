@@ -1,12 +1,12 @@
 //! Validates queue names and policies.
 
 use tanda_model::settings::{NEEDS_FINALIZE, QueueDefinition, Setting, SettingError, Values};
-
-use crate::record::queue::DEAD_LETTER_SUFFIX;
-use crate::{
+use tanda_model::{
     CreateQueueError, EngineConfig, KeyKind, KeyPart, Limits, Ordering, QueueChanges, QueueSpec,
     UpdateQueueError,
 };
+
+use crate::record::queue::DEAD_LETTER_SUFFIX;
 
 const NAME_BYTES_MAX: usize = 255;
 /// Maximum duration in a policy: about 317 years, far from overflowing a timestamp.

@@ -7,12 +7,12 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::{ParameterKey, ReplyTo, VhostId};
 
 use super::remove::slice_queues;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::parameter::ParameterRecord;
-use crate::{ParameterKey, ReplyTo, VhostId};
 
 /// The cluster version from which every leader completes the deletion of a marked virtual host.
 const DELETION_MARK_VERSION: u16 = 3;

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::{DeclareQueue, Millis, ReplyTo};
+use tanda_model::{DeclareQueue, Millis, ReplyTo};
 
 const RETRY_MS: u64 = 100;
 /// Beyond these limits, a declaration is refused at once.

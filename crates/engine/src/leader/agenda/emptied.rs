@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
+use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 
-use crate::Millis;
 use crate::leader::queue::Queue;
 
 /// A busy queue is often empty, and keeps its tables for this long.

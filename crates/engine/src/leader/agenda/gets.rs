@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::ids::QueueIndex;
-
-use crate::{ConnId, GetSpec, ReplyTo};
+use tanda_model::{ConnId, GetSpec, ReplyTo};
 
 #[derive(Debug)]
 pub(crate) struct WaitingGet {

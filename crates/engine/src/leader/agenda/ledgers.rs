@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Millis, QueueId};
+use tanda_model::{Millis, QueueId};
 
 /// How long such counts wait for the log. A crash loses them.
 const DELAY_MS: u64 = 5_000;

@@ -11,6 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use tanda_base::collections::ChunkedDeque;
 use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
+use tanda_model::{EngineConfig, Millis, QueueId};
 
 use self::emptied::Emptied;
 use self::gets::WaitingGets;
@@ -21,7 +22,6 @@ use crate::leader::paging::reads::ReadWait;
 use crate::leader::policy::agenda::PolicyAgenda;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
-use crate::{EngineConfig, Millis, QueueId};
 
 /// The work that [`Engine::run`](crate::Engine::run) has to do.
 #[derive(Debug, Default)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{MessageId, Millis, QueueId};
+use tanda_model::{MessageId, Millis, QueueId};
 
 /// The pause before a check. It doubles with each check that releases nothing.
 const PAUSE_MS_MIN: u64 = 100;

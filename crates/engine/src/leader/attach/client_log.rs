@@ -51,8 +51,9 @@ impl ClientLog<'_> {
         if ends_without_consumers || queue.hooks.is_none() {
             let attached = (queue.consumers.iter()).filter_map(|it| self.consumers.at(*it));
             // Consumers with timed leases subscribe again instead of being attached.
-            let attached = attached
-                .filter(|it| ends_without_consumers || it.options.lease != crate::LeaseMode::Timed);
+            let attached = attached.filter(|it| {
+                ends_without_consumers || it.options.lease != tanda_model::LeaseMode::Timed
+            });
             let attached = attached.filter(|it| it.options.once.is_none()).count();
             subscriptions = (queue.awaited_subscriptions())
                 .saturating_add(u32::try_from(attached).unwrap_or(u32::MAX));

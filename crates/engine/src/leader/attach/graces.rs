@@ -2,6 +2,7 @@
 //! continues in the next engine, and that of a connected one lasts until it has found its queue.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{AttachedConsumer, Millis, QueueId, RemainingGraces};
 
 use super::timers::{Grace, Timer};
 use crate::leader::consumers::Consumers;
@@ -11,7 +12,6 @@ use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::throttle::registry::Throttles;
-use crate::{AttachedConsumer, Millis, QueueId, RemainingGraces};
 
 /// The queues that end with a grace.
 pub(crate) enum Abandoned {

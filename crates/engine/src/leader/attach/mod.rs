@@ -10,6 +10,10 @@ pub(crate) mod timers;
 
 use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    AttachedConsumer, AttachedWatch, Attachment, ConnId, ConsumerState, Event, ExchangeKind, Held,
+    HeldLease, LeaseMode, Millis, QueueEvent, SubId, SubscriptionEnd, WatchEvent,
+};
 
 use self::client_log::ClientLog;
 use self::timers::Grace;
@@ -25,10 +29,6 @@ use crate::leader::store::QueueStore;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::watch::Watches;
 use crate::throttle::registry::Throttles;
-use crate::{
-    AttachedConsumer, AttachedWatch, Attachment, ConnId, ConsumerState, Event, ExchangeKind, Held,
-    HeldLease, LeaseMode, Millis, QueueEvent, SubId, SubscriptionEnd, WatchEvent,
-};
 
 /// The most outbound bytes that an attached connection is charged.
 const OUTBOUND_BYTES_MAX: u64 = 1 << 30;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::attach::RemainingGrace;
+use tanda_model::{AttachedConsumer, ConsumerState, Millis, Origin, QueueId};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::awaited::{DETACHED, GRACE_MS};
 use crate::leader::queue::leases::Lease;
 use crate::record::clients::SoleConsumer;
-use crate::{AttachedConsumer, ConsumerState, Millis, Origin, QueueId};
 
 /// Something whose grace may have ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use tanda_model::{
+    AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
+    CreateApiKeyError, Grant, Limits, Millis, NewApiKey, SetAclError, VhostId, VhostInfo,
+};
 use tanda_routing::Topology;
 
 use super::Decision;
 use crate::leader::context::Space;
 use crate::record::api_keys::ApiKeyRecord;
 use crate::state::api_keys::ApiKeys;
-use crate::{
-    AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
-    CreateApiKeyError, Grant, Limits, Millis, NewApiKey, SetAclError, VhostId, VhostInfo,
-};
 
 const NAME_BYTES_MAX: usize = 255;
 

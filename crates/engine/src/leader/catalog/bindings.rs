@@ -1,8 +1,11 @@
 //! Creates, lists and removes bindings.
 
-use tanda_model::args;
 use tanda_model::binding::{Binding, Target};
 use tanda_model::settings::NEEDS_FINALIZE;
+use tanda_model::{
+    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, QueueKind, TopologyCode,
+    TopologyError, VhostId, args,
+};
 use tanda_routing::consistent_hash::{stable_hash, weight_of};
 use tanda_routing::exchange::NAME_BYTES_MAX;
 use tanda_routing::headers::Rule;
@@ -16,10 +19,6 @@ use crate::leader::pressure::Pressure;
 use crate::leader::queue::Queue;
 use crate::leader::store::lookup::locked_error;
 use crate::state::queues::Queues;
-use crate::{
-    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, QueueKind, TopologyCode,
-    TopologyError, VhostId,
-};
 
 pub(crate) struct BindingAdmin<'a> {
     pub(super) has_all_settings: bool,

@@ -1,11 +1,12 @@
 //! Cluster status and rebalancing settings of a single node.
 
+use tanda_model::{ClusterStatus, Millis, Rebalancing};
+
 use super::Decision;
 use crate::leader::queue::Queue;
 use crate::record::catalog::CatalogRecord;
 use crate::state::queues::Queues;
 use crate::state::settings::Settings;
-use crate::{ClusterStatus, Millis, Rebalancing};
 
 pub(crate) struct ClusterAdmin<'a> {
     pub(crate) settings: &'a Settings,

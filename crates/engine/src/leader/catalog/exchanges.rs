@@ -1,8 +1,10 @@
 //! Declares, lists and deletes exchanges.
 
 use bytes::Bytes;
-use tanda_model::args;
 use tanda_model::ids::ExchangeId;
+use tanda_model::{
+    ExchangeInfo, ExchangeKind, ExchangeSpec, Limits, TopologyCode, TopologyError, VhostId, args,
+};
 use tanda_routing::consistent_hash::HashInput;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
 use tanda_routing::{ALTERNATE, Cascade, Declaration, Topology, TopologyRecord, WatchIndex};
@@ -11,9 +13,6 @@ use super::Decision;
 use crate::leader::context::Space;
 use crate::leader::pressure::Pressure;
 use crate::leader::watch::Watches;
-use crate::{
-    ExchangeInfo, ExchangeKind, ExchangeSpec, Limits, TopologyCode, TopologyError, VhostId,
-};
 
 /// The reserved name prefix.
 const RESERVED: &str = "amq.";

@@ -14,6 +14,12 @@ mod vhosts;
 pub(crate) mod watches;
 
 use tanda_model::ids::ExchangeId;
+use tanda_model::manage::quotas::{ChangeQuota, Reply, Request};
+use tanda_model::typed::DataType;
+use tanda_model::{
+    AdminReply, BindingSpec, ConfigRequest, PublishError, Quota, ReplyTo, TopologyCode,
+    TopologyError, VhostId,
+};
 use tanda_routing::{Topology, TopologyRecord};
 
 use self::api_keys::ApiKeyAdmin;
@@ -30,13 +36,7 @@ use crate::leader::policy::Policies;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::manage::quotas::{ChangeQuota, Reply, Request};
 use crate::record::catalog::CatalogRecord;
-use crate::typed::DataType;
-use crate::{
-    AdminReply, BindingSpec, ConfigRequest, PublishError, Quota, ReplyTo, TopologyCode,
-    TopologyError, VhostId,
-};
 
 /// The records that an accepted request commits, in order, and its reply.
 #[must_use]

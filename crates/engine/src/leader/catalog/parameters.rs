@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use tanda_model::manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX};
 use tanda_model::policy::arguments::refused;
+use tanda_model::{ParameterKey, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata};
 use tanda_routing::Topology;
 
 use super::Decision;
 use crate::leader::context::Space;
-use crate::manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX};
 use crate::record::parameter::{ParameterRecord, encode_metadata, encode_policy, encode_quota};
 use crate::state::parameters::Parameters;
-use crate::{ParameterKey, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata};
 
 const NAME_BYTES_MAX: usize = 255;
 const VALUE_BYTES_MAX: usize = 64 << 10;

@@ -1,12 +1,14 @@
 //! Reads and changes one table of the runtime configuration.
 
+use tanda_model::{
+    AdminReply, ConfigChange, ConfigRequest, ConfigScope, Limits, RuntimeConfigError,
+};
 use tanda_routing::Topology;
 
 use super::Decision;
 use crate::leader::context::Space;
 use crate::record::catalog::CatalogRecord;
 use crate::state::runtime_config::{RuntimeConfig, entry_bytes};
-use crate::{AdminReply, ConfigChange, ConfigRequest, ConfigScope, Limits, RuntimeConfigError};
 
 /// Tenants write the tables other than the default one, and every group holds a copy of them.
 const VHOST_BYTES_MAX: usize = 2 << 20;

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tanda_model::{
+    Limits, NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
+    PermissionError, PutUserError, User, UserId, UserNotFound, UserReply, UserRequest,
+    VhostPermissions,
+};
 use tanda_routing::{DEFAULT_VHOST, Topology};
 
 use super::Decision;
 use crate::leader::context::Space;
 use crate::record::users::UserRecord;
 use crate::state::users::Users;
-use crate::{
-    Limits, NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
-    PermissionError, PutUserError, User, UserId, UserNotFound, UserReply, UserRequest,
-    VhostPermissions,
-};
 
 /// Applies to user names, tags and exchange names.
 const NAME_BYTES_MAX: usize = 255;

@@ -1,11 +1,11 @@
 //! Opens, lists and creates virtual hosts.
 
+use tanda_model::{Limits, TopologyCode, TopologyError, VhostId, VhostInfo};
 use tanda_routing::exchange::NAME_BYTES_MAX;
 use tanda_routing::{Topology, TopologyRecord};
 
 use super::Decision;
 use crate::leader::context::Space;
-use crate::{Limits, TopologyCode, TopologyError, VhostId, VhostInfo};
 
 pub(crate) struct VhostAdmin<'a> {
     pub(super) topology: &'a Topology,

@@ -1,6 +1,9 @@
 //! Starts watches.
 
 use tanda_model::ids::ExchangeId;
+use tanda_model::{
+    Event, ExchangeKind, Millis, SubId, TopologyCode, TopologyError, VhostId, WatchEvent, WatchSpec,
+};
 
 use super::Catalog;
 use crate::leader::consumers::Consumers;
@@ -9,9 +12,6 @@ use crate::leader::policy::Policies;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::{
-    Event, ExchangeKind, Millis, SubId, TopologyCode, TopologyError, VhostId, WatchEvent, WatchSpec,
-};
 
 /// Starts a watch, and creates its topic if necessary.
 #[derive(derive_more::Constructor)]

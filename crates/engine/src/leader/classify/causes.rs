@@ -1,7 +1,8 @@
 //! Stores the cause of a dead letter in its content, before the message leaves its queue.
 
+use tanda_model::{DeadLetterCause, DeadLetterReason};
+
 use crate::state::queue::entries::Slot;
-use crate::{DeadLetterCause, DeadLetterReason};
 
 /// The causes that one step has yet to store.
 #[derive(Debug, Default)]

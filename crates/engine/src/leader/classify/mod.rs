@@ -7,8 +7,13 @@ use std::sync::Arc;
 use tanda_model::content::fila::Pairs;
 use tanda_model::dead_letter_cause::{Stamp, StoredCause};
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    CallContent, Classification, Content, EnqueueCall, Form, Lsn, Millis, PublishError,
+    QueueScripts, ScriptFault,
+};
 
 use self::causes::Causes;
+use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
@@ -19,10 +24,6 @@ use crate::record::classified::{Classified, ClassifiedFields, FailedTry, add_cla
 use crate::record::image::{begin_counted, finish_counted};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{Entry, Flags, Slot};
-use crate::{
-    CallContent, Classification, Content, ContentRead, EnqueueCall, Form, Lsn, Millis,
-    PublishError, QueueScripts, ScriptFault,
-};
 
 /// The least that a read from the disk counts for.
 const DISK_READ_BYTES: usize = 16 << 10;

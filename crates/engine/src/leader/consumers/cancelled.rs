@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use tanda_model::settle::holder_of;
-
-use crate::{MessageId, Millis, SettleItem, SettleQueue};
+use tanda_model::{MessageId, Millis, SettleItem, SettleQueue};
 
 /// The time of each delivery, by its consumer and message.
 #[derive(Debug, Default)]

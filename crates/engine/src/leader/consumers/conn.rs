@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::{ConnId, ConnLimits, Origin, PoolChange, QueueId};
+
 use super::budget::outbound::Outbound;
 use crate::leader::queue::leases::Holder;
-use crate::{ConnId, ConnLimits, Origin, PoolChange, QueueId};
 
 /// The scheduler's view of a connection.
 #[derive(Debug)]

@@ -2,13 +2,13 @@
 //! consumer.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{ConnId, ConsumerState, LeaseMode, MessageId, Millis, PoolChange, SubId};
 
 use super::budget::waiters::CHECK_EVERY_MS;
 use super::conn::Conn;
 use super::{Consumer, Consumers};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
-use crate::{ConnId, ConsumerState, LeaseMode, MessageId, Millis, PoolChange, SubId};
 
 const CHECKS_MAX: usize = 1024;
 

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use ahash::RandomState;
 use tanda_base::collections::FairCache;
+use tanda_model::{ConnId, MessageId, Origin, SettleItem, SettleQueue, Settlement};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::{Holder, Lease};
-use crate::{ConnId, MessageId, Origin, SettleItem, SettleQueue, Settlement};
 
 /// The ended leases that an engine remembers, for all connections together.
 const ENDED_MAX: usize = 1 << 17;

@@ -16,6 +16,10 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::HashMap;
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventConsumer;
+use tanda_model::{
+    ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, PoolChange, SubId,
+};
 
 use self::budget::outbound::{Body, Outbound};
 use self::budget::waiters::LinePosition;
@@ -29,8 +33,6 @@ use self::unacked::Unacked;
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_budget::LeaseBudget;
-use crate::manage::messages::EventConsumer;
-use crate::{ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, PoolChange, SubId};
 
 /// An attached consumer's number is below this, so that the next numbers cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;
@@ -102,7 +104,7 @@ impl Consumers {
     pub(crate) fn new(config: &EngineConfig, numbers_used: u64) -> Self {
         let hasher = config.hasher();
         let number_step = match config.has_groups {
-            true => crate::GroupId::COUNT_MAX as u64,
+            true => tanda_model::GroupId::COUNT_MAX as u64,
             false => 1,
         };
         let first_number = (numbers_used.min(NUMBER_MAX) + 1).next_multiple_of(number_step);

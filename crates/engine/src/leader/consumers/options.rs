@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use tanda_model::{FrameLimit, LeaseMode, ThrottleSpec};
+
 use super::Once;
-use crate::{FrameLimit, LeaseMode, ThrottleSpec};
 
 /// Subscription options.
 #[derive(Clone, Debug, Default)]

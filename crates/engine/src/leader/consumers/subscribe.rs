@@ -1,7 +1,10 @@
 //! Checks and starts subscriptions, and ends them with their queue.
 
-use tanda_model::check_declarations;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    ConnId, ConsumerState, Event, GetError, Millis, Outcome, QueueEvent, SubId, SubscribeError,
+    SubscribeSpec, SubscriptionEnd, TopologyError, check_declarations,
+};
 
 use super::flow::FlowControl;
 use super::options::ConsumerOptions;
@@ -12,10 +15,6 @@ use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::throttle::{consumer_keys, namespace};
 use crate::throttle::registry::Throttles;
-use crate::{
-    ConnId, ConsumerState, Event, GetError, Millis, Outcome, QueueEvent, SubId, SubscribeError,
-    SubscribeSpec, SubscriptionEnd, TopologyError,
-};
 
 /// Adds consumers to a queue and removes them.
 #[derive(derive_more::Constructor)]
@@ -78,7 +77,7 @@ impl Subscriptions<'_> {
         &self,
         index: QueueIndex,
         spec: &SubscribeSpec,
-    ) -> Vec<crate::ThrottleSpec> {
+    ) -> Vec<tanda_model::ThrottleSpec> {
         consumer_keys::resolve(self.store, self.throttles, index, spec).unwrap_or_default()
     }
 

@@ -1,11 +1,12 @@
 //! What the scheduler collects for consumers during the turn of one queue.
 
+use tanda_model::{DeliveryBatch, FrameLimit, LeaseMode, Millis, SubId};
+
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::leases::Holder;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
 use crate::leader::throttle::wanted::Scratch;
 use crate::state::queue::entries::Slot;
-use crate::{DeliveryBatch, FrameLimit, LeaseMode, Millis, SubId};
 
 /// Buffers reused across passes.
 #[derive(Debug, Default)]

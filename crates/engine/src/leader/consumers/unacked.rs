@@ -5,8 +5,8 @@
 //! entry may be stale or its slot reused, so readers must check that the consumer still holds it.
 
 use tanda_base::collections::ChunkedDeque;
+use tanda_model::Millis;
 
-use crate::Millis;
 use crate::state::queue::entries::Slot;
 
 #[derive(Debug, Default)]

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use tanda_model::QueueId;
 use tanda_model::group::QueuePlacement;
 use tanda_model::relay::BatchStamp;
 
-use crate::QueueId;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 

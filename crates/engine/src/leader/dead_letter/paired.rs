@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::relay::{Obstacle, Outcome};
+use tanda_model::{
+    Content, DeadLetterCause, DeadLetterProblem, DepartureReason, MessageId, Overflow,
+};
 
 use super::source::Source;
 use crate::leader::classify::Classifier;
@@ -19,7 +22,6 @@ use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::{DeadLetter, Death};
 use crate::record::MoveReason;
 use crate::state::queue::entries::Flags;
-use crate::{Content, DeadLetterCause, DeadLetterProblem, DepartureReason, MessageId, Overflow};
 
 /// Moves one message, which keeps its id, keys and attributes.
 pub(crate) struct PairedMove<'a> {
@@ -143,7 +145,7 @@ fn is_cycle(target: &Queue, (id, content): (MessageId, Content<'_>), reason: Rea
     let death = Death {
         reason,
         at: id.enqueued_at(),
-        wall_offset: crate::WallOffset::default(),
+        wall_offset: tanda_model::WallOffset::default(),
         queue: "",
         exchange: "",
         routing_key: None,

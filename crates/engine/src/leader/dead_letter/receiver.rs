@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 
 use tanda_model::call::{Arrival, Message};
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::Load;
 use tanda_model::relay::{BatchStamp, LetterOptions, Obstacle, Outcome, RECEIPTS_VERSION, Wait};
+use tanda_model::{DeadLetterProblem, Limit, PublishError, idempotency_hash};
 
 use crate::leader::agenda::receipts::QueuePair;
 use crate::leader::consumers::Consumers;
@@ -21,10 +23,8 @@ use crate::leader::queue::limits::body_bytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
 use crate::leader::x_death::copies::marks_one_of_several;
-use crate::manage::browse::Load;
 use crate::record::relay::{Receipt, RelayRecord};
 use crate::throttle::registry::Throttles;
-use crate::{DeadLetterProblem, Limit, PublishError, idempotency_hash};
 
 /// A routed letter, as this engine's queues get it.
 pub(crate) struct Offer<'a> {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use tanda_model::call::Message;
 use tanda_model::ids::QueueIndex;
 use tanda_model::relay::{LetterOptions, Outcome};
+use tanda_model::{Content, DeadLetterFate, DeadLetterProblem, DepartureReason, MessageId};
 
 use super::receiver::{Offer, Origin};
 use super::sender::{DeadLetterSender, WORK_BYTES};
@@ -17,7 +18,6 @@ use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
 use crate::leader::x_death::death::Reason;
 use crate::record::Kind;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
-use crate::{Content, DeadLetterFate, DeadLetterProblem, DepartureReason, MessageId};
 
 /// A queue with this many waiting dead letters drops its rejected publishes.
 const REFUSED_WAITING_MAX: usize = 1 << 17;

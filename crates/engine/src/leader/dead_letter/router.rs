@@ -4,6 +4,7 @@ use tanda_model::call::{Address, Arrival, Letter, Message};
 use tanda_model::claims::claimed_weight;
 use tanda_model::ids::QueueIndex;
 use tanda_model::relay::{LetterOptions, Obstacle, Outcome};
+use tanda_model::{Content, DeadLetterProblem, VhostId};
 
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
@@ -13,7 +14,6 @@ use crate::leader::watch::Watches;
 use crate::leader::x_death::copies::Hop;
 use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::{DeadLetter, Death};
-use crate::{Content, DeadLetterProblem, VhostId};
 
 /// A letter as its targets store it.
 pub(crate) struct Routed {

@@ -1,5 +1,6 @@
 //! Moves dead letters from their source queue to its dead-letter exchange.
 
+use tanda_model::Ordering;
 use tanda_model::ids::QueueIndex;
 
 use super::departures::Departures;
@@ -8,7 +9,6 @@ use super::receiver::{Offer, Origin, Receiver};
 use super::refused::RefusedSender;
 use super::router::LetterRouter;
 use super::source::Source;
-use crate::Ordering;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::delivery::trim::Trimmer;

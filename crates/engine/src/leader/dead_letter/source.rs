@@ -1,18 +1,18 @@
 //! Applies the outcomes of letters to the queue that sent them.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
 use tanda_model::relay::Outcome;
+use tanda_model::{DeadLetterFate, DeadLetterProblem, DepartureReason};
 
 use crate::leader::context::Cx;
 use crate::leader::queue::dead_letters::waiter::Waiter;
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_log::Timed;
-use crate::manage::messages::EventKind;
 use crate::record::Kind;
 use crate::record::relay::RelayRecord;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
-use crate::{DeadLetterFate, DeadLetterProblem, DepartureReason};
 
 /// Collects outcomes until [`Self::finish`] logs them.
 #[must_use]

@@ -1,10 +1,10 @@
 //! Builds the batches in which messages are delivered.
 
 use bytes::Bytes;
+use tanda_model::{DeliveryBatch, DeliveryCount, DeliveryItem, KeyKind, Millis, Span};
 
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{DeliveryBatch, DeliveryCount, DeliveryItem, KeyKind, Millis, Span};
 
 pub(crate) fn new_batch(
     queue: &Queue,

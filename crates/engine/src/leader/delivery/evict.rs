@@ -1,8 +1,8 @@
 //! Takes messages that expire, or that a limit, a purge or a redrive removes.
 
+use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 
-use crate::Millis;
 use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::expiry::Expired;

@@ -4,6 +4,11 @@
 //! exists while it holds any.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::monitor::Counter;
+use tanda_model::{
+    ConnId, ConsumerState, DeliveryBatch, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode,
+    Lsn, QueueEvent, QueueRequest, ReplyTo, Request, SubId, Take, TopologyCode,
+};
 
 use super::batch::{add_item, new_batch};
 use super::empty::EmptyCheck;
@@ -22,13 +27,8 @@ use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::leases::Holder;
 use crate::leader::store::QueueStore;
 use crate::leader::store::recorder::Recorder;
-use crate::manage::monitor::Counter;
 use crate::state::queue::entries::{Flags, Location};
 use crate::throttle::registry::Throttles;
-use crate::{
-    ConnId, ConsumerState, DeliveryBatch, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode,
-    Lsn, QueueEvent, QueueRequest, ReplyTo, Request, SubId, Take, TopologyCode,
-};
 
 /// Waiting gets that one pass answers.
 const RETRIES_MAX: usize = 64;

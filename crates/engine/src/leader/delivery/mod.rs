@@ -16,6 +16,8 @@ mod turn_log;
 pub(crate) mod wake;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::monitor::Counter;
+use tanda_model::{Event, Got, LeaseMode, Millis, QueueEvent};
 
 use self::batch::{add_item, new_batch};
 use self::evict::Evictor;
@@ -36,11 +38,9 @@ use crate::leader::queue::turns::Turn;
 use crate::leader::store::QueueStore;
 use crate::leader::store::recorder::Recorder;
 use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
-use crate::manage::monitor::Counter;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::throttle::registry::Throttles;
-use crate::{Event, Got, LeaseMode, Millis, QueueEvent};
 
 /// Maximum older messages expired ahead of them in one step.
 const INSTANT_STEPS: usize = 4096;

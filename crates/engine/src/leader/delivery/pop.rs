@@ -4,6 +4,11 @@
 //! waiting is fair in arrival order, also relative to subscriptions.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::monitor::Counter;
+use tanda_model::{
+    ConsumerState, DeliveryBatch, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, ReplyTo,
+    SubId,
+};
 
 use super::Scheduler;
 use super::batch::{add_item, new_batch};
@@ -20,13 +25,8 @@ use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::leases::LEASE_MS_MAX;
 use crate::leader::queue::peek::PeekResult;
 use crate::leader::store::QueueStore;
-use crate::manage::monitor::Counter;
 use crate::state::queue::entries::Slot;
 use crate::throttle::registry::Throttles;
-use crate::{
-    ConsumerState, DeliveryBatch, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, ReplyTo,
-    SubId,
-};
 
 /// Maximum expired messages removed before serving a request.
 const EXPIRED_MAX: usize = 1024;
@@ -37,7 +37,7 @@ const PEEK_BYTES_MAX: u64 = 16 << 20;
 /// How long a non-blocking request may wait for outbound capacity or an expiry backlog.
 const HELD_UP_MS: u64 = 1000;
 
-/// The parameters of [`Take::Leased`](crate::Take::Leased).
+/// The parameters of [`Take::Leased`](tanda_model::Take::Leased).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pop {
     pub(crate) frame_limit: FrameLimit,

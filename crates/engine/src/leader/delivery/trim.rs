@@ -1,6 +1,7 @@
 //! Enforces length limits, also on the messages that a queue holds when a policy changes.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Ordering, Overflow};
 
 use super::evict::Evictor;
 use super::measure::BodyMeter;
@@ -14,7 +15,6 @@ use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
 use crate::storage::fetches::Waiter;
 use crate::throttle::registry::Throttles;
-use crate::{Ordering, Overflow};
 
 /// How far a queue may exceed its byte limit because its consumers wait for a read.
 const EXCESS_BYTES_MAX: u64 = 16 << 20;

@@ -1,13 +1,13 @@
 //! Writes the leases and throttle charges of one turn, and decides what its deliveries wait for.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{DepartureReason, Lsn, Millis, Ordering};
 
 use crate::leader::consumers::turn::PassScratch;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::{Kind, begin, put_positions};
 use crate::throttle::registry::Throttles;
-use crate::{DepartureReason, Lsn, Millis, Ordering};
 
 /// Logs what a turn has delivered.
 #[derive(derive_more::Constructor)]

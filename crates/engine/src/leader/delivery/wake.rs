@@ -1,8 +1,9 @@
 //! Wakes waiting messages when deliveries are sent or refunded, windows pass or throttles are
 //! withdrawn.
 
+use tanda_model::Millis;
+
 use super::Scheduler;
-use crate::Millis;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;

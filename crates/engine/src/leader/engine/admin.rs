@@ -1,7 +1,11 @@
 //! Dispatches administrative requests, jobs and deletions.
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::manage::Request;
+use tanda_model::typed::DataType;
+use tanda_model::{AdminReply, AdminRequest, ConfigRequest, Lsn, ReplyTo, VhostCounts, VhostId};
 
+use crate::Engine;
 use crate::leader::admin::controls::ControlAdmin;
 use crate::leader::admin::remove::OnlyIf;
 use crate::leader::admin::vhost_deletion::VhostSlice;
@@ -18,9 +22,6 @@ use crate::leader::jobs::{Job, SliceResult, Work};
 use crate::leader::script::AfterCheck;
 use crate::leader::script::ScriptJobs;
 use crate::leader::throttle::namespace;
-use crate::manage::Request;
-use crate::typed::DataType;
-use crate::{AdminReply, AdminRequest, ConfigRequest, Engine, Lsn, ReplyTo, VhostCounts, VhostId};
 
 impl Engine {
     #[expect(clippy::too_many_lines, reason = "one arm for each request")]
@@ -137,7 +138,7 @@ impl Engine {
                 AdminReply::ClusterStatus(self.catalog().cluster_admin().status(now, queues))
             }
             AdminRequest::ChangeCluster(_) => {
-                AdminReply::ClusterChanged(Err(crate::ClusterChangeError::NodeNotFound))
+                AdminReply::ClusterChanged(Err(tanda_model::ClusterChangeError::NodeNotFound))
             }
             AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
                 self.catalog()

@@ -2,6 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::{
+    AdminRequest, ConnId, ConnLimits, ConnRequest, DepartureReason, EngineConfig, Lsn, MaxLength,
+    Millis, Output, Overflow, PageSlot, QueueId, QueueSpec, ReplyTo, Request,
+};
+
 use crate::leader::context::Cx;
 use crate::leader::enqueue::open_record::SharedBody;
 use crate::leader::enqueue::writer::Writer;
@@ -9,11 +14,7 @@ use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::picks::Taken;
 use crate::record::atomic::records_in;
 use crate::record::{Kind, begin, put_long};
-use crate::{
-    AdminRequest, ConnId, ConnLimits, ConnRequest, ContentRead, DepartureReason, Engine,
-    EngineConfig, Journal, Lsn, MaxLength, Millis, Output, Overflow, PageSlot, QueueId, QueueSpec,
-    Replica, ReplyTo, Request,
-};
+use crate::{ContentRead, Engine, Journal, Replica};
 
 /// An in-memory log.
 #[derive(Default)]
@@ -111,7 +112,7 @@ fn incoming(content: &[u8]) -> Incoming<'_> {
         key: "",
         weight: 1,
         idempotency_key: &[],
-        form: crate::Form::Fila,
+        form: tanda_model::Form::Fila,
         delay_ms: 0,
         ttl_ms: None,
         priority: 0,
@@ -122,9 +123,12 @@ fn incoming(content: &[u8]) -> Incoming<'_> {
 
 /// Contents of all messages of a queue.
 fn contents(engine: &Engine, journal: &mut Memory, name: &str) -> Vec<String> {
-    let queue = engine
-        .store
-        .queue(engine.store.find_in(crate::VhostId::DEFAULT, name).unwrap());
+    let queue = engine.store.queue(
+        engine
+            .store
+            .find_in(tanda_model::VhostId::DEFAULT, name)
+            .unwrap(),
+    );
     let slots = queue.slots_in_order();
     let read = slots.into_iter().map(|slot| {
         let entry = queue.entries.at(slot);
@@ -135,7 +139,7 @@ fn contents(engine: &Engine, journal: &mut Memory, name: &str) -> Vec<String> {
     read.collect()
 }
 
-fn replayed(records: &BTreeMap<u64, Vec<u8>>) -> Result<Engine, crate::ReplayError> {
+fn replayed(records: &BTreeMap<u64, Vec<u8>>) -> Result<Engine, tanda_model::ReplayError> {
     let mut replica = Replica::new(EngineConfig::default());
     for (at, record) in records {
         replica.replay(Lsn(*at), record)?;
@@ -149,8 +153,12 @@ fn replayed(records: &BTreeMap<u64, Vec<u8>>) -> Result<Engine, crate::ReplayErr
 /// with a shared body, in both.
 fn exchanged() -> (Engine, Memory) {
     let (mut engine, mut journal) = started();
-    let [a, b] =
-        ["a", "b"].map(|name| engine.store.find_in(crate::VhostId::DEFAULT, name).unwrap());
+    let [a, b] = ["a", "b"].map(|name| {
+        engine
+            .store
+            .find_in(tanda_model::VhostId::DEFAULT, name)
+            .unwrap()
+    });
     with_cx(&mut journal, |cx| {
         for (index, content) in [(a, b"first".as_slice()), (b, b"other")] {
             writer(&mut engine).store_message(
@@ -203,7 +211,10 @@ fn an_atomic_step_is_one_record_that_reads_back() {
         assert_eq!(contents(&again, &mut journal, name), ["third"]);
     }
     let ends = ["a", "b"].map(|name| {
-        let index = engine.store.find_in(crate::VhostId::DEFAULT, name).unwrap();
+        let index = engine
+            .store
+            .find_in(tanda_model::VhostId::DEFAULT, name)
+            .unwrap();
         engine.store.queue(index).last_lsn
     });
     assert_eq!(ends[1], journal.end(), "the removal");
@@ -257,7 +268,10 @@ fn a_relative_position_is_invalid_outside_its_record() {
 #[test]
 fn a_single_record_is_not_wrapped() {
     let (mut engine, mut journal) = started();
-    let a = engine.store.find_in(crate::VhostId::DEFAULT, "a").unwrap();
+    let a = engine
+        .store
+        .find_in(tanda_model::VhostId::DEFAULT, "a")
+        .unwrap();
     with_cx(&mut journal, |cx| {
         let empty = writer(&mut engine).begin_atomic(cx);
         writer(&mut engine).commit_atomic(empty);

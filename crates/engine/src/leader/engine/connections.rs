@@ -1,8 +1,10 @@
 //! Dispatches the requests that concern a whole connection.
 
+use tanda_model::{ConnId, ConnRequest, Held, ReplyTo};
+
+use crate::Engine;
 use crate::leader::context::Cx;
 use crate::leader::delivery::pop::Pops;
-use crate::{ConnId, ConnRequest, Engine, Held, ReplyTo};
 
 impl Engine {
     pub(super) fn on_connection(&mut self, cx: &mut Cx<'_>, conn: ConnId, request: ConnRequest) {

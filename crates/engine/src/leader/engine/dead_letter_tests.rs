@@ -1,21 +1,23 @@
 //! Tests of dead-lettering under faults and restarts.
 
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::settings::{Changes, Setting};
+use tanda_model::{
+    AdminCall, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, EngineConfig, Event, Form,
+    Lsn, MaxLength, MessageStatus, Millis, Output, Overflow, PublishBatch, PublishError,
+    PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, QueueSpec, ReplyTo,
+    Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest,
+    SubscribeSpec,
+};
+
 use super::atomic_tests::Memory;
 use crate::leader::context::Cx;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::put_name;
-use crate::manage::settings::ChangeSettings;
 use crate::record::put_long;
-use crate::settings::{Changes, Setting};
 use crate::state::queue::entries::Location;
-use crate::{
-    AdminCall, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, Engine, EngineConfig, Event,
-    Form, Lsn, MaxLength, MessageStatus, Millis, Output, Overflow, PublishBatch, PublishError,
-    PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, QueueSpec, Replica,
-    ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest,
-    SubscribeSpec,
-};
+use crate::{Engine, Replica};
 
 const CONN: ConnId = ConnId(1);
 
@@ -72,7 +74,7 @@ fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
             (Setting::DeadLetterOn, None),
             (Setting::Overflow, Some(overflow.into())),
         ]);
-        let (vhost, name) = (crate::VhostId::DEFAULT, (*name).to_owned());
+        let (vhost, name) = (tanda_model::VhostId::DEFAULT, (*name).to_owned());
         let (reply, request) = (
             reply(),
             ChangeSettings {
@@ -122,7 +124,7 @@ impl World {
         let index = self
             .engine
             .store
-            .find_in(crate::VhostId::DEFAULT, queue)
+            .find_in(tanda_model::VhostId::DEFAULT, queue)
             .unwrap();
         let id = self.engine.store.queue(index).identity().id;
         let mut content = Vec::new();
@@ -171,7 +173,7 @@ impl World {
         let index = self
             .engine
             .store
-            .find_in(crate::VhostId::DEFAULT, queue)
+            .find_in(tanda_model::VhostId::DEFAULT, queue)
             .unwrap();
         let queue = self.engine.store.queue(index);
         let slots = queue.slots_in_order();
@@ -221,7 +223,7 @@ impl World {
         let index = self
             .engine
             .store
-            .find_in(crate::VhostId::DEFAULT, name)
+            .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap();
         let slots = self.engine.store.queue(index).slots_in_order();
         let out = &mut Vec::new();
@@ -237,7 +239,7 @@ impl World {
         let index = self
             .engine
             .store
-            .find_in(crate::VhostId::DEFAULT, name)
+            .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap();
         let counts = self.engine.store.queue(index).counts();
         (counts.depth, counts.dead_lettering, counts.dead_lettered)
@@ -346,7 +348,7 @@ fn overflow_is_dead_lettered() {
     let index = w
         .engine
         .store
-        .find_in(crate::VhostId::DEFAULT, "shortest")
+        .find_in(tanda_model::VhostId::DEFAULT, "shortest")
         .unwrap();
     let new = Incoming {
         content: b"\x01e\x01k\0\0\0\x03\x10\0\x02\0\0\0\x01n",
@@ -385,7 +387,7 @@ fn a_cycle_without_a_rejection_ends() {
     let a = w
         .engine
         .store
-        .find_in(crate::VhostId::DEFAULT, "a")
+        .find_in(tanda_model::VhostId::DEFAULT, "a")
         .unwrap();
     let slot = w.engine.store.queue(a).slots_in_order()[0];
     let out = &mut Vec::new();

@@ -4,6 +4,7 @@ use tanda_model::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
 use tanda_model::copy::CopyRequest;
 use tanda_model::group::QueuePlacement;
 use tanda_model::relay::Batch;
+use tanda_model::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, QueueId, ReplyTo};
 
 use super::Engine;
 use crate::leader::admin::vhost_deletion::VhostSlice;
@@ -18,7 +19,6 @@ use crate::leader::groups::import::{Chunk, Importer};
 use crate::leader::groups::moves::LocalStep;
 use crate::leader::groups::orphans::OrphanKeeper;
 use crate::leader::groups::receipts::ReceiptChecker;
-use crate::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, QueueId, ReplyTo};
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves

@@ -13,6 +13,12 @@ mod start;
 
 use std::collections::VecDeque;
 
+use tanda_model::{
+    ConnId, DeliveryBatch, KvInput, Lsn, Millis, Output, PublishBatch, PublishItem, QueueRequest,
+    ReplyTo, Request, SubRequest, WatchRequest,
+};
+
+use crate::Journal;
 use crate::leader::admin::closing::{ClosedQueues, closed_exchanges};
 use crate::leader::admin::vhost_deletion::VhostDeletions;
 use crate::leader::admin::waiting::WaitingDeclarations;
@@ -53,10 +59,6 @@ use crate::leader::watch::Watches;
 use crate::state::snapshot::SnapshotProgress;
 use crate::throttle::permits::Outcome;
 use crate::throttle::registry::Throttles;
-use crate::{
-    ConnId, DeliveryBatch, Journal, KvInput, Lsn, Millis, Output, PublishBatch, PublishItem,
-    QueueRequest, ReplyTo, Request, SubRequest, WatchRequest,
-};
 
 /// Acknowledgement timeouts, and graces, that end in one pass.
 const CLIENT_TIMERS_MAX: usize = 64;

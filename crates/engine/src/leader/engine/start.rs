@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use tanda_model::{EngineConfig, Millis, ReplayError};
+
 use crate::leader::admin::closing::ClosedQueues;
 use crate::leader::admin::vhost_deletion::{VhostDeletions, VhostSlice, marked_vhosts};
 use crate::leader::admin::waiting::WaitingDeclarations;
@@ -29,7 +31,7 @@ use crate::leader::settle::outcome::SettleScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
 use crate::record::page::encode_page_loaded;
-use crate::{Engine, EngineConfig, Journal, Millis, ReplayError, Replica};
+use crate::{Engine, Journal, Replica};
 
 impl Engine {
     /// Makes a replica that has replayed its whole log the leader.

@@ -2,6 +2,10 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::relay::RECEIPTS_VERSION;
+use tanda_model::{
+    DeadLetterFate, DeadLetterProblem, DepartureReason, Limit, MessageId, PublishBatch,
+    PublishError, PublishResult, QueueId, Reasons,
+};
 
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
@@ -11,10 +15,6 @@ use crate::leader::quota::PlannedBytes;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::unclassified::Unclassified;
-use crate::{
-    DeadLetterFate, DeadLetterProblem, DepartureReason, Limit, MessageId, PublishBatch,
-    PublishError, PublishResult, QueueId, Reasons,
-};
 
 /// Maximum rejected publishes awaiting dead-lettering; the rest are dropped. Otherwise queues that
 /// reject each other's dead letters would multiply them forever.

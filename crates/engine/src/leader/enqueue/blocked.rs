@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::{ConnId, Event, Limit, Lsn};
+
 use crate::leader::context::Cx;
-use crate::{ConnId, Event, Limit, Lsn};
 
 /// The limits that block each connection. A connection resumes when the last one is released.
 #[derive(Debug, Default)]
@@ -12,7 +13,7 @@ pub(crate) struct Blocked {
 }
 
 impl Blocked {
-    /// Blocks a [`crate::PublishBatch::blockable`] connection. Its peer is told the first reason.
+    /// Blocks a [`tanda_model::PublishBatch::blockable`] connection. Its peer is told the first reason.
     pub(crate) fn block(
         &mut self,
         cx: &mut Cx<'_>,

@@ -1,6 +1,9 @@
 //! Appends the messages of another broker's queue to a queue (ADR 23).
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::Load;
+use tanda_model::manage::import::{CheckImport, ImportOutcome, Reply, Request};
+use tanda_model::{PublishBatch, PublishError, PublishResult, ReplyTo, VhostId};
 
 use super::Inbound;
 use super::admission::Admitter;
@@ -9,10 +12,7 @@ use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::store::QueueStore;
-use crate::manage::browse::Load;
-use crate::manage::import::{CheckImport, ImportOutcome, Reply, Request};
 use crate::throttle::registry::Throttles;
-use crate::{PublishBatch, PublishError, PublishResult, ReplyTo, VhostId};
 
 /// Answers the requests of an import.
 #[derive(derive_more::Constructor)]

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::{FullKey, Limit, PublishError, QueueId};
+
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::Incoming;
 use crate::state::queues::Queues;
-use crate::{FullKey, Limit, PublishError, QueueId};
 
 /// The most of a key that an error quotes; an AMQP reply text has 255 bytes.
 const QUOTED_BYTES_MAX: usize = 100;

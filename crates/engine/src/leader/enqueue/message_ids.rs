@@ -2,8 +2,7 @@
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
-
-use crate::{MessageId, Millis};
+use tanda_model::{MessageId, Millis};
 
 /// Generates increasing ids: within a millisecond the random part is incremented.
 #[derive(Debug)]

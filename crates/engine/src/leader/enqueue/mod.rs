@@ -10,11 +10,12 @@ pub(crate) mod writer;
 
 use std::collections::VecDeque;
 
+use tanda_model::{Form, QueueId};
+
 use self::blocked::Blocked;
 use self::key_limits::KeyLimits;
 use self::message_ids::MessageIds;
 use self::open_record::OpenRecord;
-use crate::{Form, QueueId};
 
 /// A rejected publish awaiting dead-lettering.
 #[derive(Debug)]

@@ -1,9 +1,9 @@
 //! The `Stored` record that is being built.
 
 use bytes::Bytes;
+use tanda_model::Lsn;
 use tanda_model::ids::QueueIndex;
 
-use crate::Lsn;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::store::RECORD_BYTES;
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};

@@ -2,6 +2,9 @@
 
 use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
+use tanda_model::manage::monitor::Counter;
+use tanda_model::{Lsn, MessageId, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
@@ -13,14 +16,11 @@ use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::store::atomic::AtomicStep;
 use crate::leader::store::recorder::Recorder;
 use crate::leader::store::{QueueStore, RECORD_BYTES};
-use crate::manage::messages::EventKind;
-use crate::manage::monitor::Counter;
 use crate::record::atomic::{absolute, is_relative};
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{NIL, Slot};
 use crate::throttle::registry::Throttles;
-use crate::{Lsn, MessageId, PublishError, PublishResult};
 
 /// The result of storing a message in its targets.
 #[derive(Clone, Copy, Debug, Default)]

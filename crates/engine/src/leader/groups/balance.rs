@@ -5,12 +5,12 @@ use std::sync::Arc;
 use tanda_model::copy::MoveProgress;
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{GroupId, Millis, QueueId, QueueMove, QueuesByGroup};
 
 use super::directory::Directory;
 use super::moves::Moves;
 use super::running_move::RunningMove;
 use crate::leader::store::QueueStore;
-use crate::{GroupId, Millis, QueueId, QueueMove, QueuesByGroup};
 
 /// The queues that one search for a queue to move visits.
 const SEARCH_QUEUES: u32 = 4096;

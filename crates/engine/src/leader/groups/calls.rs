@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tanda_model::call::{Call, CallKind, Letter, Order, ReturnKind};
 use tanda_model::relay::Batch;
+use tanda_model::{CALLS, Event, GroupId, GroupReply, Lsn, Millis, QueueId};
 
 use super::departures::SentBatch;
 use super::receipts::ReceiptCheck;
@@ -11,7 +12,6 @@ use super::relay::Recipients;
 use crate::leader::context::Cx;
 use crate::leader::jobs::Job;
 use crate::record::orphan::Orphan;
-use crate::{CALLS, Event, GroupId, GroupReply, Lsn, Millis, QueueId};
 
 /// What a call is for.
 #[derive(Debug)]

@@ -3,9 +3,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use tanda_model::{AdminReply, GroupId, Millis, NODE_LEASE_MS, ReplyTo};
+
 use crate::leader::context::Cx;
 use crate::leader::policy::lease::LEASE_MS;
-use crate::{AdminReply, GroupId, Millis, NODE_LEASE_MS, ReplyTo};
 
 /// How long a group that lacks a change can still renew its lease.
 const LAG_MS_MAX: u64 = 1_000;

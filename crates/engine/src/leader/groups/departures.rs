@@ -6,6 +6,7 @@
 use tanda_model::call::{CallKind, Letter, ReturnKind};
 use tanda_model::ids::QueueIndex;
 use tanda_model::relay::{Batch, BatchStamp, LetterOptions, RECEIPTS_VERSION};
+use tanda_model::{GroupId, QueueId};
 
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
@@ -16,7 +17,6 @@ use crate::leader::jobs::{Job, Work};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::{Attempt, Waiting};
 use crate::leader::store::QueueStore;
-use crate::{GroupId, QueueId};
 
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    AdminReply, GroupHint, GroupId, Millis, NodeId, QueueId, QueueKey, RemainingGraces, ReplyTo,
+};
 
 use super::frozen::graces;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
-use crate::{
-    AdminReply, GroupHint, GroupId, Millis, NodeId, QueueId, QueueKey, RemainingGraces, ReplyTo,
-};
 
 /// How long a request waits for a queue to be created or moved.
 pub(super) const WAIT_MS: u64 = 5_000;

@@ -1,6 +1,7 @@
 //! Removes the messages of queues that have left the meta group, whose entries stay there.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Millis, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
@@ -9,7 +10,6 @@ use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::state::queue::ledger::LedgerChange;
-use crate::{Millis, QueueId};
 
 /// The slots, lanes and deduplication keys that one slice visits.
 const SLICE: u32 = 4096;

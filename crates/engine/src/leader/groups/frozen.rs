@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use tanda_model::call::{Order, ReturnKind};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Millis, RemainingGraces};
 
 use super::calls::Calls;
 use super::copy::source::{OutgoingCopies, has_overflowed};
@@ -26,7 +27,6 @@ use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
 use crate::state::queues::QueueRole;
 use crate::throttle::registry::Throttles;
-use crate::{Millis, RemainingGraces};
 
 /// The most content of a queue that moves, for each message that it may have.
 const BYTES_PER_MESSAGE: u64 = 2 << 10;

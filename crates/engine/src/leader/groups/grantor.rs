@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
+use tanda_model::{GroupId, KeyPart, Millis, ThrottleSpec};
 
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
@@ -15,7 +16,6 @@ use crate::throttle::history::NextAvailable;
 use crate::throttle::permits::Outcome;
 use crate::throttle::registry::Throttles;
 use crate::throttle::tokens::{SEND_MS, USE_MS};
-use crate::{GroupId, KeyPart, Millis, ThrottleSpec};
 
 /// After this time no token of a grant can be used or sent any more, even on a slower clock.
 const OPEN_MS: u64 = USE_MS + SEND_MS + 100;

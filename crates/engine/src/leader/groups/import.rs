@@ -4,6 +4,7 @@ use tanda_model::call::{MoveChunk, ReturnKind};
 use tanda_model::copy::CopyChunk;
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Millis, ReplayError};
 
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
@@ -15,7 +16,6 @@ use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
-use crate::{Millis, ReplayError};
 
 /// A chunk of a moving queue.
 #[derive(Clone, Copy)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::GroupId;
 use tanda_model::call::{Arrival, Letter};
 use tanda_model::relay::{Batch, Outcome};
 
 use super::arrivals::Arrivals;
 use super::relay::Recipients;
-use crate::GroupId;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::router::LetterRouter;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use tanda_model::call::{CallKind, Order, ReturnKind};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    AdminReply, GroupId, GroupReply, Located, Outcome, Place, QueueId, QueueKey, ReplyTo, VhostId,
+};
 
 use super::calls::{CallPurpose, Calls};
 use super::directory::{Directory, HeldRequest, Placements, WAIT_MS};
 use crate::leader::context::{Cx, give_up};
 use crate::leader::store::QueueStore;
-use crate::{
-    AdminReply, GroupId, GroupReply, Located, Outcome, Place, QueueId, QueueKey, ReplyTo, VhostId,
-};
 
 const RETRY_MS: u64 = 100;
 

@@ -9,6 +9,9 @@ use std::collections::{BTreeMap, VecDeque};
 use tanda_model::call::{Order, ReturnKind};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    AdminReply, GroupId, GroupReply, Millis, NodeId, QueueId, RemainingGraces, ReplyTo, VhostId,
+};
 
 use super::balance::Balancer;
 use super::calls::{CallPurpose, Calls};
@@ -20,9 +23,6 @@ use super::sharing::{Sharer, Sharing};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
-use crate::{
-    AdminReply, GroupId, GroupReply, Millis, NodeId, QueueId, RemainingGraces, ReplyTo, VhostId,
-};
 
 /// How long a [`GroupRequest::Hold`] lasts.
 const HOLD_MS: u64 = 60_000;

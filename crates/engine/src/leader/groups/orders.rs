@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_model::call::{CallKind, Return, ReturnKind, Shared, SharedConfig, Survey};
+use tanda_model::{ConfigChange, ConfigScope, GroupId, GroupReply, ParameterKey, ReplyTo};
 use tanda_routing::TopologyRecord;
 
 use super::calls::{CallPurpose, Calls};
@@ -15,7 +16,6 @@ use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
-use crate::{ConfigChange, ConfigScope, GroupId, GroupReply, ParameterKey, ReplyTo};
 
 /// Copies the meta group's settings, and reports this group's queues.
 #[derive(derive_more::Constructor)]

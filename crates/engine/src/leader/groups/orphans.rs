@@ -8,6 +8,9 @@ use std::collections::{BTreeSet, VecDeque};
 use tanda_model::call::{Letter, ReturnKind};
 use tanda_model::ids::QueueIndex;
 use tanda_model::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
+use tanda_model::{
+    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Millis, QueueId,
+};
 
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
@@ -17,9 +20,6 @@ use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::state::orphans::Orphans;
-use crate::{
-    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Millis, QueueId,
-};
 
 const RETRY_MS: u64 = 200;
 const BATCHES_IN_FLIGHT_MAX: usize = 16;

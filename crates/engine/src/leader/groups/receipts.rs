@@ -5,6 +5,7 @@
 
 use tanda_model::call::{CallKind, ReturnKind};
 use tanda_model::relay::BatchStamp;
+use tanda_model::{GroupHint, GroupId, QueueId};
 
 use super::calls::{CallPurpose, Calls};
 use super::orphans::OrphanSchedule;
@@ -13,7 +14,6 @@ use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::relay::{Receipt, RelayRecord};
 use crate::state::queue::transit::RECORD_RECEIPTS;
-use crate::{GroupHint, GroupId, QueueId};
 
 /// How long a target keeps the stamp of a silent source. Calls time out within seconds.
 const STAMP_MS: u64 = 300_000;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use tanda_model::call::{Arrival, Return, ReturnKind};
 use tanda_model::relay::{BatchStamp, LetterOptions, Outcome};
+use tanda_model::{GroupReply, QueueId, ReplyTo};
 
 use crate::leader::context::Cx;
-use crate::{GroupReply, QueueId, ReplyTo};
 
 #[derive(Debug, Default)]
 pub(crate) struct Relays {

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::call::{CallKind, ReturnKind, SETTINGS_REPORT_VERSION, SettingsReport};
+use tanda_model::{GroupId, Millis, QueueId};
 
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
-use crate::{GroupId, Millis, QueueId};
 
 const RETRY_MS: u64 = 100;
 const REPORT_QUEUES_MAX: usize = 256;

@@ -2,12 +2,12 @@
 
 use tanda_model::call::{ExportCursor, Order, ReturnKind};
 use tanda_model::copy::{COPY_VERSION, CopyRequest};
-
-use super::copy::pace::{NextStep, Pace};
-use crate::{
+use tanda_model::{
     AdminReply, ClusterChangeError, EngineConfig, GroupId, GroupReply, Millis, NodeId, QueueId,
     ReplyTo,
 };
+
+use super::copy::pace::{NextStep, Pace};
 
 /// The most messages of a queue that an operator moves in cluster version 1.
 const PAUSED_MESSAGES_MAX: u64 = 100_000;

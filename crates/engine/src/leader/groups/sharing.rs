@@ -5,6 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::call::{ByteLimit, Order, Return, ReturnKind, Shared, SharedConfig};
 use tanda_model::group::QueuePlacement;
+use tanda_model::manage::{policy, quotas};
+use tanda_model::{
+    AdminReply, GroupHint, GroupId, GroupReply, Lsn, Millis, QueueId, ReplyTo, Subject,
+    VHOST_SCOPE_VERSION, manage,
+};
 
 use super::calls::{CallPurpose, Calls};
 use super::confirmations::Confirmations;
@@ -15,13 +20,8 @@ use super::reports::SettingsReports;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::policy::lease::PolicyLease;
 use crate::leader::store::QueueStore;
-use crate::manage::{policy, quotas};
 use crate::record::catalog::CatalogRecord;
 use crate::state::runtime_config::ConfigKey;
-use crate::{
-    AdminReply, GroupHint, GroupId, GroupReply, Lsn, Millis, QueueId, ReplyTo, Subject,
-    VHOST_SCOPE_VERSION, manage,
-};
 
 const RETRY_MS: u64 = 100;
 /// The interval of comparisons, and of surveys while no quota limits stored bytes.

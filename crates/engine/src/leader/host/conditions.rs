@@ -1,6 +1,7 @@
 //! What a node reports between steps.
 
-use crate::Millis;
+use tanda_model::Millis;
+
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
 
@@ -24,7 +25,7 @@ impl<'a> Conditions<'a> {
         }
     }
 
-    /// Sets [`crate::EngineConfig::cluster_version`].
+    /// Sets [`tanda_model::EngineConfig::cluster_version`].
     pub const fn set_cluster_version(&mut self, version: u16) {
         if self.store.config.cluster_version != version {
             self.throttles.migrate_from = Some(0);
@@ -32,8 +33,8 @@ impl<'a> Conditions<'a> {
         self.store.config.cluster_version = version;
     }
 
-    /// Sets [`crate::EngineConfig::wall_offset`] from a measurement.
-    pub const fn set_wall_offset(&mut self, measured: crate::WallOffset) {
+    /// Sets [`tanda_model::EngineConfig::wall_offset`] from a measurement.
+    pub const fn set_wall_offset(&mut self, measured: tanda_model::WallOffset) {
         self.store.config.wall_offset = self.store.config.wall_offset.updated(measured);
     }
 

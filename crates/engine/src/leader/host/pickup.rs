@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use tanda_model::{ApiKeyTable, DeadLetterReports, QuotaTable, ScriptJob, UserTable};
+
 use crate::leader::cleanup::{DeletedQueues, Garbage};
 use crate::leader::script::Scripts;
 use crate::leader::store::QueueStore;
 use crate::state::users::published::PublishedUsers;
-use crate::{ApiKeyTable, DeadLetterReports, QuotaTable, ScriptJob, UserTable};
 
 /// The versions of the tables that the node took last; 0 before the first time.
 #[derive(Debug, Default)]
@@ -62,7 +63,7 @@ impl<'a> Pickup<'a> {
     }
 
     /// Appends the pending script jobs to `out`. Call after each request and each pass. Every job
-    /// must be returned in a [`crate::Request::ScriptDone`].
+    /// must be returned in a [`tanda_model::Request::ScriptDone`].
     pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
         out.append(&mut self.scripts.jobs);
     }

@@ -1,6 +1,12 @@
 //! What a node can read between steps.
 
 use tanda_model::group::QueuePlacement;
+use tanda_model::manage::monitor::BrokerReadings;
+use tanda_model::manage::routing::ExchangeCounts;
+use tanda_model::{
+    AttachedConsumer, ConnId, DeliveryBatch, GroupId, Meter, Millis, PageSlot, QueueKey, Reading,
+    Rebalancing, RemainingGraces, Restriction, VhostId,
+};
 
 use crate::leader::attach::graces::graces_of_queues;
 use crate::leader::attach::timers::Grace;
@@ -11,13 +17,8 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::pressure::tenant_bytes;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
-use crate::manage::monitor::BrokerReadings;
-use crate::manage::routing::ExchangeCounts;
 use crate::throttle::tokens::SEND_MS;
-use crate::{
-    AttachedConsumer, ConnId, DeliveryBatch, GroupId, Meter, Millis, PageErrors, PageSlot,
-    QueueKey, Reading, Rebalancing, RemainingGraces, Restriction, SegmentUse, VhostId,
-};
+use crate::{PageErrors, SegmentUse};
 
 /// Read-only counters and lookups.
 #[derive(Clone, Copy)]
@@ -104,7 +105,7 @@ impl<'a> Status<'a> {
 
     /// The departures, refusals and duplicates since this engine's start.
     #[must_use]
-    pub const fn ledger_totals(&self) -> &crate::Ledger {
+    pub const fn ledger_totals(&self) -> &tanda_model::Ledger {
         &self.store.metrics.totals
     }
 

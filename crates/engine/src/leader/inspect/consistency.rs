@@ -107,7 +107,7 @@ impl Consistency<'_> {
             "{name} has script work but is not listed"
         );
         let armed = queue.next_deadline().is_none_or(|next| {
-            next == crate::Millis::NEVER
+            next == tanda_model::Millis::NEVER
                 || queue.armed <= next && self.store.agenda.timers.contains(&(queue.armed, index))
         });
         assert!(

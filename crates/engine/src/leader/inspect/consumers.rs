@@ -1,14 +1,15 @@
 //! Lists consumers for the management API.
 
+use tanda_model::manage::consumers::{
+    CONSUMERS_MAX, ConsumerInfo, ConsumerSlice, ConsumersOfConnection, Cursor, ListConsumers,
+    QueueConsumers, Reply, Request,
+};
+use tanda_model::{ConnId, Event, Origin, QueueNotFound, ReplyTo};
+
 use super::describe::Describer;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
-use crate::manage::consumers::{
-    CONSUMERS_MAX, ConsumerInfo, ConsumerSlice, ConsumersOfConnection, Cursor, ListConsumers,
-    QueueConsumers, Reply, Request,
-};
-use crate::{ConnId, Event, Origin, QueueNotFound, ReplyTo};
 
 /// Queues visited per slice.
 const SLICE_QUEUES: u32 = 8192;

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::consumers::{ConsumerInfo, ConsumerStatus, OldestUnacked};
+use tanda_model::{ConsumerState, LeaseMode};
 
 use crate::leader::consumers::budget::Shortage;
 use crate::leader::consumers::conn::Conn;
 use crate::leader::consumers::{Consumer, Consumers};
 use crate::leader::queue::Queue;
-use crate::manage::consumers::{ConsumerInfo, ConsumerStatus, OldestUnacked};
 use crate::state::queues::Queues;
-use crate::{ConsumerState, LeaseMode};
 
 /// Leases and unacknowledged entries that one [`Describer`] visits; takes about a millisecond.
 const VISITS_MAX: usize = 64 << 10;

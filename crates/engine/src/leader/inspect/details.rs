@@ -7,6 +7,10 @@ use std::cmp::Reverse;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::x_death::History;
+use tanda_model::{
+    BucketStats, Content, DeadLetterCause, ExplanationDetails, HeldGroup, KeyKind, KeyPart,
+    MessageId, MessageStatus, OldestLease, Ordering,
+};
 
 use super::Inspector;
 use super::describe::Describer;
@@ -14,10 +18,6 @@ use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::storage::page::PagedMessage;
-use crate::{
-    BucketStats, Content, DeadLetterCause, ExplanationDetails, HeldGroup, KeyKind, KeyPart,
-    MessageId, MessageStatus, OldestLease, Ordering,
-};
 
 /// Entries that one search visits.
 pub(super) const VISITS_MAX: u32 = 16 << 10;
@@ -214,7 +214,7 @@ pub(crate) fn cause_in_page(
 fn cause(queue: &Queue, content: Content<'_>) -> Option<DeadLetterCause> {
     let (cause, name) = (DeadLetterCause::of(content)?, &*queue.identity().name);
     let has_returned = cause.queue.as_ref().is_none_or(|it| it == name)
-        || cause.reason == crate::DeadLetterReason::Expired
+        || cause.reason == tanda_model::DeadLetterReason::Expired
             && History::of(content)
                 .deaths
                 .iter()

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_model::binding::{Binding, Target};
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::manage::routing::{
+    BindingCursor, BindingFilter, BindingPosition, BindingRow, ExchangeSample, Slice,
+};
+use tanda_model::{Destination, ExchangeInfo, Millis, VhostId};
 use tanda_routing::Topology;
 use tanda_routing::exchange::Exchange;
 
@@ -12,11 +16,7 @@ use crate::leader::catalog::exchanges::{default_info, info};
 use crate::leader::queue::Queue;
 use crate::leader::routing::traffic::Traffic;
 use crate::leader::watch::Watches;
-use crate::manage::routing::{
-    BindingCursor, BindingFilter, BindingPosition, BindingRow, ExchangeSample, Slice,
-};
 use crate::state::queues::Queues;
-use crate::{Destination, ExchangeInfo, Millis, VhostId};
 
 /// The work of one slice, counted in bindings; about a millisecond.
 const SLICE_WORK: usize = 8192;

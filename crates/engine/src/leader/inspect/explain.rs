@@ -1,6 +1,7 @@
 //! Explains why a queue or a message is not being delivered.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{FrameLimit, MessageStatus, Millis, QueueExplanation, QueueMemory, Restriction};
 
 use super::Inspector;
 use super::details::VISITS_MAX;
@@ -12,7 +13,6 @@ use crate::leader::queue::found::Found;
 use crate::leader::queue::parking::NextTry;
 use crate::leader::throttle::wanted::{BucketFinder, Subject};
 use crate::state::queue::entries::{Location, Slot};
-use crate::{FrameLimit, MessageStatus, Millis, QueueExplanation, QueueMemory, Restriction};
 
 /// Upper bound when counting the messages ahead of another.
 const AHEAD_MAX: u64 = 10_000;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{ConsumerState, LeaseMode};
 
 use super::Inspector;
 use crate::leader::queue::Queue;
 use crate::leader::queue::awaited::DETACHED;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{ConsumerState, LeaseMode};
 
 impl Inspector<'_> {
     /// Panics if buckets and queues disagree about waiters.

@@ -2,10 +2,10 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::settings::QueueType;
+use tanda_model::{AdminReply, QueueInfo, QueueOrigin, VhostId};
 
 use super::Inspector;
 use crate::leader::queue::Queue;
-use crate::{AdminReply, QueueInfo, QueueOrigin, VhostId};
 
 /// Queues visited per slice; takes well under a millisecond.
 const SLICE_QUEUES: QueueIndex = 1024;

@@ -1,11 +1,12 @@
 //! Statistics of queues and of the broker.
 
+use tanda_model::manage::monitor::{Reply, Request, SERVED_QUEUES_MAX, Served, ServedKeys};
+use tanda_model::{Event, Lsn, ReplyTo};
+
 use super::sampler::{Sampler, Scope, ledger_of};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
-use crate::manage::monitor::{Reply, Request, SERVED_QUEUES_MAX, Served, ServedKeys};
-use crate::{Event, Lsn, ReplyTo};
 
 /// Answers requests for metrics.
 #[derive(derive_more::Constructor)]

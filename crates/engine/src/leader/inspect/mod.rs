@@ -14,9 +14,9 @@ mod sampler;
 pub(crate) mod stats;
 pub(crate) mod throttles;
 
+use tanda_model::EngineConfig;
 use tanda_routing::Topology;
 
-use crate::EngineConfig;
 use crate::leader::agenda::Agenda;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;

@@ -1,12 +1,13 @@
 //! Exchanges and routes.
 
+use tanda_model::manage::routing::{Reply, Request};
+use tanda_model::{Event, ReplyTo};
+
 use super::exchanges::Lister;
 use crate::leader::context::Cx;
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::manage::routing::{Reply, Request};
-use crate::{Event, ReplyTo};
 
 /// Answers requests about exchanges and bindings.
 #[derive(derive_more::Constructor)]

@@ -1,5 +1,13 @@
 //! Samples queues for the management API, one bounded slice per request.
 
+use tanda_model::manage::browse::Load;
+use tanda_model::manage::controls::ControlSummary;
+use tanda_model::manage::monitor::{
+    ControlSample, Depths, LedgerSample, QueueSample, Slice, TemporaryQueue,
+};
+use tanda_model::{Ledger, Millis, QueueLedger, VhostId};
+
+use crate::Journal;
 use crate::leader::consumers::Consumers;
 use crate::leader::metrics::Metrics;
 use crate::leader::queue::Queue;
@@ -7,15 +15,9 @@ use crate::leader::queue::activity::trend::Level;
 use crate::leader::queue::found::PageReader;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::queue::overhead::{Overhead, Overheads};
-use crate::manage::browse::Load;
-use crate::manage::controls::ControlSummary;
-use crate::manage::monitor::{
-    ControlSample, Depths, LedgerSample, QueueSample, Slice, TemporaryQueue,
-};
 use crate::state::queues::Queues;
 use crate::storage::Storage;
 use crate::storage::page_ref::PageRef;
-use crate::{Journal, Ledger, Millis, QueueLedger, VhostId};
 
 /// The work of one slice, about a millisecond, in the units of the costs below.
 const SLICE_BUDGET: usize = 16 * 1024;
@@ -39,7 +41,7 @@ pub(crate) enum Scope {
 pub(crate) struct Sampler<'a> {
     pub(crate) queues: &'a Queues<Queue>,
     pub(crate) monitor: &'a Metrics,
-    pub(crate) group: crate::GroupId,
+    pub(crate) group: tanda_model::GroupId,
     /// `None` if sizes include properties and headers.
     pub(crate) overheads: Option<&'a mut Overheads>,
     pub(crate) storage: &'a mut Storage,

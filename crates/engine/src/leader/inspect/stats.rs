@@ -1,11 +1,13 @@
 //! Queue statistics and listings, gathered in slices.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::settings::{Reply, Request, SettingsReport, ShowSettings};
 use tanda_model::settings::{QueueType, Setting};
+use tanda_model::{
+    AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, VhostId,
+};
 
 use super::Inspector;
-use crate::manage::settings::{Reply, Request, SettingsReport, ShowSettings};
-use crate::{AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, VhostId};
 
 /// Lanes visited per slice; takes well under a millisecond.
 const SLICE_LANES: u32 = 4096;

@@ -4,16 +4,18 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::throttles::{Reply, Request};
+use tanda_model::{
+    AdminReply, BucketStats, Millis, ThrottleNotFound, ThrottleStats, ThrottleSummary,
+};
 
 use super::Inspector;
 use crate::leader::queue::throttled::BucketRef;
-use crate::manage::throttles::{Reply, Request};
 use crate::throttle::buckets::{Bucket, BucketKey};
 use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttle;
 use crate::throttle::values;
-use crate::{AdminReply, BucketStats, Millis, ThrottleNotFound, ThrottleStats, ThrottleSummary};
 
 /// Progress of collecting a throttle's statistics.
 #[derive(Debug, Default)]

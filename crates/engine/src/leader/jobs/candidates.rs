@@ -1,9 +1,10 @@
 //! The dead letters that one slice of a redrive holds.
 
+use tanda_model::{MessageId, Reclassify};
+
 use crate::leader::classify::{JOB_BYTES, JOB_CALLS};
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Flags, Slot};
-use crate::{MessageId, Reclassify};
 
 /// A dead letter held by a redrive.
 #[derive(Debug)]

@@ -1,6 +1,7 @@
 //! Explains a queue or one of its messages.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{AdminReply, MessageId, MessageStatus, QueueNotFound, ReplyTo, VhostId};
 
 use super::search::{Search, Searched};
 use super::{Job, Work};
@@ -15,7 +16,6 @@ use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Location;
 use crate::throttle::registry::Throttles;
-use crate::{AdminReply, MessageId, MessageStatus, QueueNotFound, ReplyTo, VhostId};
 
 /// The search for a message to explain.
 #[derive(Debug)]

@@ -1,15 +1,15 @@
 //! Compares messages with a filter.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::{DeadLetter, Filter, MessageState};
 use tanda_model::x_death::History;
+use tanda_model::{Content, DeadLetterCause, DeadLetterReason};
 
 use crate::leader::queue::Queue;
 use crate::leader::x_death::origin::Origins;
-use crate::manage::browse::{DeadLetter, Filter, MessageState};
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queue::entries::Location;
 use crate::state::queues::Queues;
-use crate::{Content, DeadLetterCause, DeadLetterReason};
 
 /// Applies a filter.
 pub(super) struct Matcher<'a>(pub(super) &'a Filter);

@@ -7,7 +7,11 @@ use std::collections::BTreeSet;
 
 use tanda_model::call::{Arrival, ReturnKind};
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::{
+    BrowseError, Filter, Load, RedriveProgress, RedriveStep, Reply, Skip,
+};
 use tanda_model::relay::LetterOptions;
+use tanda_model::{AdminReply, Content, Reclassify, ReplyTo};
 
 use super::filter::{Matcher, state_of};
 use super::redrive::{Redrive, Redriver};
@@ -24,10 +28,8 @@ use crate::leader::queue::dead_letters::waiter::LetterKind;
 use crate::leader::queue::found::Found;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::origin::Origins;
-use crate::manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveStep, Reply, Skip};
 use crate::state::queue::entries::{Flags, Location};
 use crate::state::queues::Queues;
-use crate::{AdminReply, Content, Reclassify, ReplyTo};
 
 #[derive(Debug)]
 pub(crate) struct Redriving {

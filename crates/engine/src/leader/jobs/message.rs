@@ -2,6 +2,11 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::key_hash::idempotency_hash;
+use tanda_model::manage::browse::{BrowseError, Peeked};
+use tanda_model::manage::messages::{
+    Action, EventKind, MessageError, MessageReport, OnMessage, Reply, Selector,
+};
+use tanda_model::{AdminReply, Content, KeyKind, LeaseMode, MessageId, ReplyTo};
 
 use super::filter::state_of;
 use super::peek::describe;
@@ -14,15 +19,10 @@ use crate::leader::context::Cx;
 use crate::leader::queue::found::Found;
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_log::Timed;
-use crate::manage::browse::{BrowseError, Peeked};
-use crate::manage::messages::{
-    Action, EventKind, MessageError, MessageReport, OnMessage, Reply, Selector,
-};
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location};
 use crate::throttle::registry::Throttles;
-use crate::{AdminReply, Content, KeyKind, LeaseMode, MessageId, ReplyTo};
 
 /// An [`OnMessage`] in progress.
 #[derive(Debug)]

@@ -16,7 +16,11 @@ pub(crate) mod start;
 mod taker;
 
 use tanda_model::call::Letter;
+use tanda_model::manage::browse::BrowseError;
+use tanda_model::manage::messages::MessageError;
+use tanda_model::manage::{browse, messages};
 use tanda_model::relay::Batch;
+use tanda_model::{AdminReply, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
 use self::candidates::Candidates;
 use self::explain::{Explainer, Explaining};
@@ -38,12 +42,8 @@ use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
-use crate::manage::browse;
-use crate::manage::browse::BrowseError;
-use crate::manage::messages::{self, MessageError};
 use crate::storage::fetches::Waiter;
 use crate::throttle::registry::Throttles;
-use crate::{AdminReply, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
 /// A long operation and the destination of its reply.
 #[derive(Debug)]

@@ -1,18 +1,18 @@
 //! Copies one page of messages.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::{MessageState, Page, Peek, Peeked, Reply};
+use tanda_model::{AdminReply, Content, Millis, ReplyTo};
 
 use super::filter::{Matcher, dead_letter_of, state_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::Found;
-use crate::manage::browse::{MessageState, Page, Peek, Peeked, Reply};
 use crate::record::put_long;
 use crate::state::queue::entries::Flags;
 use crate::state::queues::Queues;
 use crate::storage::Storage;
-use crate::{AdminReply, Content, Millis, ReplyTo};
 
 /// A page ends with the message that reaches this size.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -136,7 +136,7 @@ pub(super) fn describe(
     Peeked {
         position: message.position,
         id: message.id,
-        wall_offset: crate::WallOffset::ZERO,
+        wall_offset: tanda_model::WallOffset::ZERO,
         state,
         fairness_key: key.name.to_string(),
         weight: message.weight,

@@ -1,9 +1,8 @@
 //! Purges a queue's pending messages in slices.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{AdminReply, DepartureReason};
 
-use crate::AdminReply;
-use crate::DepartureReason;
 use crate::leader::context::Cx;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::READS_MAX;

@@ -3,6 +3,11 @@
 use tanda_base::collections::ChunkedDeque;
 use tanda_model::claims::reclassified;
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::Load;
+use tanda_model::{
+    AdminReply, Classification, Content, DepartureReason, EnqueueCall, Millis, Reclassify,
+    Redriven, ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
+};
 
 use super::candidates::{Candidate, Candidates};
 use super::{Job, SliceResult, Work};
@@ -19,15 +24,10 @@ use crate::leader::queue::limits::body_bytes;
 use crate::leader::queue::oldest::Subset;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
-use crate::manage::browse::Load;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::throttle::registry::Throttles;
-use crate::{
-    AdminReply, Classification, Content, DepartureReason, EnqueueCall, Millis, Reclassify,
-    Redriven, ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
-};
 
 /// A finished job and its results.
 #[derive(Debug)]

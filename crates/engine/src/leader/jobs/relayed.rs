@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use tanda_model::DeadLetterProblem;
 use tanda_model::call::{Letter, ReturnKind};
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::{Load, Skip};
 use tanda_model::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
 
-use crate::DeadLetterProblem;
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
 use crate::leader::dead_letter::source::Source;
@@ -17,7 +18,6 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter, WaiterState};
 use crate::leader::store::QueueStore;
-use crate::manage::browse::{Load, Skip};
 use crate::record::relay::RelayRecord;
 use crate::state::queue::entries::Slot;
 

@@ -1,6 +1,9 @@
 //! One step of a removal by filter.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::Filter;
+use tanda_model::manage::messages::{EventKind, RemovalProgress, RemovalStep, Reply};
+use tanda_model::{AdminReply, Content, DepartureReason, ReplyTo};
 
 use super::filter::{Matcher, state_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
@@ -10,11 +13,8 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::found::Found;
 use crate::leader::store::QueueStore;
-use crate::manage::browse::Filter;
-use crate::manage::messages::{EventKind, RemovalProgress, RemovalStep, Reply};
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::throttle::registry::Throttles;
-use crate::{AdminReply, Content, DepartureReason, ReplyTo};
 
 #[derive(Debug)]
 pub(crate) struct Removing {

@@ -2,21 +2,23 @@
 
 use std::ops::Range;
 
+use tanda_model::ReplyTo;
+use tanda_model::manage::browse::{BrowseError, Filter};
+
 use super::filter::{Matcher, state_of};
 use super::taker::NotTaken;
+use crate::ContentRead;
 use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::paging::prefetch::MESSAGES_AHEAD;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::{Found, PageReader, location_in};
 use crate::leader::queue::windows::Place;
-use crate::manage::browse::{BrowseError, Filter};
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::storage::Storage;
 use crate::storage::fetches::Waiter;
 use crate::storage::page::PageKind;
-use crate::{ContentRead, ReplyTo};
 
 /// The most messages that one request examines.
 pub(super) const WINDOW_MESSAGES: usize = 16 * 1024;

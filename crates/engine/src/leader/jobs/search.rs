@@ -1,6 +1,7 @@
 //! Searches one queue for a message id, in slices. Only leases are indexed by id.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{MessageId, ReplyTo};
 
 use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::paging::reads::PageReads;
@@ -12,7 +13,6 @@ use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::storage::Storage;
 use crate::storage::fetches::Waiter;
-use crate::{MessageId, ReplyTo};
 
 /// A search in progress. Its window follows the message into and out of pages, so one pass misses
 /// nothing, and each later slice returns the message's present place.

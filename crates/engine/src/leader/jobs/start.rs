@@ -3,6 +3,13 @@
 use std::collections::VecDeque;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::{BrowseError, RedriveSource, Reply, Request};
+use tanda_model::manage::messages;
+use tanda_model::manage::messages::MessageError;
+use tanda_model::{
+    AdminReply, PurgeQueueError, QueueNotFound, Reclassify, RedriveError, ReplyTo, TopologyCode,
+    TopologyError, VhostId,
+};
 
 use super::filtered_redrive::Redriving;
 use super::message::MessageJob;
@@ -17,13 +24,7 @@ use crate::leader::delivery::Scheduler;
 use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::FairnessKeyWalk;
 use crate::leader::store::QueueStore;
-use crate::manage::browse::{BrowseError, RedriveSource, Reply, Request};
-use crate::manage::messages::{self, MessageError};
 use crate::throttle::registry::Throttles;
-use crate::{
-    AdminReply, PurgeQueueError, QueueNotFound, Reclassify, RedriveError, ReplyTo, TopologyCode,
-    TopologyError, VhostId,
-};
 
 /// Checks a request, and creates its job.
 #[derive(derive_more::Constructor)]

@@ -1,8 +1,8 @@
 //! Takes messages out of their lanes and lists, from memory or from pages.
 
+use tanda_model::ReplyTo;
 use tanda_model::ids::QueueIndex;
 
-use crate::ReplyTo;
 use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::pager::LoadedPage;

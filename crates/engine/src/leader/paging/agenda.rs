@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use tanda_model::EngineConfig;
 use tanda_model::ids::QueueIndex;
 
 use super::reads::ReadWait;
-use crate::EngineConfig;
 use crate::leader::queue::Queue;
 use crate::leader::queue::residency::Residency;
 

@@ -1,6 +1,7 @@
 //! Writes and loads single pages, and logs that it did.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{EngineConfig, Millis};
 
 use super::READS_MAX;
 use super::prefetch::Prefetcher;
@@ -12,6 +13,7 @@ use crate::leader::queue::oldest::Subset;
 use crate::leader::queue::placement::Placement;
 use crate::leader::queue::sweep::{Choice, Sweep};
 use crate::leader::queue::wait_pages::WaitPages;
+use crate::page_bytes;
 use crate::record::image::Image;
 use crate::record::page::{PageWritten, encode_page_loaded};
 use crate::state::messages::MessageChange;
@@ -22,7 +24,6 @@ use crate::storage::Storage;
 use crate::storage::fetches::{Read, Waiter};
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
-use crate::{EngineConfig, Millis, page_bytes};
 
 /// Retry delay for an unreadable page.
 const RETRY_MS: u64 = 1_000;

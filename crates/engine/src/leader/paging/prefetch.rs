@@ -1,12 +1,14 @@
 //! Predicts the next reads of a queue, so that they run in parallel. A wrong prediction only
 //! wastes a read.
 
+use tanda_model::Millis;
+
+use crate::Journal;
 use crate::leader::queue::Queue;
 use crate::leader::queue::oldest::Subset;
 use crate::state::queue::entries::Slot;
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
-use crate::{Journal, Millis};
 
 /// The pages to read ahead in one sequence.
 const PAGES_AHEAD: usize = 4;

@@ -1,14 +1,15 @@
 //! Decides whether a page may be read now, and what a queue may do while it waits for a read.
 
+use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 
 use super::READS_MAX;
 use super::prefetch::Prefetcher;
+use crate::Journal;
 use crate::leader::queue::Queue;
 use crate::storage::fetches::{Fetches, Read, Waiter};
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;
-use crate::{Journal, Millis};
 
 const FEW_LANES: u64 = 4;
 

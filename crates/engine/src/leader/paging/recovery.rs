@@ -2,6 +2,7 @@
 //! to the log, and counts the messages of mixed pages into the schedule.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{DepartureReason, LEDGER_VERSION, ReplayError};
 
 use super::pager::Pager;
 use crate::leader::context::Cx;
@@ -13,7 +14,6 @@ use crate::state::queue::entries::Slot;
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::mixed;
 use crate::storage::page_ref::PageRef;
-use crate::{DepartureReason, LEDGER_VERSION, ReplayError};
 
 pub(crate) struct PageRecovery<'a> {
     pub(crate) pager: Pager<'a>,

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Lsn, QueueId};
 
 use crate::leader::queue::found::PageReader;
 use crate::record::image::ImageContent;
@@ -16,7 +17,7 @@ use crate::state::queue::{QueueState, mixed};
 use crate::state::queues::{QueueRole, Queues};
 use crate::storage::Storage;
 use crate::storage::page_ref::{NewPage, PageRef};
-use crate::{Journal, Lsn, QueueId, Replica};
+use crate::{Journal, Replica};
 
 /// A message whose content is in a segment being emptied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

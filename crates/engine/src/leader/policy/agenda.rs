@@ -3,10 +3,10 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::manage::policy::Reply;
+use tanda_model::{QueueId, ReplyTo, VhostId};
 
-use crate::manage::policy::Reply;
 use crate::state::queue::entries::Slot;
-use crate::{QueueId, ReplyTo, VhostId};
 
 /// A visit of all exchanges and queues of a virtual host.
 #[derive(Debug)]

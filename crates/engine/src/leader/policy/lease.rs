@@ -2,8 +2,7 @@
 //! ([ADR 28](../../../../../docs/adr/0028-policy-leases.md)).
 
 use tanda_model::call::POLICY_LEASE_VERSION;
-
-use crate::{EngineConfig, Millis, NODE_LEASE_MS};
+use tanda_model::{EngineConfig, Millis, NODE_LEASE_MS};
 
 /// A data group outlasts every meta election that its clients' connections outlast.
 pub(crate) const LEASE_MS: u64 = NODE_LEASE_MS + 2 * RENEW_MS;

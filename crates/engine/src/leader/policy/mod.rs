@@ -12,14 +12,13 @@ pub(crate) mod set;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::VhostId;
 use tanda_model::ids::ExchangeId;
-
 use tanda_routing::exchange::Exchange;
 use tanda_routing::{ALTERNATE, Topology};
 use tanda_wire::amqp::Table;
 
 use self::set::{Compiled, Object, PolicySet};
-use crate::VhostId;
 use crate::state::parameters::Parameters;
 
 /// The cost of an object of the virtual host, besides its patterns.

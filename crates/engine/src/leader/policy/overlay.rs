@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use tanda_model::Defaults;
 use tanda_model::settings::{QueueDefinition, QueueSettings, Resolver, Setting};
 
 use super::set::Matched;
-use crate::Defaults;
 
 /// A queue's effective settings under its policies.
 #[derive(Debug, PartialEq, Eq)]

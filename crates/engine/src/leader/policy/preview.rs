@@ -1,11 +1,11 @@
 //! Evaluates policies without storing them, for dry runs.
 
+use tanda_model::manage::policy::PolicyEntry;
 use tanda_model::settings::{QueueDefinition, QueueSettings, QueueType};
+use tanda_model::{AppliedPolicy, Defaults, TopologyError};
 
 use super::overlay::Overlay;
 use super::set::{Object, PolicySet};
-use crate::manage::policy::PolicyEntry;
-use crate::{AppliedPolicy, Defaults, TopologyError};
 
 /// The policies that a virtual host could have.
 #[derive(Debug)]

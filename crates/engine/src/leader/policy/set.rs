@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tanda_model::manage::policy::{PolicyEntry, QueueTypes, SCOPE_PARAMETERS_MAX};
 use tanda_model::parameter::definition::{Definition, is_within_cap};
 use tanda_model::parameter::pattern::Pattern;
 use tanda_model::policy::arguments::refused;
 use tanda_model::settings::{PolicyValues, QueueType, Setting};
-
-use crate::ApplyTo;
-use crate::manage::policy::{PolicyEntry, QueueTypes, SCOPE_PARAMETERS_MAX};
-use crate::{AppliedPolicy, PolicyKind, TopologyError};
+use tanda_model::{AppliedPolicy, ApplyTo, PolicyKind, TopologyError};
 
 /// Backtracking patterns per virtual host. Every new queue is matched against all of them.
 const BACKTRACKING_MAX: usize = 16;

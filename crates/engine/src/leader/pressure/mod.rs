@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Limit, MemoryUser, Restriction, Size, VhostId};
 use tanda_routing::Topology;
 
 use self::share::{Share, User};
@@ -14,7 +15,6 @@ use self::usage::Usage;
 use crate::leader::queue::Queue;
 use crate::state::State;
 use crate::state::queues::Queues;
-use crate::{Limit, MemoryUser, Restriction, Size, VhostId};
 
 /// The restrictions are updated whenever queues have changed by this fraction of the limit.
 const STEP_FRACTION: usize = 256;

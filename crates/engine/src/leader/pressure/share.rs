@@ -4,7 +4,7 @@
 //! shared-buffer switches. It shrinks as memory fills, so it reaches the largest user first, and
 //! each restricted user leaves room for the others.
 
-use crate::{Limit, MemoryUser};
+use tanda_model::{Limit, MemoryUser};
 
 /// Memory counts as free up to this percentage of the limit, which is below the alarm.
 const CEILING_PERCENT: usize = 85;
@@ -97,7 +97,7 @@ impl Share {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{QueueId, VhostId};
+    use tanda_model::{QueueId, VhostId};
 
     const LIMIT: usize = 6400;
     const VHOST: Limit = Limit::VhostMemory(VhostId::DEFAULT);

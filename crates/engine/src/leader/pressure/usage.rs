@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::VhostId;
 use tanda_model::ids::QueueIndex;
 
-use crate::VhostId;
 use crate::leader::queue::Queue;
 use crate::state::queues::Queues;
 

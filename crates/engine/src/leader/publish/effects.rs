@@ -3,6 +3,7 @@
 
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::{Content, Event, PublishBatch, PublishItem, QueueEvent, ReplyTo};
 use tanda_routing::WatchMatch;
 
 use super::BatchItem;
@@ -11,7 +12,6 @@ use crate::leader::context::Cx;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::{Content, Event, PublishBatch, PublishItem, QueueEvent, ReplyTo};
 
 /// Handles the receivers of a message other than local queues.
 #[derive(derive_more::Constructor)]

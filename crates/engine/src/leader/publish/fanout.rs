@@ -1,6 +1,7 @@
 //! Puts one published message into one queue or several.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Overflow, PublishError, PublishItem, PublishResult, QueueId, Span};
 
 use super::BatchItem;
 use crate::leader::consumers::Consumers;
@@ -15,7 +16,6 @@ use crate::leader::queue::hooks::UnscriptedPublish;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
-use crate::{Overflow, PublishError, PublishItem, PublishResult, QueueId, Span};
 
 /// Stores a message in the queues that were found for it, or passes it to their scripts.
 #[derive(derive_more::Constructor)]

@@ -1,9 +1,9 @@
 //! Finds the queue that an item of a publish names.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{PublishBatch, PublishError, Span};
 
 use crate::leader::store::QueueStore;
-use crate::{PublishBatch, PublishError, Span};
 
 /// Caches the previous item's queue, since most batches target only one.
 #[derive(Debug)]

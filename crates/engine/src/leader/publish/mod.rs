@@ -7,6 +7,10 @@ pub(crate) mod last_target;
 use std::collections::BTreeMap;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    Content, Event, Lsn, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget,
+    QueueEvent, QueueId, ReplyTo, Span,
+};
 use tanda_routing::LastRoute;
 
 use self::effects::RouteEffects;
@@ -25,10 +29,6 @@ use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
 use crate::throttle::registry::Throttles;
-use crate::{
-    Content, Event, Lsn, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget,
-    QueueEvent, QueueId, ReplyTo, Span,
-};
 
 /// Finds the queues of each message in a batch, and replies with the results.
 pub(crate) struct Publisher<'a> {

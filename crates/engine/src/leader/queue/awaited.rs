@@ -1,13 +1,13 @@
 //! The detached consumers that a queue waits for.
 
 use tanda_model::attach::RemainingGrace;
+use tanda_model::{ConnId, HeldLease, Millis, ThrottleSpec};
 
 use super::Queue;
 use super::leases::{Holder, Lease};
 use crate::record::clients::SoleConsumer;
 use crate::record::declared_throttles::DeclaredThrottles;
 use crate::state::queue::entries::Slot;
-use crate::{ConnId, HeldLease, Millis, ThrottleSpec};
 
 /// How long a detached connection keeps its leases, its exclusive queues and its subscriptions'
 /// places.

@@ -1,9 +1,10 @@
 //! What a queue knows about its consumers and their leases.
 
+use tanda_model::{Millis, SettleItem};
+
 use super::Queue;
 use super::leases::Lease;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{Millis, SettleItem};
 
 impl Queue {
     /// Whether the message leased to `consumer` at `at` is still leased to it.
@@ -24,7 +25,7 @@ impl Queue {
         })
     }
 
-    pub(crate) fn owner(&self) -> Option<crate::ConnId> {
+    pub(crate) fn owner(&self) -> Option<tanda_model::ConnId> {
         self.owner.as_deref().copied()
     }
 

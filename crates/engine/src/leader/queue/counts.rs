@@ -1,9 +1,10 @@
 //! A queue's counters, deadlines and invariant checks.
 
+use tanda_model::{MessageId, Millis, QueueCounts};
+
 use super::Queue;
 use super::turns::Turn;
 use crate::state::queue::entries::Location;
-use crate::{MessageId, Millis, QueueCounts};
 
 impl Queue {
     /// The queue's next timer deadline.

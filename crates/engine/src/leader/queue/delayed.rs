@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
+use tanda_model::Millis;
+
 use super::returned::is_pageable;
-use crate::Millis;
 use crate::state::queue::entries::{Entries, Slot};
 
 /// Approximate bytes of one element of a tree, with its share of a half-full node.

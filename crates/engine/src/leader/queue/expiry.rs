@@ -10,12 +10,13 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::{EngineConfig, MessageId, Millis};
+
 use super::Queue;
 use super::delayed::DueKey;
 use super::oldest::Subset;
 use crate::record::lifetime::{Lifetime, TTL_START_VERSION};
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{EngineConfig, MessageId, Millis};
 
 /// A queue's expiry state.
 #[derive(Debug)]

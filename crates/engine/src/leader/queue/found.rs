@@ -1,5 +1,7 @@
 //! A view of a message that does not depend on where it is stored, for scans of a queue.
 
+use tanda_model::Millis;
+
 use super::Queue;
 use crate::leader::context::Cx;
 use crate::record::image::Image;
@@ -9,7 +11,7 @@ use crate::storage::Storage;
 use crate::storage::fetches::Read;
 use crate::storage::page::{PageKind, PagedMessage};
 use crate::storage::page_ref::PageRef;
-use crate::{ContentRead, Journal, Millis};
+use crate::{ContentRead, Journal};
 
 /// A message in memory or in a page.
 #[derive(Clone, Copy, Debug)]

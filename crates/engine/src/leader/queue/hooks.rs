@@ -4,15 +4,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tanda_model::{
+    CallContent, EnqueueCall, FailureCall, FailureReason, MessageId, Millis, PublishItem,
+    QueueScripts,
+};
 
 use super::Queue;
 use super::parking::NextTry;
 use crate::leader::deferred::PendingItem;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{
-    CallContent, EnqueueCall, FailureCall, FailureReason, MessageId, Millis, PublishItem,
-    QueueScripts,
-};
 
 /// Script state of a queue that has had scripts since startup.
 #[derive(Debug, Default)]

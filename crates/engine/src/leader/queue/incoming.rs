@@ -5,16 +5,16 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use tanda_model::delivery_marker::is_republished;
 use tanda_model::key_hash::{Properties, WHOLE_QUEUE, key_hash};
+use tanda_model::{
+    Content, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, Overflow, PublishError,
+    PublishItem, idempotency_hash,
+};
 use tanda_wire::amqp;
 
 use super::Queue;
 use super::parking::NextTry;
 use crate::leader::x_death::copies::marks_dead_letter;
 use crate::state::queue::unclassified::Unclassified;
-use crate::{
-    Content, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, Overflow, PublishError,
-    PublishItem, idempotency_hash,
-};
 
 /// A new message's properties, from the publish request or a script result.
 #[derive(Clone, Debug)]

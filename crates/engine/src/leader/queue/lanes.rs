@@ -6,13 +6,13 @@
 //! lane leaves its ring and loses its deficit. Every step is O(1) in the number of keys.
 
 use tanda_base::collections::Chunks;
+use tanda_model::EngineConfig;
 
 use super::long_lane::{Fifo, PagedPart};
 use super::oldest::{Oldest, Subset};
 use super::returned::{Returned, ReturnedIndex};
 use super::rings::Ring;
 use super::size_classes::SizeClasses;
-use crate::EngineConfig;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entries, Entry, NIL, Slot};
 use crate::state::queue::keys::{FairnessKey, FairnessKeys};

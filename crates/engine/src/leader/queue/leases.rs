@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use ahash::RandomState;
 use tanda_base::collections::{ChunkedDeque, IncrementalMap};
+use tanda_model::{MessageId, Millis};
 
 use crate::state::queue::entries::{Entries, Location, Slot};
-use crate::{MessageId, Millis};
 
 /// A message's holder and lease period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

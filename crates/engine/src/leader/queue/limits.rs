@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::manage::browse::Load;
+use tanda_model::{Content, Form, Overflow, ReachedLimit};
+
 use super::Queue;
 use super::incoming::Incoming;
-use crate::manage::browse::Load;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{Content, Form, Overflow, ReachedLimit};
 
 /// The body lengths of a queue with a byte limit.
 #[derive(Debug, Default)]

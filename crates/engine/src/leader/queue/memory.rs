@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use tanda_base::collections::IncrementalMap;
+use tanda_model::Millis;
 
 use super::Queue;
 use super::dead_letters::backlog::PendingDeadLetters;
@@ -17,7 +18,6 @@ use super::parking::Parking;
 use super::throttled::Throttled;
 use super::turns::Turns;
 use super::windows::Windows;
-use crate::Millis;
 use crate::state::lazy::{Seed, part};
 use crate::state::queue::entries::{NIL, Slot};
 

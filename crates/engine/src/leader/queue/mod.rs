@@ -57,6 +57,7 @@ use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
 use tanda_model::settings::QueueSettings;
+use tanda_model::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow};
 
 use self::activity::Activity;
 use self::awaited::Awaited;
@@ -81,7 +82,6 @@ use crate::state::lazy::{Lazy, Seed};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entry, Flags, Location, NIL, Slot};
 use crate::state::queues::QueueRole;
-use crate::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow};
 
 #[derive(Debug)]
 pub(crate) struct Queue {

@@ -4,15 +4,16 @@
 //! new messages, and reads a few stored ones if it has not seen them arrive.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::Load;
+use tanda_model::{Content, QueueId};
 
 use super::Queue;
 use super::found::{Found, PageReader};
 use super::incoming::Incoming;
 use super::limits::body_bytes;
-use crate::manage::browse::Load;
+use crate::Journal;
 use crate::state::queue::entries::Flags;
 use crate::state::queue::keys::PageCursor;
-use crate::{Content, Journal, QueueId};
 
 /// The messages that one measurement reads. The result is exact for a queue of this length.
 const MEASURED_MAX: usize = 16;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::Millis;
+
 use super::delayed::DueKey;
 use super::sweep::Cursors;
-use crate::Millis;
 use crate::state::queue::mixed::MixedPages;
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::{MessageId, Millis, Ordering};
+
 use super::Queue;
 use super::expiry::ExpiryLocation;
 use crate::state::queue::entries::{Entries, Flags, Location, Slot};
-use crate::{MessageId, Millis, Ordering};
 
 /// When classification is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

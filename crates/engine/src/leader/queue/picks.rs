@@ -1,10 +1,11 @@
 //! Adds ready messages to lanes and picks the next one by priority, turn and position.
 
+use tanda_model::FrameLimit;
+
 use super::lanes::Lanes;
 use super::long_lane::Fifo;
 use super::oldest::Subset;
 use super::wait_lists::ListKey;
-use crate::FrameLimit;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, NIL, Slot};
 

@@ -1,13 +1,14 @@
 //! Moves messages between a queue's schedule and its mixed pages. A paged message stays counted as
 //! ready, delayed or behind.
 
+use tanda_model::Millis;
+
 use super::Queue;
 use super::bookmarks::{ListPosition, by_list};
 use super::expiry::ExpiryLocation;
 use super::found::Found;
 use super::returned::{lane_of, list_number};
 use super::wait_pages::WaitPages;
-use crate::Millis;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use tanda_model::settings::{QueueSettings, Resolver};
+use tanda_model::{AppliedPolicy, Defaults, Millis, ThrottleSpec};
 
 use super::Queue;
-use crate::Defaults;
 use crate::leader::policy::overlay::Overlay;
 use crate::state::queue::entries::Slot;
-use crate::{AppliedPolicy, Millis, ThrottleSpec};
 
 /// What the leader keeps about a queue's policies.
 #[derive(Debug, Default)]

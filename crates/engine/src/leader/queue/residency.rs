@@ -1,7 +1,8 @@
 //! How many waiting messages a queue keeps in memory (ADR 12).
 
+use tanda_model::EngineConfig;
+
 use super::Queue;
-use crate::EngineConfig;
 use crate::storage::page::PageKind;
 
 /// The memory of a message in a list, with its entry.

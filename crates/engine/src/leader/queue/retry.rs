@@ -1,9 +1,9 @@
 //! Decides how long a failed or requeued message waits.
 
 use tanda_model::policy::delayed_retry::{DelayedRetry, RequeueCause};
+use tanda_model::{Backoff, RetryPolicy, SettleItem, Settlement, Span};
 
 use super::Queue;
-use crate::{Backoff, RetryPolicy, SettleItem, Settlement, Span};
 
 /// A queue without a retry backoff retries a message this often without a delay.
 const UNPACED_FAILURES: u32 = 3;

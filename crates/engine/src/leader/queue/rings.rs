@@ -1,8 +1,9 @@
 //! Scheduling rings: circular lists of lanes, one per priority and size class.
 
+use tanda_model::FrameLimit;
+
 use super::lanes::Lanes;
 use super::long_lane::Fifo;
-use crate::FrameLimit;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 

@@ -7,14 +7,16 @@
 use core::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use tanda_model::{EngineConfig, Millis};
+
 use super::Queue;
 use super::bookmarks::{Bookmarks, ListPosition};
 use super::residency::Residency;
 use super::returned::lane_of;
 use super::sweep::{Choice, Eligibility};
+use crate::page_bytes;
 use crate::state::queue::entries::Slot;
 use crate::storage::page::{HEAD, PageKind};
-use crate::{EngineConfig, Millis, page_bytes};
 
 /// Messages examined in one step, per message of a page.
 const VISITS: usize = 8;

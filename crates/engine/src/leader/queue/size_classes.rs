@@ -5,7 +5,7 @@
 //! size class has its own ring, which consumers with small frames skip entirely. No message is
 //! tried twice with the same limit, and queues without oversized messages pay nothing.
 
-use crate::FrameLimit;
+use tanda_model::FrameLimit;
 
 /// Maximum size classes per queue; messages beyond them are treated as fitting no frame.
 const SIZE_CLASSES_MAX: usize = 32;

@@ -1,7 +1,8 @@
 //! Pages that cannot be read.
 
+use tanda_model::Millis;
+
 use super::Queue;
-use crate::Millis;
 
 impl Queue {
     /// Stalls a lane with an unreadable page until `again`.

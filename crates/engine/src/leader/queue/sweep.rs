@@ -6,6 +6,8 @@
 //! [`Rounds`] chooses ready and ordered messages. If memory is too short for a few messages of each
 //! list, the cursor sweeps over those too, by list and position, which needs the fewest bookmarks.
 
+use tanda_model::{EngineConfig, Millis};
+
 use super::Queue;
 use super::bookmarks::{Bookmarks, ListPosition};
 use super::residency::Residency;
@@ -13,7 +15,6 @@ use super::returned::{is_pageable, lane_of};
 use super::rounds::{Plan, Rounds};
 use crate::state::queue::entries::{Flags, Slot};
 use crate::storage::page::PageKind;
-use crate::{EngineConfig, Millis};
 
 /// Messages examined in one attempt, per message of a page.
 const VISITS: usize = 16;

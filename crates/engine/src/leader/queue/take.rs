@@ -1,11 +1,12 @@
 //! Takes messages for delivery, when their delay ends, or for a purge or redrive.
 
+use tanda_model::{FrameLimit, MessageId, Millis};
+
 use super::Queue;
 use super::delayed::DueKey;
 use super::leases::{Holder, Lease};
 use super::picks::Taken;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{FrameLimit, MessageId, Millis};
 
 impl Queue {
     /// Moves a leased message that exceeds `limit` to a lane for consumers with larger frames.

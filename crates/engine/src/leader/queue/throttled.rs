@@ -8,9 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use tanda_model::Millis;
+
 use super::bookmarks::ListPosition;
 use super::wait_lists::{ListKey, WaitLists};
-use crate::Millis;
 use crate::state::queue::entries::{NIL, Slot};
 use crate::throttle::registry::Scope;
 

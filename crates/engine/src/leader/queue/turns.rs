@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crate::FrameLimit;
+use tanda_model::FrameLimit;
 
 /// A queue's ready consumers. Usually all have the same priority and frame limit.
 #[derive(Debug, Default)]

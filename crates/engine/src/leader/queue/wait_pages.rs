@@ -1,5 +1,7 @@
 //! Moves messages between a queue's wait lists and its mixed pages.
 
+use tanda_model::{EngineConfig, Millis};
+
 use super::Queue;
 use super::bookmarks::ListPosition;
 use super::expiry::ExpiryLocation;
@@ -7,7 +9,6 @@ use super::residency::Residency;
 use super::returned::is_pageable;
 use super::sweep::KEY_BYTES_MAX;
 use crate::state::queue::entries::{Entry, Flags, Location, Slot};
-use crate::{EngineConfig, Millis};
 
 pub(crate) struct WaitPages<'a>(pub(crate) &'a mut Queue);
 

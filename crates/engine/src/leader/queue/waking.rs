@@ -1,10 +1,11 @@
 //! Blocks and wakes the messages, lanes and queues that wait for throttles.
 
+use tanda_model::Millis;
+
 use super::Queue;
 use super::throttled::BucketRef;
 use super::wait_lists::{Head, ListKey};
 use super::wait_pages::{WaitPages, place_of};
-use crate::Millis;
 use crate::state::queue::entries::{Location, NIL, Slot};
 
 /// The result of waking.

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use tanda_model::{MessageId, ReplyTo};
+
 use super::found::Found;
-use crate::MessageId;
-use crate::ReplyTo;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Slot};
 

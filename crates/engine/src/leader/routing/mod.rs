@@ -4,6 +4,9 @@ mod trace;
 pub(crate) mod traffic;
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::{
+    Content, ExchangeKind, PublishBatch, PublishError, PublishItem, QueueId, VhostId,
+};
 use tanda_routing::budget::COPY_STEPS;
 use tanda_routing::{
     Destinations, LastRoute, Matches, RouteSearch, SearchScratch, Topology, WatchIndex, WatchMatch,
@@ -14,7 +17,6 @@ use crate::leader::queue::Queue;
 use crate::leader::watch::Watches;
 use crate::state::State;
 use crate::state::queues::Queues;
-use crate::{Content, ExchangeKind, PublishBatch, PublishError, PublishItem, QueueId, VhostId};
 
 /// Routing buffers reused across messages, and counters.
 #[derive(Debug, Default)]

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use tanda_model::ids::ExchangeId;
+use tanda_model::manage::routing::RouteTrace;
+use tanda_model::{PublishBatch, PublishError};
 
 use super::Router;
-use crate::manage::routing::RouteTrace;
-use crate::{PublishBatch, PublishError};
 
 impl Router<'_> {
     /// Routes the first message of `batch`.

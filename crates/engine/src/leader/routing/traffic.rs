@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use tanda_model::binding::Target;
 use tanda_model::ids::ExchangeId;
 use tanda_model::local_routes::RoutedTraffic;
+use tanda_model::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
+use tanda_model::{Meter, Millis, QueueId, Reading, VhostId};
 use tanda_routing::Topology;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
-
-use crate::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
-use crate::{Meter, Millis, QueueId, Reading, VhostId};
 
 /// Exchanges that [`Traffic::unroutable_near`] examines, and those that it returns.
 const SOURCES_MAX: usize = 1024;
@@ -231,7 +230,7 @@ mod tests {
     #[test]
     fn the_default_exchange_is_reported_for_misspelled_names_only() {
         let mut traffic = Traffic::default();
-        let topology = Topology::new(&crate::EngineConfig::default().hasher());
+        let topology = Topology::new(&tanda_model::EngineConfig::default().hasher());
         let default = ExchangeId::default_of(VhostId::DEFAULT);
         for key in ["Orders", "invoices", "odrers", "order", "orders.created"] {
             traffic.count_unroutable(default, key, false, Millis(1));

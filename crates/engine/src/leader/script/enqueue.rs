@@ -2,6 +2,10 @@
 
 use tanda_model::claims::attributes_of;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    CallContent, Classification, EnqueueCall, Form, PublishError, PublishResult, QueueId, Reasons,
+    ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
+};
 
 use super::reclassify::Reclassifier;
 use super::{ScriptJobs, ScriptPurpose, Scripts};
@@ -17,10 +21,6 @@ use crate::leader::queue::hooks::{UnscriptedPublish, next_try};
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
-use crate::{
-    CallContent, Classification, EnqueueCall, Form, PublishError, PublishResult, QueueId, Reasons,
-    ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
-};
 
 /// Handles `on_enqueue` for new messages.
 #[derive(derive_more::Constructor)]

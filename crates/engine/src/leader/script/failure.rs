@@ -1,6 +1,10 @@
 //! Runs `on_failure` to decide what happens after a failed delivery.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{
+    DeadLetterReason, Decision, FailureReason, Millis, QueueId, ScriptFault, ScriptOutcome,
+    ScriptTask, SettleError,
+};
 
 use super::{ScriptJobs, ScriptPurpose, Scripts};
 use crate::leader::classify::{Classifier, Faulted, JOB_BYTES, JOB_CALLS, no_result};
@@ -12,10 +16,6 @@ use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Retry;
 use crate::state::queue::entries::{Flags, Location};
-use crate::{
-    DeadLetterReason, Decision, FailureReason, Millis, QueueId, ScriptFault, ScriptOutcome,
-    ScriptTask, SettleError,
-};
 
 /// Handles `on_failure`.
 #[derive(derive_more::Constructor)]

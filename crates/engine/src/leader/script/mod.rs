@@ -23,8 +23,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::policy::arguments::refused;
 use tanda_model::settings::{QueueDefinition, Setting, Values};
+use tanda_model::{
+    AdminReply, CheckScriptsError, Classification, CreateQueueError, DeclareQueue, MessageId,
+    PublishError, PublishResult, QueueId, QueueScripts, ReplyTo, ScriptFault, ScriptJob,
+    ScriptOutcome, ScriptTask, SettleError, Subject, UpdateQueueError, VhostId,
+};
 
 use self::updates::WaitingUpdates;
 use crate::leader::context::Cx;
@@ -33,15 +39,7 @@ use crate::leader::jobs::Job;
 use crate::leader::jobs::candidates::{Candidate, Candidates};
 use crate::leader::queue::hooks::{Failing, UnscriptedPublish};
 use crate::leader::store::QueueStore;
-use crate::manage::settings::ChangeSettings;
 use crate::state::queue::entries::Slot;
-use crate::{
-    AdminReply, CheckScriptsError, CreateQueueError, DeclareQueue, Subject, UpdateQueueError,
-};
-use crate::{
-    Classification, MessageId, PublishError, PublishResult, QueueId, QueueScripts, ReplyTo,
-    ScriptFault, ScriptJob, ScriptOutcome, ScriptTask, SettleError, VhostId,
-};
 
 /// Messages handled without a script in one step.
 const STEP_MESSAGES: usize = 1024;

@@ -2,6 +2,11 @@
 
 use tanda_model::claims::reclassified;
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
+use tanda_model::{
+    Classification, Content, DeadLetterReason, DepartureReason, EnqueueCall, MessageId, QueueId,
+    ScriptFault, ScriptJob, ScriptTask,
+};
 
 use super::{STEP_MESSAGES, ScriptJobs, ScriptPurpose, Scripts};
 use crate::leader::classify;
@@ -16,14 +21,9 @@ use crate::leader::queue::parking::NextTry;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::leader::x_death::death::Reason;
-use crate::manage::messages::EventKind;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::Slot;
-use crate::{
-    Classification, Content, DeadLetterReason, DepartureReason, EnqueueCall, MessageId, QueueId,
-    ScriptFault, ScriptJob, ScriptTask,
-};
 
 /// The accumulated results of one job.
 #[derive(Debug, Default)]

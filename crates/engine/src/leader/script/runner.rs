@@ -1,5 +1,8 @@
 //! Starts the jobs of hooks, and dispatches their results.
 
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::{ReplyTo, ScriptJob, ScriptOutcome};
+
 use super::enqueue::EnqueueHook;
 use super::failure::FailureHook;
 use super::reclassify::Reclassifier;
@@ -11,9 +14,7 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::jobs::Job;
 use crate::leader::jobs::redrive::{FinishedJob, Redriver};
 use crate::leader::store::QueueStore;
-use crate::manage::settings::ChangeSettings;
 use crate::throttle::registry::Throttles;
-use crate::{ReplyTo, ScriptJob, ScriptOutcome};
 
 /// Queues served per step.
 const STEP_QUEUES: usize = 64;

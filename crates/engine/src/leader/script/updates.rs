@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::manage::settings::ChangeSettings;
-use crate::{ReplyTo, VhostId};
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::{ReplyTo, VhostId};
 
 /// The updates that may wait for one queue.
 const WAITING_MAX: usize = 256;

@@ -5,7 +5,12 @@ mod requeues;
 pub(crate) mod returns;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
 use tanda_model::policy::delayed_retry::RequeueCause;
+use tanda_model::{
+    DeadLetterReason, FailureReason, Lsn, Millis, Ordering, ReplyTo, SettleBatch, SettleError,
+    SettleItem, SettleResult, Settlement,
+};
 
 use self::outcome::{LeaseOutcomes, SettleScratch};
 use crate::leader::consumers::Consumers;
@@ -19,13 +24,8 @@ use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::queue::retry::RetryRules;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Retry;
-use crate::manage::messages::EventKind;
 use crate::record::POSITIONS_MAX;
 use crate::throttle::registry::Throttles;
-use crate::{
-    DeadLetterReason, FailureReason, Lsn, Millis, Ordering, ReplyTo, SettleBatch, SettleError,
-    SettleItem, SettleResult, Settlement,
-};
 
 /// The reply to a settle request, while it is built.
 struct SettleReplies {

@@ -1,7 +1,12 @@
 //! Applies one ack, nack, reject or extension to its lease.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
+use tanda_model::manage::monitor::Counter;
 use tanda_model::policy::delayed_retry::RequeueCause;
+use tanda_model::{
+    DeadLetterReason, DepartureReason, Millis, SettleItem, SettleResult, Settlement,
+};
 
 use super::requeues::Requeues;
 use super::settled_lease;
@@ -17,12 +22,9 @@ use crate::leader::store::lease_log::Timed;
 use crate::leader::store::messages::{Messages, Move, Retry};
 use crate::leader::store::recorder::Recorder;
 use crate::leader::x_death::death::Reason;
-use crate::manage::messages::EventKind;
-use crate::manage::monitor::Counter;
 use crate::record::{Kind, MoveReason};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
-use crate::{DeadLetterReason, DepartureReason, Millis, SettleItem, SettleResult, Settlement};
 
 /// Settlements of one queue, written as one record of each kind.
 #[derive(Debug, Default)]

@@ -1,9 +1,9 @@
 //! Requeues messages, with a delay if their queue sets one, and logs them together.
 
+use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
 
-use crate::Millis;
 use crate::leader::context::Cx;
 use crate::leader::queue::retry::RetryRules;
 use crate::leader::store::QueueStore;

@@ -8,7 +8,11 @@
 //! messages after each slice and may end up with a different next fairness key.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
 use tanda_model::policy::delayed_retry::RequeueCause;
+use tanda_model::{
+    ConnId, ConsumerState, DeliveryBatch, Event, Held, LeaseMode, QueueEvent, SubscriptionEnd,
+};
 
 use super::requeues::Requeues;
 use crate::leader::agenda::PendingRequeue;
@@ -20,14 +24,10 @@ use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
-use crate::manage::messages::EventKind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::throttle::permits::Outcome;
 use crate::throttle::registry::Throttles;
-use crate::{
-    ConnId, ConsumerState, DeliveryBatch, Event, Held, LeaseMode, QueueEvent, SubscriptionEnd,
-};
 
 /// Up to this many slices are requeued immediately.
 const SLICES_AT_ONCE: usize = 4;

@@ -7,6 +7,7 @@
 
 use bytes::{Buf, Bytes};
 use tanda_model::ids::QueueIndex;
+use tanda_model::{EngineConfig, Lsn, Millis, Output, PageSlot, PublishError, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
@@ -15,9 +16,7 @@ use crate::record::atomic::{HEADER, LENGTH, RELATIVE, is_relative};
 use crate::record::{Kind, begin, put_long};
 use crate::state::queue::entries::Slot;
 use crate::state::queues::Queues;
-use crate::{
-    ContentRead, EngineConfig, Journal, Lsn, Millis, Output, PageSlot, PublishError, QueueId,
-};
+use crate::{ContentRead, Journal};
 
 /// Maximum record bytes per message and queue, excluding content and keys (a record of its own with
 /// every field). Also bounds a settlement.

@@ -1,6 +1,7 @@
 //! The budget of unacknowledged messages: a quarter of the memory limit.
 
-use crate::EngineConfig;
+use tanda_model::EngineConfig;
+
 use crate::leader::queue::Queue;
 
 /// A consumer or queue with fewer unacknowledged messages may use the reserves.

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Millis, QueueId};
 
 use super::QueueStore;
 use crate::leader::context::Cx;
@@ -14,7 +15,6 @@ use crate::leader::policy::agenda::LeaseScan;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{Millis, QueueId};
 
 /// Positions with a time each.
 #[derive(Debug, Default)]

@@ -2,13 +2,13 @@
 
 use tanda_model::expired_queues::ExpiredQueue;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{DepartureReason, LEDGER_VERSION, PublishError, PublishResult};
 
 use super::QueueStore;
 use crate::leader::context::Cx;
 use crate::record::ledger;
 use crate::state::messages::MessageChange;
 use crate::state::queue::ledger::LedgerChange;
-use crate::{DepartureReason, LEDGER_VERSION, PublishError, PublishResult};
 
 /// The ledgers that one pass writes.
 const WRITES_MAX: usize = 1024;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::policy::arguments::queue_text;
+use tanda_model::{
+    AttachedConsumer, ConnId, Event, Outcome, PublishError, QueueId, QueueKey, ReplyTo, Request,
+    SettleBatch, SettleError, SettleItem, SettleQueue, TopologyCode, TopologyError, VhostId,
+};
 use tanda_routing::Cascade;
 
 use super::QueueStore;
 use crate::leader::context::Cx;
-use crate::{
-    AttachedConsumer, ConnId, Event, Outcome, PublishError, QueueId, QueueKey, ReplyTo, Request,
-    SettleBatch, SettleError, SettleItem, SettleQueue, TopologyCode, TopologyError, VhostId,
-};
 
 /// Read-only searches among the queues.
 #[derive(derive_more::Constructor)]
@@ -94,8 +94,9 @@ impl Lookup<'_> {
 
     /// The automatic dead-letter queue, if it is the target and accepts any dead letter at once.
     pub(crate) fn open_partner(&self, index: QueueIndex) -> Option<QueueIndex> {
-        let is_open =
-            |it: &QueueIndex| self.store.queue(*it).overflow() != Some(crate::Overflow::Reject);
+        let is_open = |it: &QueueIndex| {
+            self.store.queue(*it).overflow() != Some(tanda_model::Overflow::Reject)
+        };
         self.store
             .dead_letters_of(index)
             .filter(|it| self.store.queue(index).settings().moves_dead_letters() && is_open(it))
@@ -192,7 +193,7 @@ impl Lookup<'_> {
         is_elsewhere
     }
 
-    /// A target of a batch with [`crate::PublishBatch::as_of`].
+    /// A target of a batch with [`tanda_model::PublishBatch::as_of`].
     pub(crate) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
         let serves = |it| matches!(it, QueuePlacement::Here { since } if since <= as_of);
         let index = self.store.index_of(id);

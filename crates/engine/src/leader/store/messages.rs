@@ -4,20 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
+use tanda_model::manage::monitor::Counter;
+use tanda_model::{
+    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Lsn, Millis,
+};
 
 use super::QueueStore;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::retry::RetryRules;
 use crate::leader::x_death::death::Reason;
-use crate::manage::messages::EventKind;
-use crate::manage::monitor::Counter;
 use crate::record::image::Image;
 use crate::record::{Kind, MOVE_HAS_DEPARTURE, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::storage::fetches::Waiter;
-use crate::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Lsn, Millis};
 
 /// Content bytes that one move reads for a byte limit.
 const MEASURED_BYTES_MAX: usize = 16 << 20;

@@ -12,6 +12,11 @@ mod shared_changes;
 
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::monitor::Counter;
+use tanda_model::{
+    ConfigScope, DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, QueueId,
+    VHOST_SCOPE_VERSION, VhostId,
+};
 use tanda_routing::TopologyRecord;
 
 use self::atomic::{Atomic, AtomicBudget};
@@ -39,7 +44,6 @@ use crate::leader::queue::residency::Residency;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::quota::Quotas;
 use crate::leader::store::recorder::Recorder;
-use crate::manage::monitor::Counter;
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::QueueRecord;
@@ -49,10 +53,6 @@ use crate::state::queue::entries::Slot;
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::storage::fetches::Waiter;
-use crate::{
-    ConfigScope, DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, QueueId,
-    VHOST_SCOPE_VERSION, VhostId,
-};
 
 /// Target size of a record, so that a large batch is split.
 pub(crate) const RECORD_BYTES: usize = 1 << 20;

@@ -1,14 +1,14 @@
 //! Decides which events enter the history of a queue's messages.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::{EventConsumer, EventKind, HistoryEvent, MessageHistory};
 use tanda_model::settings::HistoryMode;
+use tanda_model::{DeadLetterReason, DeliveryBatch, MessageId};
 
 use super::QueueStore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
-use crate::manage::messages::{EventConsumer, EventKind, HistoryEvent, MessageHistory};
 use crate::state::queue::entries::Slot;
-use crate::{DeadLetterReason, DeliveryBatch, MessageId};
 
 const ERROR_BYTES_MAX: usize = 256;
 

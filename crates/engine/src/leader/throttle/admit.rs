@@ -4,10 +4,12 @@
 //! message is charged to all its buckets or to none.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{EngineConfig, FrameLimit, Millis, ThrottleSpec};
 
 use super::limits::ThrottleLimits;
 use super::namespace;
 use super::wanted::{BucketFinder, Scratch, Subject, Wanted};
+use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::Queue;
@@ -19,7 +21,6 @@ use crate::state::queues::Queues;
 use crate::storage::fetches::{Fetches, Waiter};
 use crate::throttle::capacity::Capacity;
 use crate::throttle::registry::{Scope, Throttles};
-use crate::{ContentRead, EngineConfig, FrameLimit, Millis, ThrottleSpec};
 
 /// The result of checking the next message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

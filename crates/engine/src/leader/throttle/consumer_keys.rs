@@ -3,11 +3,11 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::key_syntax::{KEY_SYNTAX_VERSION, KeySyntax};
+use tanda_model::{KeyKind, KeyPart, LeaseMode, SubscribeError, SubscribeSpec, ThrottleSpec};
 
 use super::namespace;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
-use crate::{KeyKind, KeyPart, LeaseMode, SubscribeError, SubscribeSpec, ThrottleSpec};
 
 const SYNTAX: KeySyntax = KeySyntax::Grouping;
 

@@ -4,12 +4,12 @@
 use std::slice;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Millis, ThrottleSpec};
 
 use super::admit::ThrottleGate;
 use super::namespace;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
-use crate::{Millis, ThrottleSpec};
 
 /// Declares each distinct throttle of one queue's detached consumers once.
 #[derive(derive_more::Constructor)]

@@ -1,7 +1,8 @@
 //! The memory limits of buckets and wait lists.
 
+use tanda_model::EngineConfig;
+
 use super::wanted::{Scratch, Wanted};
-use crate::EngineConfig;
 use crate::leader::queue::Queue;
 use crate::throttle::registry::Throttles;
 

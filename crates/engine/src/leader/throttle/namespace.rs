@@ -1,11 +1,11 @@
 //! Chooses the namespace of a queue's throttles: its virtual host, or `None` for the whole broker.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::{EngineConfig, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
-use crate::{EngineConfig, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
 /// The namespace of a queue's next declaration. All its declarations share one.
 pub(crate) fn current(

@@ -1,10 +1,10 @@
 //! Lets a queue share a throttle whose key release 0.1.2 stored with the same text.
 
+use tanda_model::ThrottleSpec;
 use tanda_model::ids::QueueIndex;
 use tanda_model::settings::{KeyValue, Setting};
 
 use super::namespace;
-use crate::ThrottleSpec;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
 

@@ -4,7 +4,9 @@ use core::hash::{BuildHasher, Hash, Hasher};
 use core::ops::Range;
 
 use tanda_model::content::fila::Pairs;
+use tanda_model::{Content, Form, KeyKind, KeyPart, Lsn, MissingThrottleKey};
 
+use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::found::Found;
@@ -14,7 +16,6 @@ use crate::throttle::buckets::{BucketKey, Buckets};
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::{Scope, Throttles};
 use crate::throttle::values;
-use crate::{Content, ContentRead, Form, KeyKind, KeyPart, Lsn, MissingThrottleKey};
 
 /// Size of the content prefix read first to find the headers.
 const HEADER_BYTES: u32 = 4096;

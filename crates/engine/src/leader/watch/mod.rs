@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 use ahash::RandomState;
 use bytes::Bytes;
 use tanda_model::ids::ExchangeId;
+use tanda_model::{
+    ConnId, Content, Event, Limits, Lsn, SubId, TopologyCode, TopologyError, WatchEvent, WatchSpec,
+    WatchedMessage,
+};
 use tanda_routing::exchange::NAME_BYTES_MAX;
 use tanda_routing::topic::check_pattern;
 use tanda_routing::{Topology, WatchId, WatchIndex, WatchMatch};
@@ -16,10 +20,6 @@ use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
 use crate::leader::consumers::conn::Conn;
 use crate::leader::context::Cx;
-use crate::{
-    ConnId, Content, Event, Limits, Lsn, SubId, TopologyCode, TopologyError, WatchEvent, WatchSpec,
-    WatchedMessage,
-};
 
 #[derive(Debug)]
 struct Watch {

@@ -2,12 +2,12 @@
 
 use tanda_model::x_death::amqp::{cc_keys, read, write};
 use tanda_model::x_death::{History, NewDeath};
+use tanda_model::{MessageId, Millis};
 use tanda_wire::amqp::{
     LongStr, Properties, Property, PropertyKind, ShortStr, Table, TableWriter, Value,
 };
 
 use super::{DeathContext, RewrittenProperties};
-use crate::{MessageId, Millis};
 
 /// Rewrites a message's properties for dead-lettering.
 pub(super) fn rewrite_properties(

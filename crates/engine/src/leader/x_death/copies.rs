@@ -4,11 +4,10 @@
 //! to it has n! paths. Each dead letter therefore carries a copy count and stops multiplying at a
 //! limit. A rejection resets the count, since it costs the client a request.
 
+use tanda_model::Content;
 use tanda_model::claims::PRIORITY;
 use tanda_model::content::put_attributes;
 use tanda_model::dead_letter_cause::StoredCause;
-
-use crate::Content;
 
 /// Maximum number of copies that may be dead-lettered again.
 const COPIES_MAX: usize = 10_000;

@@ -1,6 +1,6 @@
 //! The reasons that `x-death` and the records of waiting dead letters distinguish.
 
-use crate::{DeadLetterReason, Millis};
+use tanda_model::{DeadLetterReason, Millis};
 
 /// Why a message was dead-lettered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

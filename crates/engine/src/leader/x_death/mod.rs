@@ -11,11 +11,11 @@ mod tests;
 use tanda_model::claims::claimed_key;
 use tanda_model::dead_letter_cause::{Stamp, StoredCause};
 use tanda_model::x_death::History;
+use tanda_model::{Content, Form, MessageId, Millis, WallOffset};
 
 use self::copies::Copies;
 use self::death::Reason;
 use crate::record::put_long;
-use crate::{Content, Form, MessageId, Millis, WallOffset};
 
 /// The header with a message's fairness key.
 const FAIRNESS_KEY: &[u8] = b"x-fairness-key";

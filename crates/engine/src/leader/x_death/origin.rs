@@ -1,9 +1,9 @@
 //! Where a dead letter came from, according to its `x-death` header.
 
+use tanda_model::Content;
 use tanda_model::x_death::{Death, History};
 
 use super::put_name;
-use crate::Content;
 use crate::record::put_long;
 
 /// The entries of `x-death`, newest first. A publisher may have written them.

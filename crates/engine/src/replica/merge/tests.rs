@@ -1,6 +1,7 @@
+use tanda_model::{EngineConfig, Lsn, QueueSpec};
+
 use super::*;
 use crate::record::image::{begin_counted, finish_counted};
-use crate::{EngineConfig, Lsn, QueueSpec};
 
 const META: GroupId = GroupId::META;
 const ONE: GroupId = GroupId(1);
@@ -16,8 +17,8 @@ fn queue(id: u32, name: &str, home: QueuePlacement) -> Vec<u8> {
         name: name.to_owned(),
         next_position: 1,
         dead_letters_next_position: 1,
-        definition: crate::settings::QueueDefinition::of_fila(
-            &QueueSpec::default().resolve(&crate::Defaults::default()),
+        definition: tanda_model::settings::QueueDefinition::of_fila(
+            &QueueSpec::default().resolve(&tanda_model::Defaults::default()),
         ),
         creator: None,
         clients: None,
@@ -47,8 +48,8 @@ fn shard(next_queue_id: u32, time: u64) -> Vec<u8> {
 
 fn config(value: &str) -> Vec<u8> {
     let (key, value) = ("region".to_owned(), Some(value.to_owned()));
-    let scope = crate::ConfigScope::Default;
-    CatalogRecord::Config(crate::ConfigChange { scope, key, value }).to_bytes(Millis(1))
+    let scope = tanda_model::ConfigScope::Default;
+    CatalogRecord::Config(tanda_model::ConfigChange { scope, key, value }).to_bytes(Millis(1))
 }
 
 fn push(merge: &mut Merge, group: GroupId, records: &[Vec<u8>]) -> Vec<Vec<u8>> {

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use ahash::RandomState;
+use tanda_model::{ApiKey, ApiKeyId, ApiKeyTable, VhostInfo};
 
 use crate::record::api_keys::ApiKeyRecord;
-use crate::{ApiKey, ApiKeyId, ApiKeyTable, VhostInfo};
 
 /// The catalog of API keys.
 #[derive(Debug)]

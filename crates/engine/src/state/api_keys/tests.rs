@@ -1,7 +1,8 @@
+use tanda_model::{ApiKeyHash, Caller, CredentialError, Grant, Millis, Permission, ReplayError};
+
 use super::*;
 use crate::record::catalog::CatalogRecord;
 use crate::record::reader::{Header, Reader};
-use crate::{ApiKeyHash, Caller, CredentialError, Grant, Millis, Permission, ReplayError};
 
 fn key(id: u64, secret: &str) -> ApiKey {
     ApiKey {

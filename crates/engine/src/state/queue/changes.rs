@@ -1,6 +1,7 @@
 //! How each [`MessageChange`](crate::state::messages::MessageChange) changes a queue.
 
 use bytes::Bytes;
+use tanda_model::{MessageId, Millis};
 
 use super::entries::{Entry, Flags, Location, NIL, Slot};
 use super::ledger::LedgerChange;
@@ -16,7 +17,6 @@ use crate::state::messages::LeaseChange;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
 use crate::storage::segments::SegmentRefs;
-use crate::{MessageId, Millis};
 
 impl QueueState {
     pub(in crate::state) fn store(

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::{Millis, QueueId};
+
 use crate::record::control::{Control, ControlRecord, Pause};
-use crate::{Millis, QueueId};
 
 /// Approximate memory of a key's control, with the longest key.
 const KEY_BYTES: usize = 384;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use ahash::RandomState;
 use tanda_base::collections::{ChunkedDeque, Chunks, IncrementalTable};
+use tanda_model::{MessageId, Millis};
 
 use crate::record::image::KeyImage;
-use crate::{MessageId, Millis};
 
 /// A retained deduplication key.
 #[derive(Clone, Copy, Debug)]

@@ -4,9 +4,10 @@
 //! messages into its lists through them. They share the entry so that a message costs one cache
 //! line; the replicated state only uses them to track free slots.
 
+use tanda_model::{Form, Lsn, MessageId};
+
 use crate::state::lazy::{Lazy, part};
 use crate::storage::page::PagedMessage;
-use crate::{Form, Lsn, MessageId};
 pub(crate) use tanda_model::ids::NIL;
 
 /// Index of a message in its queue's [`Entries`].

@@ -1,7 +1,8 @@
 //! A queue's ledger in the replicated state.
 
+use tanda_model::{DepartureReason, Ledger};
+
 use super::snapshot::Generation;
-use crate::{DepartureReason, Ledger};
 
 /// The memory of the departures of a typical queue.
 const DEPARTURES_BYTES: usize = 16;

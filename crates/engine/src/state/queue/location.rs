@@ -4,6 +4,7 @@
 //! log tells them which messages to page.
 
 use bytes::Bytes;
+use tanda_model::{Lsn, PageSlot};
 
 use super::QueueState;
 use super::entries::{Entry, Flags, NIL, Slot};
@@ -13,7 +14,6 @@ use crate::record::page::PagedLane;
 use crate::storage::page::{PageHead, PageKind};
 use crate::storage::page_ref::{NewPage, PageRef};
 use crate::storage::segments::SegmentRefs;
-use crate::{Lsn, PageSlot};
 
 /// The work of one slice of [`QueueState::release`]: lanes or slots, pages, and transient bytes.
 const RELEASE_SLOTS: u32 = 16 * 1024;

@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
+use tanda_model::{Lsn, QueueId};
+
 use super::entries::Flags;
+use crate::Journal;
 use crate::record::image::{Image, ImageContent};
 use crate::record::reader::Reader;
 use crate::record::summary::{list_parts, summarize};
@@ -12,7 +15,6 @@ use crate::storage::Storage;
 use crate::storage::page::{PageHead, PageKind, PagedMessage, begin_page, page_body};
 use crate::storage::page_ref::{NewPage, PageRef};
 use crate::storage::segments::SegmentRefs;
-use crate::{Journal, Lsn, QueueId};
 
 /// The mixed pages of one queue. Their messages stay counted in their lanes.
 #[derive(Debug, Default)]

@@ -22,7 +22,11 @@ pub(crate) mod unclassified;
 use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
+use tanda_model::group::QueuePlacement;
+use tanda_model::ids::NIL;
+use tanda_model::manage::browse::Load;
 use tanda_model::settings::{QueueDefinition, QueueSettings};
+use tanda_model::{DeliveryDurability, EngineConfig, Ledger, Millis, PageSlot, ReplayError};
 
 use self::column::Column;
 use self::controls::Controls;
@@ -40,14 +44,10 @@ use self::transit::Transit;
 use self::unclassified::Unclassified;
 use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
-use crate::manage::browse::Load;
 use crate::record::clients::QueueClients;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::lifetime::Lifetime;
 use crate::record::queue::{Identity, Role};
-use crate::{DeliveryDurability, EngineConfig, Ledger, Millis, PageSlot, ReplayError};
-use tanda_model::group::QueuePlacement;
-use tanda_model::ids::NIL;
 
 /// A queue's average share of the tables by index, id and name, and the header of its name.
 const CATALOG_BYTES: usize = 104;
@@ -75,7 +75,7 @@ pub(crate) struct QueueState {
     pub(crate) is_committed_by_leader: bool,
     next_position: u64,
     clients: Option<Box<QueueClients>>,
-    /// [`crate::EngineConfig::is_replicated`]
+    /// [`tanda_model::EngineConfig::is_replicated`]
     is_replicated: bool,
     pub(crate) controls: Option<Box<Controls>>,
     pub(crate) entries: Entries,

@@ -1,12 +1,12 @@
 //! Moves a message between a queue and its dead-letter queue.
 
 use bytes::Bytes;
+use tanda_model::Millis;
 
 use super::entries::{Entry, Flags, Slot};
 use super::ledger::LedgerChange;
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
-use crate::Millis;
 use crate::record::lifetime::Lifetime;
 use crate::record::page::PagedLane;
 use crate::record::{DEAD_LETTER_MARKER_MAX, MoveReason};

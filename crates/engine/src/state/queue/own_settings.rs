@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
+use tanda_model::Defaults;
 use tanda_model::settings::{QueueDefinition, QueueSettings};
-
-use crate::Defaults;
 
 /// About the size of default settings.
 const SHARED_BYTES: usize = 1024;

@@ -8,11 +8,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use tanda_model::Millis;
+
 use super::QueueState;
 use super::entries::{Flags, Slot};
 use super::keys::PageCursor;
 use super::unclassified::Unclassified;
-use crate::Millis;
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};

@@ -1,8 +1,9 @@
 //! The transient messages that were written to the log to save memory.
 
+use tanda_model::manage::browse::Load;
+
 use super::column::Column;
 use super::entries::Slot;
-use crate::manage::browse::Load;
 
 #[derive(Debug)]
 pub(super) struct Spilled {

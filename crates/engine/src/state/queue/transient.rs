@@ -10,10 +10,10 @@
 //! less than a quarter left.
 
 use bytes::Bytes;
+use tanda_model::Lsn;
+use tanda_model::manage::browse::Load;
 
 use super::entries::{Entries, Entry, Flags, Slot};
-use crate::Lsn;
-use crate::manage::browse::Load;
 
 /// Buffers up to this size are never copied.
 const SMALL_BYTES: usize = 1024;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::relay::BatchStamp;
+use tanda_model::{MessageId, Millis, QueueId};
 
 use crate::record::relay::{Receipt, RelayRecord};
-use crate::{MessageId, Millis, QueueId};
 
 /// The most receipts in one record.
 pub(crate) const RECORD_RECEIPTS: usize = 8192;

@@ -7,8 +7,9 @@ pub(crate) mod published;
 
 use std::sync::Arc;
 
+use tanda_model::{User, UserTable};
+
 use crate::record::users::UserRecord;
-use crate::{User, UserTable};
 
 /// The catalog of users.
 #[derive(Debug)]

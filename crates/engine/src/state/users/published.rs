@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use tanda_model::{EngineConfig, ExchangeKind, UserTable};
 use tanda_routing::Topology;
 
 use crate::state::State;
-use crate::{EngineConfig, ExchangeKind, UserTable};
 
 /// Exchanges, by the name of their virtual host and their own.
 type Exchanges = BTreeSet<(Arc<str>, Arc<str>)>;

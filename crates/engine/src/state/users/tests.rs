@@ -1,7 +1,8 @@
+use tanda_model::{Millis, PasswordHash, ReplayError, TopicPermissions, UserId, VhostPermissions};
+
 use super::*;
 use crate::record::catalog::CatalogRecord;
 use crate::record::reader::{Header, Reader};
-use crate::{Millis, PasswordHash, ReplayError, TopicPermissions, UserId, VhostPermissions};
 
 fn user(id: u64, name: &str) -> User {
     User {

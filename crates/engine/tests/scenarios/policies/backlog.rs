@@ -1,4 +1,4 @@
-use tanda_engine::{MaxLength, Overflow};
+use tanda_model::{MaxLength, Overflow};
 use tanda_wire::amqp::Value;
 
 use super::{int, small};

@@ -1,6 +1,6 @@
 //! Delayed retry, and the pacing of failures on a declared queue without retry settings.
 
-use tanda_engine::{Held, PolicyKind, Settlement};
+use tanda_model::{Held, PolicyKind, Settlement};
 use tanda_wire::amqp::Value;
 
 use super::{Keys, int, policy};

@@ -1,4 +1,4 @@
-use tanda_engine::{
+use tanda_model::{
     AdminReply, AdminRequest, Held, MissingThrottleKey, Ordering, QueueChanges, ThrottleLimit,
     ThrottleSpec,
 };

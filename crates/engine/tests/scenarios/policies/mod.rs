@@ -10,9 +10,9 @@ mod store;
 mod together;
 
 use bytes::Bytes;
-use tanda_engine::manage::monitor::SampleQueue;
-use tanda_engine::manage::policy::{ClearPolicy, SetPolicy};
-use tanda_engine::{
+use tanda_model::manage::monitor::SampleQueue;
+use tanda_model::manage::policy::{ClearPolicy, SetPolicy};
+use tanda_model::{
     AdminCall, AppliedPolicy, ApplyTo, EngineConfig, Policy, PolicyKind, QueueConfig, VhostId,
     admin_call,
 };

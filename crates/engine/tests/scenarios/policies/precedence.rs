@@ -1,5 +1,5 @@
-use tanda_engine::manage::policy::SetPolicy;
-use tanda_engine::{
+use tanda_model::manage::policy::SetPolicy;
+use tanda_model::{
     AdminCall, AdminRequest, AmqpOverflow, AmqpPolicy, ApplyTo, DeclareQueue, Policy, PolicyKind,
     Request,
 };

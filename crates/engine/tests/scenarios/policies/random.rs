@@ -2,8 +2,8 @@
 //! each step, and replica equality at each restart.
 
 use proptest::prelude::*;
-use tanda_engine::manage::policy::SetPolicy;
-use tanda_engine::{AdminCall, PolicyKind, Request};
+use tanda_model::manage::policy::SetPolicy;
+use tanda_model::{AdminCall, PolicyKind, Request};
 use tanda_wire::amqp::Value;
 
 use super::{VHOST, int, policy, small, throttled};

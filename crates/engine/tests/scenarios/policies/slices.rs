@@ -1,7 +1,7 @@
 //! New settings reach a queue's keys, delayed messages and leases in bounded steps.
 
-use tanda_engine::manage::policy::SetPolicy;
-use tanda_engine::{
+use tanda_model::manage::policy::SetPolicy;
+use tanda_model::{
     AdminCall, AdminRequest, DeliveryDurability, MessageStatus, PolicyKind, QueueChanges,
     admin_call,
 };

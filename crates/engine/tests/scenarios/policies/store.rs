@@ -1,8 +1,8 @@
-use tanda_engine::manage::policy::{
+use tanda_model::manage::policy::{
     ClearParameter, ListParameters, ListPolicies, ListVhostMetadata, SetParameter, SetPolicy,
     SetVhostMetadata,
 };
-use tanda_engine::{
+use tanda_model::{
     DeclareQueue, ParameterKey, PolicyKind, QueueKind, TopologyCode, VhostId, VhostMetadata,
     admin_call,
 };

@@ -1,7 +1,7 @@
 //! Several policies that are stored at once, and the queue types that they match.
 
-use tanda_engine::manage::policy::{ListPolicyEntries, PolicyEntry, QueueTypes, SetPolicies};
-use tanda_engine::{AdminCall, GroupHint, GroupId, NodeId, PolicyKind};
+use tanda_model::manage::policy::{ListPolicyEntries, PolicyEntry, QueueTypes, SetPolicies};
+use tanda_model::{AdminCall, GroupHint, GroupId, NodeId, PolicyKind};
 use tanda_wire::amqp::Value;
 
 use super::{Keys, VHOST, int, policy, small};

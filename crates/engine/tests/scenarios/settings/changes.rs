@@ -1,7 +1,8 @@
 //! Refusals, sources, redeclarations and older clusters.
 
-use tanda_engine::settings::{Setting, Source};
-use tanda_engine::{ApplyTo, Engine, Lsn, PolicyKind};
+use tanda_engine::Engine;
+use tanda_model::settings::{Setting, Source};
+use tanda_model::{ApplyTo, Lsn, PolicyKind};
 
 use super::scripted;
 use crate::scenarios::broker::{Broker, job};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::manage::controls::ControlChange::{self, Limit, Pause, Resume, Weight};
-use tanda_engine::manage::controls::SetControl;
-use tanda_engine::{ApplyTo, PolicyKind};
+use tanda_model::manage::controls::ControlChange::{self, Limit, Pause, Resume, Weight};
+use tanda_model::manage::controls::SetControl;
+use tanda_model::{ApplyTo, PolicyKind};
 
 use super::{VHOST, scripted};
 use crate::harness::Msg;

@@ -1,7 +1,7 @@
 //! The effect of each setting, on each type of queue, by each way of setting it.
 
-use tanda_engine::settings::{QueueType, Reach, Setting as S};
-use tanda_engine::{ApplyTo, LeaseMode, PolicyKind, Settlement};
+use tanda_model::settings::{QueueType, Reach, Setting as S};
+use tanda_model::{ApplyTo, LeaseMode, PolicyKind, Settlement};
 
 use super::scripted;
 use crate::scenarios::broker::{Broker, CLIENT, NACK, job, transient};
@@ -462,7 +462,7 @@ fn timeouts(b: &mut Broker) -> String {
 
 fn count_header(b: &mut Broker) -> String {
     timed_lease(b);
-    (b.batches()[0].delivery_count == tanda_engine::DeliveryCount::Requeues).to_string()
+    (b.batches()[0].delivery_count == tanda_model::DeliveryCount::Requeues).to_string()
 }
 
 fn crash(b: &mut Broker) -> String {

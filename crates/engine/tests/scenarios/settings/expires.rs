@@ -1,8 +1,8 @@
 //! The work that keeps a queue with `expires` from being deleted.
 
-use tanda_engine::manage::browse::{Filter, MessageState};
-use tanda_engine::manage::import::{CheckImport, ImportMessages};
-use tanda_engine::{ConnRequest, Held, LeaseMode, Request, Settlement, SubRequest};
+use tanda_model::manage::browse::{Filter, MessageState};
+use tanda_model::manage::import::{CheckImport, ImportMessages};
+use tanda_model::{ConnRequest, Held, LeaseMode, Request, Settlement, SubRequest};
 
 use super::VHOST;
 use crate::harness::batch;

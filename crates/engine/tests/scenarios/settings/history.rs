@@ -1,7 +1,7 @@
 //! What the leader remembers of a message, and within which limits.
 
-use tanda_engine::manage::messages::{Action, MessageHistory, Selector};
-use tanda_engine::{
+use tanda_model::manage::messages::{Action, MessageHistory, Selector};
+use tanda_model::{
     EngineConfig, LeaseMode, QueueRequest, Request, SettleBatch, Settlement, Span, SubscribeSpec,
 };
 

@@ -1,7 +1,7 @@
 //! Importing another broker's messages.
 
-use tanda_engine::manage::import::{CheckImport, ImportMessages};
-use tanda_engine::{PublishError, QueueRequest, Request};
+use tanda_model::manage::import::{CheckImport, ImportMessages};
+use tanda_model::{PublishError, QueueRequest, Request};
 
 use super::{VHOST, scripted};
 use crate::harness::{Msg, batch, build};

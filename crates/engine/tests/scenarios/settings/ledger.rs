@@ -1,10 +1,11 @@
 //! The ledger names the fate of every message, and keeps it across restarts.
 
-use tanda_engine::manage::import::ImportMessages;
-use tanda_engine::manage::monitor::{ReadLedger, ReadLedgerTotals};
-use tanda_engine::{
+use tanda_engine::record_kind;
+use tanda_model::manage::import::ImportMessages;
+use tanda_model::manage::monitor::{ReadLedger, ReadLedgerTotals};
+use tanda_model::{
     DepartureReason, EngineConfig, LEDGER_VERSION, LeaseMode, PublishTarget, QueueId, QueueLedger,
-    QueueRequest, Request, SettleBatch, Settlement, Span, record_kind,
+    QueueRequest, Request, SettleBatch, Settlement, Span,
 };
 
 use super::messages::CANCEL;

@@ -1,6 +1,6 @@
 //! A changed TTL reaches the messages whose TTL does not simply count from their publish.
 
-use tanda_engine::{ApplyTo, PolicyKind, Settlement};
+use tanda_model::{ApplyTo, PolicyKind, Settlement};
 
 use crate::scenarios::broker::{Broker, job};
 use crate::scenarios::policies::small;

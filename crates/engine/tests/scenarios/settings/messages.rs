@@ -1,10 +1,10 @@
 //! Cancelling, releasing and removing messages, wherever they wait.
 
-use tanda_engine::manage::browse::{BrowseError, Filter, MessageState as State, OpenRedrive};
-use tanda_engine::manage::messages::{
+use tanda_model::manage::browse::{BrowseError, Filter, MessageState as State, OpenRedrive};
+use tanda_model::manage::messages::{
     Action, MessageError, MessageReport, OnMessage, RemovalStep, Selector,
 };
-use tanda_engine::{
+use tanda_model::{
     EngineConfig, LeaseMode, MessageId, QueueRequest, Request, SettleError, SettleQueue, Settlement,
 };
 

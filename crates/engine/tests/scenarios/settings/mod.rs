@@ -16,10 +16,10 @@ mod retry_delays;
 mod update_order;
 
 use bytes::Bytes;
-use tanda_engine::manage::policy::SetPolicy;
-use tanda_engine::manage::settings::{ChangeSettings, DefineQueue, ShowSettings};
-use tanda_engine::settings::{Changes, Setting, SettingValue, Source};
-use tanda_engine::{
+use tanda_model::manage::policy::SetPolicy;
+use tanda_model::manage::settings::{ChangeSettings, DefineQueue, ShowSettings};
+use tanda_model::settings::{Changes, Setting, SettingValue, Source};
+use tanda_model::{
     AdminCall, ApplyTo, DeclareQueue, Event, Policy, PolicyKind, QueueEvent, QueueRequest, Request,
     Settlement, VhostId, admin_call,
 };
@@ -167,7 +167,7 @@ impl Broker {
             .journal
             .content(item.at, item.len)
             .unwrap_or_else(|| batch.content(&item).to_vec());
-        let payload = tanda_engine::Content::new(item.form, &bytes)
+        let payload = tanda_model::Content::new(item.form, &bytes)
             .payload()
             .unwrap();
         let reply = build::reply_to(CLIENT, self.h.token());

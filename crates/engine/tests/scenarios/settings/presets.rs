@@ -1,7 +1,7 @@
 //! Presets of new queues, and the settings that RabbitMQ 4.3 needs.
 
-use tanda_engine::settings::{Presets, QueueType, Setting};
-use tanda_engine::{EngineConfig, Held, Settlement};
+use tanda_model::settings::{Presets, QueueType, Setting};
+use tanda_model::{EngineConfig, Held, Settlement};
 
 use crate::harness::Harness;
 use crate::scenarios::broker::{Broker, CLIENT, job, jobs};

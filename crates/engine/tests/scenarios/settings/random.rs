@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_engine::manage::browse::Filter;
-use tanda_engine::manage::controls::ControlChange::{Limit, Pause, Resume, Weight};
-use tanda_engine::manage::messages::Action;
-use tanda_engine::settings::Setting as S;
-use tanda_engine::{EngineConfig, LeaseMode, Reclassify, Request};
+use tanda_model::manage::browse::Filter;
+use tanda_model::manage::controls::ControlChange::{Limit, Pause, Resume, Weight};
+use tanda_model::manage::messages::Action;
+use tanda_model::settings::Setting as S;
+use tanda_model::{EngineConfig, LeaseMode, Reclassify, Request};
 
 use super::each::CASES;
 use super::messages::{CANCEL, FORCE, SHOW};

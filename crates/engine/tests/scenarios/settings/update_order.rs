@@ -1,8 +1,8 @@
 //! Updates of a queue apply in the order of their arrival.
 
-use tanda_engine::manage::settings::ChangeSettings;
-use tanda_engine::settings::{Changes, Setting, SettingValue};
-use tanda_engine::{AdminCall, AdminReply, ConnId, ConnRequest, Request};
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::settings::{Changes, Setting, SettingValue};
+use tanda_model::{AdminCall, AdminReply, ConnId, ConnRequest, Request};
 
 use super::{VHOST, scripted, table};
 use crate::harness::build;

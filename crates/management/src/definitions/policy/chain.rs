@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use tanda_engine::{AmqpOverflow, settings::DeadLetterTarget};
+use tanda_model::{AmqpOverflow, settings::DeadLetterTarget};
 use tanda_runtime::client::ClientError;
 use tanda_text::{durations, grouped};
 

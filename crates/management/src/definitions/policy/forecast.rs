@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use tanda_engine::{
-    PolicyPreview, QueueCounts, VhostInfo, admin_call,
+use tanda_engine::PolicyPreview;
+use tanda_model::{
+    QueueCounts, VhostInfo, admin_call,
     settings::{DeadLetterTarget, QueueDefinition, QueueSettings},
 };
 use tanda_runtime::client::{ClientError, LocalClient};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
+use tanda_model::{
     PolicyKind, VhostId,
     manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX},
 };

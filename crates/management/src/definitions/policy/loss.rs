@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_api::policy::Loss;
-use tanda_engine::{
+use tanda_model::{
     AmqpOverflow, AppliedPolicy,
     settings::{DeadLetterTarget, QueueSettings},
 };

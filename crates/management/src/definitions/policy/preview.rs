@@ -1,9 +1,9 @@
 //! Finds the queues that a change of policies or settings affects, and the messages it removes.
 
 use tanda_api::policy::{AffectedQueue, Loss};
-use tanda_engine::{
-    PolicyKind, PolicyPreview, QueueCounts, QueueInfo, QueueOrigin, TopologyError, VhostId,
-    VhostInfo,
+use tanda_engine::PolicyPreview;
+use tanda_model::{
+    PolicyKind, QueueCounts, QueueInfo, QueueOrigin, TopologyError, VhostId, VhostInfo,
     manage::{monitor::SampleQueue, policy::PolicyEntry},
     settings::{QueueDefinition, QueueSettings, QueueType},
 };

@@ -4,7 +4,7 @@
 //! are the `unsupported_policies` of its queue types, without the keys that Tanda refuses.
 
 use serde_json::Value;
-use tanda_engine::{
+use tanda_model::{
     ApplyTo, QueueKind,
     manage::policy::{PolicyEntry, QueueTypes},
 };

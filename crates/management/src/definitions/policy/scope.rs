@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, sync::OnceLock};
 
-use tanda_engine::{
+use tanda_model::{
     ApplyTo, Policy, PolicyKind,
     manage::policy::{NameSet, PolicyEntry, QueueTypes},
 };

@@ -1,6 +1,6 @@
 //! Reads and writes policies with the requests that the cluster's version allows.
 
-use tanda_engine::{
+use tanda_model::{
     PolicyKind, TopologyCode, TopologyError, VhostId,
     manage::policy::{ListPolicies, ListPolicyEntries, PolicyEntry, SetPolicies, SetPolicy},
     settings::{KeyTable, NEEDS_FINALIZE, SETTINGS_VERSION, Values},

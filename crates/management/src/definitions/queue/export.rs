@@ -1,7 +1,7 @@
 //! Describes a queue so that an import gives it the same settings.
 
 use tanda_api::definitions::Queue;
-use tanda_engine::{
+use tanda_model::{
     DeclareQueue, Defaults,
     policy::arguments::queue_text,
     settings::{DefaultValue, KeyValue, Presets, QueueDefinition, QueueType, Setting, Values},

@@ -1,6 +1,6 @@
 //! Creates the queue of an entry, or compares the entry with the existing queue.
 
-use tanda_engine::{
+use tanda_model::{
     DeclareQueue, Defaults, QueueSpec, VhostId, admin_call,
     key_syntax::KEY_SYNTAX_VERSION,
     manage::settings::ChangeSettings,

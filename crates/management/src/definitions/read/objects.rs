@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
     PasswordChange, PasswordHash, PolicyKind, TopicPermissions, VhostId, VhostPermissions,
     manage::policy::{PolicyEntry, SetParameter},

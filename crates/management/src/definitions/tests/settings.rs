@@ -4,7 +4,7 @@ use std::{
 };
 
 use serde_json::json;
-use tanda_engine::{Defaults, VhostId};
+use tanda_model::{Defaults, VhostId};
 
 use super::{assert_says, broker, import, import_into};
 use crate::settings;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_api::attention::{AttentionState, AttentionSubject};
-use tanda_engine::{ConnId, Millis};
+use tanda_model::{ConnId, Millis};
 
 #[derive(Clone, Debug)]
 pub(super) struct Condition {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_api::{attention::AttentionSubject, controls::Pause};
-use tanda_engine::{
+use tanda_model::{
     Content, DeadLetterReason, HeldGroup, MessageId, MessageStatus, Millis, QueueExplanation,
     QueueId, VhostId, admin_call,
     manage::{

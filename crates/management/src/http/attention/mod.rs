@@ -19,7 +19,7 @@ mod updater;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tanda_engine::{Millis, QueueId, VhostId};
+use tanda_model::{Millis, QueueId, VhostId};
 use tokio::{sync::watch, task::spawn_blocking};
 
 use self::trend::Trend;

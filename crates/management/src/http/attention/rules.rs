@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use tanda_api::attention::AttentionSubject;
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::{
     condition::{Cause, Condition},

@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use tanda_api::attention::AttentionSummary;
-use tanda_engine::{
+use tanda_model::{
     GroupId, Millis, VhostId, WallOffset,
     manage::monitor::{Depths, QueueSample},
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{
+use tanda_model::{
     GroupId, Millis, NodeId,
     manage::monitor::{Counter, Depths, QueueSample},
     settings::Setting,

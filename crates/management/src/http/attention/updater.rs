@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use tanda_engine::{GroupId, Millis, QueueId, VhostId, manage::monitor::QueueSample};
+use tanda_model::{GroupId, Millis, QueueId, VhostId, manage::monitor::QueueSample};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{

@@ -9,7 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::health::Alert;
-use tanda_engine::{ClusterView, NodeView, OwnState};
+use tanda_model::{ClusterView, NodeView, OwnState};
 use tokio::time::timeout;
 
 use super::{changes, quorum};

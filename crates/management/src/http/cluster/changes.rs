@@ -6,7 +6,7 @@ use axum::{
     extract::{Path, Request},
     http::{Method, StatusCode},
 };
-use tanda_engine::{
+use tanda_model::{
     ClusterChange, ClusterChangeError, ClusterView, NodeId, admin_call::ChangeCluster,
 };
 use tanda_runtime::{client::ClientError, cluster::is_removed};

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::settings::SETTINGS_VERSION;
+use tanda_model::settings::SETTINGS_VERSION;
 use tanda_runtime::config::Compatibility;
 use tokio::{sync::watch, time::sleep};
 

@@ -12,7 +12,7 @@ pub(super) mod tests;
 use std::sync::Arc;
 
 use tanda_api::cluster::{self as api, Cluster, Member};
-use tanda_engine::{
+use tanda_model::{
     ClusterView, GroupView, Membership, NodeId, NodeRole, NodeView, OwnState, ReplicaView,
 };
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::{extract::Path, http::StatusCode};
 use tanda_api::cluster::{MoveProgress, PlacedQueue, Placement};
-use tanda_engine::{
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ClusterChangeError, GroupReply, GroupRequest, NodeId,
     QueueKey, VhostInfo,
     admin_call::InspectQueue,

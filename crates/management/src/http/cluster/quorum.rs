@@ -2,7 +2,7 @@
 
 use std::{iter::once, sync::Arc, time::Duration};
 
-use tanda_engine::{ClusterView, GroupId, GroupView, Membership, Millis, NodeId};
+use tanda_model::{ClusterView, GroupId, GroupView, Membership, Millis, NodeId};
 use tanda_runtime::client::LocalClient;
 use tokio::time::timeout;
 

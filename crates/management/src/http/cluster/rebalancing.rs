@@ -2,7 +2,7 @@
 
 use axum::{body::Bytes, http::StatusCode};
 use tanda_api::cluster::{self as api, RebalancingMode, SetRebalancing};
-use tanda_engine::{AdminCall, AdminReply, AdminRequest, ClusterStatus, Rebalancing};
+use tanda_model::{AdminCall, AdminReply, AdminRequest, ClusterStatus, Rebalancing};
 
 use super::PATH;
 use crate::http::{

@@ -1,4 +1,4 @@
-use tanda_engine::{GroupId, Millis, NodeInfo};
+use tanda_model::{GroupId, Millis, NodeInfo};
 
 use super::{availability::*, quorum::*, *};
 

@@ -12,7 +12,7 @@ use tanda_api::{
     rates::MessageStats,
     topology::Listing,
 };
-use tanda_engine::manage::consumers::ConsumersOfConnection;
+use tanda_model::manage::consumers::ConsumersOfConnection;
 use tanda_runtime::registry::ChannelMeters;
 use tanda_session::status::ChannelStatus;
 

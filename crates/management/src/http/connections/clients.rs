@@ -7,7 +7,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::{ConnId, manage::consumers::ConsumerInfo};
+use tanda_model::{ConnId, manage::consumers::ConsumerInfo};
 use tanda_runtime::registry::Entry;
 
 use super::{

@@ -10,12 +10,14 @@ use tanda_api::{
     },
     topology::Listing,
 };
-use tanda_engine::{
+use tanda_model::{
     GroupId, LeaseMode, Millis, Outcome, QueueNotFound, VhostId,
-    manage::consumers::{
-        CONSUMERS_MAX, ConsumerInfo, ConsumerStatus, ConsumersOfQueue, Cursor, ListConsumers,
+    manage::{
+        consumers::{
+            CONSUMERS_MAX, ConsumerInfo, ConsumerStatus, ConsumersOfQueue, Cursor, ListConsumers,
+        },
+        monitor::GROUP_SHIFT,
     },
-    manage::monitor::GROUP_SHIFT,
 };
 use tanda_runtime::client::ClientError;
 use tokio::time::timeout;

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tanda_api::connection::Connection;
-use tanda_engine::ConnId;
+use tanda_model::ConnId;
 
 use super::{
     names::Names,

@@ -3,7 +3,7 @@
 use axum::extract::{Query, rejection::QueryRejection};
 use serde::Deserialize;
 use tanda_api::connection::ConnectionLosses;
-use tanda_engine::{ConnId, settings::SETTINGS_VERSION};
+use tanda_model::{ConnId, settings::SETTINGS_VERSION};
 
 use super::{Clients, find::find, selection::Owner};
 use crate::http::{

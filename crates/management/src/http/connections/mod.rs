@@ -21,7 +21,7 @@ use axum::{
 };
 use serde::Serialize;
 use tanda_api::{connection::Connection, topology::Listing};
-use tanda_engine::VhostId;
+use tanda_model::VhostId;
 
 pub(crate) use self::list::ListLimit;
 pub(super) use self::{

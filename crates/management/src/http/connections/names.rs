@@ -5,7 +5,7 @@
 
 use std::{borrow::Cow, collections::BTreeMap, net::SocketAddr};
 
-use tanda_engine::{ClusterView, NodeId};
+use tanda_model::{ClusterView, NodeId};
 use tanda_runtime::cluster::rpc::Rpc;
 
 use crate::http::{
@@ -74,7 +74,7 @@ mod tests {
     use crate::http::cluster;
 
     fn names(own: u64, version: u16) -> Names {
-        let mut view = cluster::tests::view(tanda_engine::OwnState::Current, Some(1), &[]);
+        let mut view = cluster::tests::view(tanda_model::OwnState::Current, Some(1), &[]);
         (view.own_id, view.version) = (Some(NodeId(own)), 2);
         for node in &mut view.nodes {
             let addresses = [format!("10.0.0.{}:1", node.id), "[::1]:2".to_owned()];

@@ -7,7 +7,7 @@ use tanda_api::{
     connection::{Connection, ConnectionState},
     rates::Rate,
 };
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_runtime::{
     clock::Clock,
     registry::{Entry, Snapshot},

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::ConnId;
+use tanda_model::ConnId;
 use tanda_runtime::registry::{Entry, Registry, Snapshot};
 
 use crate::http::principal::Principal;

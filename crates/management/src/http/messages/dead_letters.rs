@@ -7,7 +7,7 @@ use tanda_api::{
     dead_letters::{DeadLetterGroup, DeadLetterGroups},
     message::Filter,
 };
-use tanda_engine::{
+use tanda_model::{
     error_pattern,
     manage::browse::{Peek, Peeked},
 };

@@ -1,7 +1,7 @@
 //! Validates the filter of a peek or a job.
 
 use tanda_api::message::{Filter, State};
-use tanda_engine::{
+use tanda_model::{
     MessageId,
     manage::browse::{self, MessageState},
     settings::SETTINGS_VERSION,

@@ -17,7 +17,7 @@ use tanda_api::{
     Field,
     message::{Encoding, Get, Got},
 };
-use tanda_engine::{Content, GetError, GetSpec, Settlement, Take, WallOffset};
+use tanda_model::{Content, GetError, GetSpec, Settlement, Take, WallOffset};
 use tanda_runtime::client::{ClientError, LocalConsumer};
 use tanda_session::AddedHeaders;
 

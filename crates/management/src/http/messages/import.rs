@@ -6,7 +6,7 @@ use axum::{
     http::StatusCode,
 };
 use tanda_api::import::{ImportRefusal, Imported, MessageSize};
-use tanda_engine::{
+use tanda_model::{
     Limits, PublishError,
     manage::import::{CheckImport, ImportMessages, ImportOutcome},
     settings::SETTINGS_VERSION,

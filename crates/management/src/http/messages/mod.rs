@@ -17,7 +17,7 @@ use std::sync::Arc;
 use axum::{extract::Path, http::StatusCode};
 use serde::Deserialize;
 use tanda_api::message::{Get, Got};
-use tanda_engine::{
+use tanda_model::{
     AdminCall, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
     manage::browse::BrowseError,
 };
@@ -161,7 +161,7 @@ impl ReadableQueue {
             BrowseError::NotFound => self.not_found(),
             BrowseError::Exclusive => self.exclusive(),
             BrowseError::Storage => Problem::storage_full(),
-            BrowseError::Unavailable => Problem::unavailable(tanda_engine::Outcome::Unknown),
+            BrowseError::Unavailable => Problem::unavailable(tanda_model::Outcome::Unknown),
             BrowseError::Unreadable => Problem::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "unreadable",

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use axum::extract::{Query, rejection::QueryRejection};
 use serde_json::{Map, Value};
 use tanda_api::message::{self, DeadLetter, Encoding, Filter, Message, Page};
-use tanda_engine::{
+use tanda_model::{
     Content, Form,
     manage::browse::{MessageState, Peek, Peeked},
 };

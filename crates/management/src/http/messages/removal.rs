@@ -6,7 +6,7 @@ use tanda_api::{
     redrive::{Job, Skipped},
     removal::{Removal, RemovalList, StartRemoval},
 };
-use tanda_engine::{
+use tanda_model::{
     Ordering, QueueNotFound,
     manage::{
         browse::{BrowseError, Filter, MessageState},

@@ -2,7 +2,7 @@
 
 use axum::extract::Path;
 use tanda_api::dead_letters::DeadLetterTargets;
-use tanda_engine::{
+use tanda_model::{
     Permission, QueueNotFound, admin_call,
     manage::settings::{SettingsReport, ShowSettings},
     settings::{DeadLetterTarget, Setting, SettingValue},

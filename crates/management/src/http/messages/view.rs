@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use tanda_api::message::Encoding;
-use tanda_engine::{Content, Form, MessageId, WallOffset};
+use tanda_model::{Content, Form, MessageId, WallOffset};
 use tanda_session::AddedHeaders;
 use tanda_wire::{
     amqp::Properties,

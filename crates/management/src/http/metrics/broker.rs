@@ -1,7 +1,7 @@
 //! Metrics of the broker as a whole.
 
 use tanda_api::node::Node;
-use tanda_engine::manage::monitor::{BrokerReadings, Counter};
+use tanda_model::manage::monitor::{BrokerReadings, Counter};
 use tanda_runtime::{registry::Totals, shard::ShardStatus};
 
 use super::families::Families;

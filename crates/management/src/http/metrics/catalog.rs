@@ -2,7 +2,7 @@
 //! lack their prefix, which depends on the endpoint.
 
 use tanda_api::{broker::AuthAttempts, rabbit_queue::Queue};
-use tanda_engine::manage::routing::ExchangeSample;
+use tanda_model::manage::routing::ExchangeSample;
 use tanda_runtime::registry::Snapshot;
 use tanda_session::status::ChannelStatus;
 

@@ -1,6 +1,6 @@
 //! Metrics of the cluster, as this node sees it.
 
-use tanda_engine::{ClusterView, GroupView, Membership, NodeView, OwnState};
+use tanda_model::{ClusterView, GroupView, Membership, NodeView, OwnState};
 
 use super::families::Families;
 

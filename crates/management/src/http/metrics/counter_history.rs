@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tanda_engine::{GroupId, NodeId, QueueId};
+use tanda_model::{GroupId, NodeId, QueueId};
 use tanda_runtime::shard::Monotonic;
 use tokio::time::Instant;
 

@@ -1,6 +1,6 @@
 //! The ledgers of queues, and the broker's totals of them.
 
-use tanda_engine::{DepartureReason, Ledger, QueueId};
+use tanda_model::{DepartureReason, Ledger, QueueId};
 
 use super::{
     counter_history::CounterHistory,

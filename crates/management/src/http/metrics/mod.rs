@@ -19,7 +19,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use prometheus_client::{encoding::prometheus_text, registry::Registry};
-use tanda_engine::{
+use tanda_model::{
     ClusterView, OwnState,
     manage::monitor::{ReadBroker, ReadLedgerTotals},
 };

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use tanda_engine::{
+use tanda_model::{
     QueueKind, VhostId, VhostInfo,
     manage::routing::{
         BindingCursor, BindingFilter, ExchangeSample, ReadBindings, SampleExchanges,

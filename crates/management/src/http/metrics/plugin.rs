@@ -1,7 +1,7 @@
 //! The endpoints at which RabbitMQ's Prometheus plugin serves the series of every object.
 
 use axum::{extract::RawQuery, response::Response};
-use tanda_engine::manage::monitor::ReadBroker;
+use tanda_model::manage::monitor::ReadBroker;
 use tokio::time::timeout;
 
 use super::{

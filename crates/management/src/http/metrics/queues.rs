@@ -2,11 +2,11 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use tanda_engine::manage::controls::ControlSummary;
-use tanda_engine::manage::monitor::{
+use tanda_model::manage::controls::ControlSummary;
+use tanda_model::manage::monitor::{
     Counter, Depths, QueueSample, Readings, SERVED_QUEUES_MAX, Served, ServedKeys,
 };
-use tanda_engine::{ClusterView, Ledger};
+use tanda_model::{ClusterView, Ledger};
 use tanda_runtime::client::{ClientError, LocalClient};
 
 use super::{

@@ -1,7 +1,7 @@
 //! Metrics of the limits of quotas.
 
 use tanda_api::quota::{LimitUse, Quota};
-use tanda_engine::Resource;
+use tanda_model::Resource;
 
 use super::{
     counter_history::{CounterHistory, CounterOrigin},

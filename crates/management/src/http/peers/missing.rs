@@ -7,7 +7,7 @@ use axum::{
     response::{IntoResponseParts, ResponseParts},
 };
 use tanda_api::partial::{HEADER, MissingNode, MissingReason};
-use tanda_engine::NodeId;
+use tanda_model::NodeId;
 use tanda_runtime::cluster::rpc::{CallError, Rpc};
 
 use crate::http::{ApiState, cluster, problem::Problem};

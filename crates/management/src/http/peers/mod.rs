@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
-use tanda_engine::NodeId;
+use tanda_model::NodeId;
 use tanda_runtime::cluster::rpc::{CallError, Request, Rpc};
 use tokio::task::{JoinSet, spawn_blocking};
 

@@ -1,7 +1,7 @@
 //! What a policy needs beyond the permission to set policies.
 
 use axum::http::StatusCode;
-use tanda_engine::{
+use tanda_model::{
     ApplyTo, PolicyKind, QueueOrigin, VhostInfo,
     manage::policy::{NameSet, PolicyEntry},
     settings::Setting,

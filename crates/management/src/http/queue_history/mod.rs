@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, btree_map::Entry};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tanda_engine::{Millis, QueueId, VhostId, manage::monitor::QueueSample};
+use tanda_model::{Millis, QueueId, VhostId, manage::monitor::QueueSample};
 
 pub(super) use self::samples::{SAMPLE_OPTIONS, SampleRequest};
 use self::{point::Point, series::Series, timeline::Timeline};

@@ -1,7 +1,7 @@
 //! One queue at one time, and its compact encoding.
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::{
+use tanda_model::{
     Millis, NodeId,
     manage::monitor::{Counter, QueueSample},
 };

@@ -7,7 +7,7 @@ use tanda_api::{
     rates::{MessageStats, RateSample, SampledRate, Samples},
     topology::Listing,
 };
-use tanda_engine::{Millis, manage::monitor::Counter};
+use tanda_model::{Millis, manage::monitor::Counter};
 use tanda_runtime::clock::Clock;
 
 use super::{QueueHistory, QueueKey, longest_timeline, point::Point, timeline::Timeline};

@@ -1,6 +1,6 @@
 //! The stored points of one queue. Only a change takes memory.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::{RETENTION_MS, point::Point};
 use crate::http::sampler::Round;

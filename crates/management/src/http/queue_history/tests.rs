@@ -1,4 +1,4 @@
-use tanda_engine::{Caller, GroupId, NodeId, manage::monitor::Readings};
+use tanda_model::{Caller, GroupId, NodeId, manage::monitor::Readings};
 use tanda_runtime::clock::Clock;
 
 use super::*;

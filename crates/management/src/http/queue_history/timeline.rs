@@ -1,7 +1,7 @@
 //! The decoded history of one queue, for one request.
 
 use serde::{Deserialize, Serialize};
-use tanda_engine::{Millis, manage::monitor::Counter};
+use tanda_model::{Millis, manage::monitor::Counter};
 use tanda_runtime::shard::Monotonic;
 
 use super::point::Point;

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use tanda_api::policy::Loss;
-use tanda_engine::{
+use tanda_model::{
     CreateQueueError, Subject, UpdateQueueError, VhostId, VhostInfo, admin_call,
     manage::settings::{ChangeSettings, DefineQueue},
     settings::{

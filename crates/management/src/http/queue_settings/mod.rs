@@ -126,7 +126,7 @@ async fn dry_run(
 /// The code `no_leader` would tell the client that its request had no effect.
 fn after_edit(problem: Problem) -> Problem {
     if problem.is_unavailable() {
-        Problem::unavailable(tanda_engine::Outcome::Unknown)
+        Problem::unavailable(tanda_model::Outcome::Unknown)
     } else {
         problem
     }

@@ -4,7 +4,7 @@ use tanda_api::{
     rabbit_queue::DeliveryLimit,
     settings::{EffectiveSetting, SettingSource, SettingSpec, SettingTable, SettingType, Settings},
 };
-use tanda_engine::{
+use tanda_model::{
     Defaults, MissingOrderingKey, Ordering, QueueKind, admin_call,
     manage::{monitor::QueueSample, settings::SettingsReport},
     settings::{

@@ -5,7 +5,7 @@ use data_encoding::BASE64URL_NOPAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 use tanda_api::topology::{Binding, DestinationType};
-use tanda_engine::manage::routing::{BindingCursor, BindingFilter, BindingRow, ReadBindings};
+use tanda_model::manage::routing::{BindingCursor, BindingFilter, BindingRow, ReadBindings};
 
 use super::{
     lists::{Vhosts, render},

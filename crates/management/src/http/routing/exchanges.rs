@@ -12,7 +12,7 @@ use tanda_api::{
     routing::PutExchange,
     topology::{Exchange, Listing, RecentKey, Unroutable},
 };
-use tanda_engine::{
+use tanda_model::{
     ExchangeKind, ExchangeSpec, Permission as Granted, VhostId, admin_call,
     manage::routing::{ExchangeSample, SampleExchange, SampleExchanges},
 };

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use tanda_engine::VhostId;
+use tanda_model::VhostId;
 use tokio::task::spawn_blocking;
 
 use crate::{

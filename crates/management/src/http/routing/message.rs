@@ -1,7 +1,7 @@
 //! Converts a message in JSON to a publish request.
 
 use serde_json::{Map, Value};
-use tanda_engine::{PublishBatch, VhostId};
+use tanda_model::{PublishBatch, VhostId};
 use tanda_session::{
     Permits,
     amqp::{MessageRefused, SingleMessage},

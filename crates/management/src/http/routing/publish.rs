@@ -6,7 +6,7 @@ use axum::{
     http::StatusCode,
 };
 use tanda_api::routing::{Publish, Published};
-use tanda_engine::{PublishError, PublishResult, Reasons, Subject};
+use tanda_model::{PublishError, PublishResult, Reasons, Subject};
 use tanda_runtime::client::{ClientError, PublishFailure};
 use tanda_session::{amqp::MessageRefused, login::Permission};
 use tanda_wire::base64;

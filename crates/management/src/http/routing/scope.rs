@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use tanda_engine::{
+use tanda_model::{
     Caller, Permission as Granted, TopologyError, VhostId,
     manage::{
         monitor::SampleQueue,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::{body::Bytes, extract::Path};
 use tanda_api::routing::{Route, TestRoute};
-use tanda_engine::manage;
+use tanda_model::manage;
 use tanda_session::{Permits, amqp::MessageRefused, login::Unrestricted};
 
 use super::{

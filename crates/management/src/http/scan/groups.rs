@@ -6,13 +6,15 @@ use std::{
     time::Duration,
 };
 
-use tanda_engine::{
+use tanda_model::{
     AdminCall, ClusterView, GroupId, GroupReply, GroupRequest, LEDGER_VERSION, QueueLedger,
     VhostId,
-    manage::controls::ControlSummary,
-    manage::monitor::{
-        Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleLedgers,
-        SampleQueues, SampleTemporary, Slice, SumQueues, TemporaryQueue,
+    manage::{
+        controls::ControlSummary,
+        monitor::{
+            Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleLedgers,
+            SampleQueues, SampleTemporary, Slice, SumQueues, TemporaryQueue,
+        },
     },
     settings::SETTINGS_VERSION,
 };
@@ -67,7 +69,7 @@ impl<'a> QueueScan<'a> {
         let mut slice = if group.is_meta() {
             asked.await?
         } else {
-            let silent = ClientError::Unavailable(tanda_engine::Outcome::NotExecuted);
+            let silent = ClientError::Unavailable(tanda_model::Outcome::NotExecuted);
             timeout(GROUP_TIMEOUT, asked).await.unwrap_or(Err(silent))?
         };
         slice

@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::http::credential::SessionCredential;
 
@@ -114,7 +114,7 @@ impl Session {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::ApiKeyId;
+    use tanda_model::ApiKeyId;
 
     use super::*;
 

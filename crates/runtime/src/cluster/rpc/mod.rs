@@ -20,7 +20,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tanda_cluster::Packet;
-use tanda_engine::{ClusterView, NodeId};
+use tanda_model::{ClusterView, NodeId};
 use tokio::{
     sync::{Semaphore, mpsc, watch},
     time::timeout,

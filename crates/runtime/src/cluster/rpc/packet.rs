@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_cluster::{Packet, TrafficClass};
-use tanda_engine::NodeId;
+use tanda_model::NodeId;
 
 /// The first byte, which is the number of no group.
 const TAG: u8 = 254;

@@ -1,6 +1,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use tanda_engine::{Membership, NodeInfo, NodeRole, NodeView};
+use tanda_model::{Membership, NodeInfo, NodeRole, NodeView};
 use tokio::time::{Instant, sleep};
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Tests the order in which deferred requests reach the node, and their replies.
 
-use tanda_engine::{MessageId, PublishResult, QueueEvent, QueueRequest, ReplyTo, SettleBatch};
+use tanda_model::{MessageId, PublishResult, QueueEvent, QueueRequest, ReplyTo, SettleBatch};
 
 use super::*;
 
@@ -222,8 +222,8 @@ fn the_text_of_a_limit_in_one_piece_precedes_the_joined_reply() {
     let mut shard = Shard::default();
     shard.send(publish(1, 2, TURN_STEPS));
     let (first, second) = (shard.turn().remove(0), shard.turn().remove(0));
-    let limit = tanda_engine::Limit::VhostMemory(VhostId::DEFAULT);
-    let mut reasons = tanda_engine::Reasons::default();
+    let limit = tanda_model::Limit::VhostMemory(VhostId::DEFAULT);
+    let mut reasons = tanda_model::Reasons::default();
     reasons.add_limit(limit, || "text".to_owned());
     let ReplyTo { conn, token } = first.reply_to().unwrap();
     let reasons = (conn, Event::Queue(token, QueueEvent::Reasons(reasons)));

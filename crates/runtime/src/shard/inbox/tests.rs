@@ -2,7 +2,7 @@
 
 use std::task::{Context, Waker};
 
-use tanda_engine::{
+use tanda_model::{
     ConnLimits, ConnRequest, PublishBatch, PublishItem, QueueRequest, ReplyTo, SubId, SubRequest,
 };
 

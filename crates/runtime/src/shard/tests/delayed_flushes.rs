@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tanda_engine::{AdminRequest, ConnRequest, DeclareQueue, DeliveryDurability, Lsn, Request};
+use tanda_model::{AdminRequest, ConnRequest, DeclareQueue, DeliveryDurability, Lsn, Request};
 use tanda_test_support::wait_until;
 use tanda_wal::DiskCall;
 

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use tanda_engine::{Millis, UserId, UserTable, VhostPermissions};
+use tanda_model::{Millis, UserId, UserTable, VhostPermissions};
 use tanda_session::login::{Password, Permission};
 
 use super::*;

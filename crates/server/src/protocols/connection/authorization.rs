@@ -3,8 +3,8 @@
 
 use std::{io, mem, sync::Arc};
 
-use tanda_engine::Millis;
 use tanda_management::http::SessionLogin;
+use tanda_model::Millis;
 use tanda_runtime::users::{Authenticated, Renewal};
 use tanda_session::{
     Session,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ClusterView, ConnId};
+use tanda_model::{ClusterView, ConnId};
 use tanda_runtime::{
     alarms::Alarms,
     shard::{BroadcastGuard, DeletedVhosts, Mailbox, Shard},

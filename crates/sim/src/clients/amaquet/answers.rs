@@ -1,6 +1,6 @@
 //! Checks Amaquet responses and events against the history.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::line::{Connection, field, number, objects, text, text_in};
 use super::{Cx, Pending, blobs};

@@ -140,7 +140,7 @@ fn on_queue(steps: &mut Vec<Step>, step: &Step, found: &str, cx: &mut Cx<'_>) ->
                 let id = text(message, "id").ok_or_else(bad)?;
                 let until = number(message, "lease_expires_at").ok_or_else(bad)?;
                 let acked = amaquet.counts.acked;
-                amaquet.on_taken(&text_of, &id, tanda_engine::Millis(until), acked)?;
+                amaquet.on_taken(&text_of, &id, tanda_model::Millis(until), acked)?;
                 taken.push((text_of, id));
             }
             steps.push(if taken.is_empty() {

@@ -10,7 +10,7 @@ mod drain;
 mod line;
 mod published;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_session::amaquet::Dialect;
 use tanda_wire::amaquet::Opcode;
 

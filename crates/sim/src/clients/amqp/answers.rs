@@ -62,7 +62,7 @@ impl AmqpClient {
                 if outcome.is_none() && !is_late && !self.was_refused(code, cx)? {
                     unexpected::on_close(code, &text)?;
                 }
-                if outcome.is_some_and(|it| it != tanda_engine::Outcome::NotExecuted) {
+                if outcome.is_some_and(|it| it != tanda_model::Outcome::NotExecuted) {
                     self.forget(cx);
                 } else {
                     self.on_channel_closed(cx);

@@ -16,7 +16,7 @@ mod worker;
 
 use std::collections::BTreeMap;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::Cx;
 use crate::failure::Check;

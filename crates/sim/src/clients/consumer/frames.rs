@@ -1,6 +1,6 @@
 //! Handles the frames that a Fila consumer receives, and changes to its API key.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 use tanda_wire::fila::batch::Batch;
 use tanda_wire::fila::delivery::DeliveryMessage;
 use tanda_wire::fila::error::ErrorFrame;

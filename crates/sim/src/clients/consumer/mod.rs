@@ -4,7 +4,7 @@ mod frames;
 
 use std::collections::BTreeMap;
 
-use tanda_engine::Permission;
+use tanda_model::Permission;
 use tanda_wire::fila::consume::{
     CancelConsume, Consume, Credit, ThrottleDeclaration, ThrottleLimit,
 };
@@ -15,7 +15,7 @@ use super::{Cx, Peer};
 use crate::history::{GROUP_HEADER, Held, Holder, Need, Right, ThrottleDraw, main_of};
 use crate::invariants::authority::Cutoff;
 use crate::random::Random;
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 /// A consumer's behaviour, as percentages of its actions.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use tanda_engine::{AdminRequest, ConnId, QueueRequest, ReplyTo, Request, SubId, SubRequest};
+use tanda_model::{AdminRequest, ConnId, QueueRequest, ReplyTo, Request, SubId, SubRequest};
 
 use super::{Phase, requests};
 use crate::random::Random;

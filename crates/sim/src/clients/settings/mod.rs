@@ -9,11 +9,11 @@ mod worker;
 
 use std::collections::VecDeque;
 
-use tanda_engine::SubscriptionEnd::AckTimedOut;
-use tanda_engine::manage::browse::OpenRedrive;
-use tanda_engine::manage::settings::ShowSettings;
-use tanda_engine::settings::{Changes, Setting};
-use tanda_engine::{
+use tanda_model::SubscriptionEnd::AckTimedOut;
+use tanda_model::manage::browse::OpenRedrive;
+use tanda_model::manage::settings::ShowSettings;
+use tanda_model::settings::{Changes, Setting};
+use tanda_model::{
     AdminCall, AdminReply, ConnRequest, DeliveryBatch, Event, Outcome, PublishResult, QueueEvent,
     QueueRequest, Request, Settlement, UpdateQueueError, VhostId,
 };

@@ -1,9 +1,9 @@
 //! Draws the job controls of the settings workload, and records their outcomes.
 
-use tanda_engine::manage::browse::{Filter, MessageState, OpenRedrive, Peek, RedriveSource};
-use tanda_engine::manage::controls::{ControlChange, SetControl};
-use tanda_engine::manage::messages::{Action, OnMessage, RemovalStep, Selector};
-use tanda_engine::{AdminCall, AdminReply, AdminRequest, MessageId, VhostId};
+use tanda_model::manage::browse::{Filter, MessageState, OpenRedrive, Peek, RedriveSource};
+use tanda_model::manage::controls::{ControlChange, SetControl};
+use tanda_model::manage::messages::{Action, OnMessage, RemovalStep, Selector};
+use tanda_model::{AdminCall, AdminReply, AdminRequest, MessageId, VhostId};
 
 use super::connection::Pending;
 use super::requests::LONG_DELAY_MS;

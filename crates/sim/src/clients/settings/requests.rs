@@ -2,9 +2,9 @@
 
 use core::ops::Range;
 
-use tanda_engine::manage::browse::{Filter, OpenRedrive, RedriveSource, RedriveStep};
-use tanda_engine::manage::policy::SetPolicy;
-use tanda_engine::{
+use tanda_model::manage::browse::{Filter, OpenRedrive, RedriveSource, RedriveStep};
+use tanda_model::manage::policy::SetPolicy;
+use tanda_model::{
     AdminCall, AdminReply, AdminRequest, CreateQueueError, Form, GetSpec, LeaseMode, PublishBatch,
     PublishItem, PublishTarget, Reclassify, Settlement, Span, SubscribeSpec, Take, TopologyCode,
     UpdateQueueError, VhostId,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{
+use tanda_model::{
     Content, DeliveryBatch, QueueRequest, SettleBatch, SettleItem, SettleQueue, Settlement,
 };
 

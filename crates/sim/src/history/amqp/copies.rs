@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::Protocol;
 use crate::history::QueueGroups;

@@ -1,6 +1,6 @@
 //! The AMQP topology of a run, generated from its seed.
 
-use tanda_engine::settings::Values;
+use tanda_model::settings::Values;
 
 use crate::random::Random;
 

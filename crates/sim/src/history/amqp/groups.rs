@@ -1,7 +1,7 @@
 //! Records what the checks need to know of the traffic between groups.
 
-use tanda_engine::call::{Address, Call, Fate, Return, ReturnKind};
-use tanda_engine::{
+use tanda_model::call::{Address, Call, Fate, Return, ReturnKind};
+use tanda_model::{
     AdminReply, CallProbe, ConnId, Content, Event, GroupReply, PublishBatch, ReplyTo,
 };
 

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use super::{Amqp, AmqpQueue, Change, Outcome, Presence};
 use crate::failure::Check;

@@ -19,7 +19,7 @@ mod topology;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::Options;
 use crate::coverage::CheckCounter;

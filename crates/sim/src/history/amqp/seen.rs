@@ -1,6 +1,6 @@
 //! Checks deliveries and records what they prove.
 
-use tanda_engine::{Content, Event, Millis, QueueEvent};
+use tanda_model::{Content, Event, Millis, QueueEvent};
 
 use crate::coverage::Skippable;
 use crate::failure::Check;

@@ -1,6 +1,6 @@
 //! Records settlements and transactions.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::failure::Check;
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@
 //! Source: RabbitMQ, "Delivery Acknowledgement Timeout". `one_place` checks that no message is
 //! taken back early.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::failure::{Check, ensure};
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, Arrived, Death, Overflow, origin_of};

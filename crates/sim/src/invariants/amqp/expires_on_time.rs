@@ -3,7 +3,7 @@
 //! Source: `docs/amqp.md`. Only deliveries of the final drain are checked, because they are
 //! received without delay. Dead-lettered messages are checked through `x-death`.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, Arrived};

@@ -1,7 +1,7 @@
 //! A message is held by one consumer at a time, until it is settled or the channel closes. A single
 //! active consumer is replaced only after its messages are settled or requeued.
 
-use tanda_engine::Millis;
+use tanda_model::Millis;
 
 use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_engine::{BindingInfo, Destination, ExchangeInfo};
+use tanda_model::{BindingInfo, Destination, ExchangeInfo};
 use tanda_wire::amqp::Table;
 
 use crate::failure::{Check, ensure};

@@ -4,7 +4,7 @@
 //! Source: the AMQP 0-9-1 specification, `amqp0-9-1.pdf`; `docs/amqp.md`, "Errors"; `firemq.md`,
 //! "Replies" and "Publishing".
 
-use tanda_engine::Outcome;
+use tanda_model::Outcome;
 
 use crate::failure::{Check, Violation, ensure};
 

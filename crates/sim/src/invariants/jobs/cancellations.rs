@@ -1,7 +1,7 @@
 //! After a confirmed cancellation, the message is never leased again, and is in no queue.
 
-use tanda_engine::MessageId;
-use tanda_engine::manage::messages::Action;
+use tanda_model::MessageId;
+use tanda_model::manage::messages::Action;
 
 use crate::coverage::Skippable;
 use crate::failure::{Check, ensure};

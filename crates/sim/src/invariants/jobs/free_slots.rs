@@ -1,7 +1,7 @@
 //! While a consumer has credit, only a pause, a limit or a throttle holds a ready message back.
 
-use tanda_engine::manage::browse::MessageState;
-use tanda_engine::settings::{Setting, SettingValue};
+use tanda_model::manage::browse::MessageState;
+use tanda_model::settings::{Setting, SettingValue};
 
 use crate::coverage::{CheckCounter, Skippable};
 use crate::failure::{Check, ensure};

@@ -1,7 +1,7 @@
 //! No lease starts while the queue or the fairness key has as many as its limit allows.
 
-use tanda_engine::manage::controls::ControlChange;
-use tanda_engine::settings::Setting;
+use tanda_model::manage::controls::ControlChange;
+use tanda_model::settings::Setting;
 
 use crate::coverage::{CheckCounter, Skippable};
 use crate::failure::{Check, ensure};

@@ -1,9 +1,9 @@
 //! An ID or an idempotency key selects its message, wherever that waits, and no other.
 
-use tanda_engine::manage::browse::MessageState;
-use tanda_engine::manage::messages::{Action, MessageReport, OnMessage, Selector};
-use tanda_engine::settings::Setting;
-use tanda_engine::{AdminCall, VhostId};
+use tanda_model::manage::browse::MessageState;
+use tanda_model::manage::messages::{Action, MessageReport, OnMessage, Selector};
+use tanda_model::settings::Setting;
+use tanda_model::{AdminCall, VhostId};
 
 use crate::failure::{Check, ensure};
 use crate::history::jobs::idempotency_key;

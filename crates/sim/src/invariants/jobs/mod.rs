@@ -10,7 +10,7 @@ mod pauses;
 mod releases;
 pub(crate) mod removals;
 
-use tanda_engine::MessageId;
+use tanda_model::MessageId;
 
 use self::cancellations::Observed;
 use crate::failure::Check;

@@ -1,6 +1,6 @@
 //! No lease starts while its queue or its fairness key is paused.
 
-use tanda_engine::manage::controls::ControlChange;
+use tanda_model::manage::controls::ControlChange;
 
 use crate::coverage::{CheckCounter, Skippable};
 use crate::failure::{Check, ensure};

@@ -1,7 +1,7 @@
 //! After a confirmed release, the delay that it ended never returns.
 
-use tanda_engine::manage::browse::MessageState;
-use tanda_engine::manage::messages::Action;
+use tanda_model::manage::browse::MessageState;
+use tanda_model::manage::messages::Action;
 
 use crate::coverage::{CheckCounter, Skippable};
 use crate::failure::{Check, ensure};

@@ -1,8 +1,8 @@
 //! A removal takes only matching messages, as many as it reports, and they never return. Only a
 //! forced cancellation takes a leased message.
 
-use tanda_engine::Millis;
-use tanda_engine::manage::browse::{Filter, MessageState};
+use tanda_model::Millis;
+use tanda_model::manage::browse::{Filter, MessageState};
 
 use crate::coverage::{CheckCounter, Skippable};
 use crate::failure::{Check, ensure};

@@ -7,6 +7,8 @@
 pub(crate) mod outbound;
 pub(crate) mod waiters;
 
+use tanda_model::{EngineConfig, FrameLimit, LeaseMode};
+
 use self::outbound::{Body, OutboundBudget};
 use self::waiters::Waiters;
 use super::Consumer;
@@ -14,7 +16,6 @@ use super::conn::Conn;
 use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
 use crate::leader::store::lease_budget::{LeaseBudget, limit_bytes};
-use crate::{EngineConfig, FrameLimit, LeaseMode};
 
 /// The budget that stops a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,10 +9,10 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use tanda_model::{DeliveryItem, Lsn};
 
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
-use crate::{DeliveryItem, Lsn};
 
 /// A connection may hold 1/N of the free budget for copies.
 const CONNECTION_OF_FREE: u64 = 4;

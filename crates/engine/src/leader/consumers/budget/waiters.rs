@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::Millis;
+use tanda_model::Millis;
+
 use crate::leader::consumers::Consumer;
 
 /// The interval of the checks, and the consumers that one check visits.

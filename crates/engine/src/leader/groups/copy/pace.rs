@@ -1,8 +1,7 @@
 //! The meta group's decision when a copy has come close enough to pause its queue.
 
 use tanda_model::copy::{ChunkId, CopyChunk, CopyProgress};
-
-use crate::{EngineConfig, Millis};
+use tanda_model::{EngineConfig, Millis};
 
 /// The budget of a chunk for each message of a page: 1 MiB by default.
 const BUDGET_PER_PAGE_MESSAGE: u64 = 2 << 10;

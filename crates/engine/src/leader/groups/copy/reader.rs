@@ -1,6 +1,7 @@
 //! Encodes what the target lacks of one queue. Pages are read without loading them.
 
 use bytes::Bytes;
+use tanda_model::{Millis, QueueId};
 
 use super::updates;
 use crate::leader::context::Cx;
@@ -19,7 +20,6 @@ use crate::storage::Storage;
 use crate::storage::fetches::Read;
 use crate::storage::page::{PageKind, PagedMessage};
 use crate::storage::page_ref::PageRef;
-use crate::{Millis, QueueId};
 
 // What each item costs of a chunk's budget, besides its contents.
 const MESSAGE_COST: u64 = 256;

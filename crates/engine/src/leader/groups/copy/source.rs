@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use tanda_model::call::{Return, ReturnKind};
 use tanda_model::copy::{ChunkId, CopyChunk, CopyProgress, CopyRequest};
 use tanda_model::ids::QueueIndex;
+use tanda_model::{GroupReply, Millis, QueueId, ReplyTo};
 
 use super::reader::{ChunkBuilder, QueueReader, Walk};
 use crate::leader::context::Cx;
@@ -12,7 +13,6 @@ use crate::leader::groups::frozen::graces;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::ledger;
-use crate::{GroupReply, Millis, QueueId, ReplyTo};
 
 /// A copy ends if the meta group requests no chunk for this long.
 const IDLE_MS: u64 = 60_000;

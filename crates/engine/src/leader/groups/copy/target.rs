@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::QueueId;
 use tanda_model::call::ReturnKind;
 use tanda_model::copy::{ChunkId, CopyChunk};
 use tanda_model::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 use super::updates;
-use crate::QueueId;
 use crate::leader::context::Cx;
 use crate::leader::groups::frozen::reset_view;
 use crate::leader::groups::import::{Importer, decode_queue, shift_due};

@@ -1,11 +1,12 @@
 //! Converts between updates and the log records that describe them.
 
+use tanda_model::{Millis, QueueId, ReplayError};
+
 use crate::record::page::encode_page_loaded;
 use crate::record::reader::Reader;
 use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::tracker::Update;
-use crate::{Millis, QueueId, ReplayError};
 
 /// One record for each run of similar updates.
 pub(super) fn encode(

@@ -4,12 +4,12 @@ mod served_keys;
 pub(crate) mod trend;
 
 use ahash::RandomState;
+use tanda_model::manage::monitor::{Counter, Readings, Served};
+use tanda_model::{DeadLetterReason, DeliveryBatch, Meter, Millis, Reading};
 
 use self::served_keys::ServedKeys;
 use self::trend::{Level, Trend};
 use super::Queue;
-use crate::manage::monitor::{Counter, Readings, Served};
-use crate::{DeadLetterReason, DeliveryBatch, Meter, Millis, Reading};
 
 /// A meter for each [`Counter`] that has had an event. Most queues use three of them.
 #[derive(Debug, Default)]

@@ -5,8 +5,7 @@
 use ahash::RandomState;
 use hashbrown::HashMap;
 use tanda_model::meter::WINDOW_MS;
-
-use crate::{Meter, Millis, Reading};
+use tanda_model::{Meter, Millis, Reading};
 
 const KEYS_MAX: usize = 200;
 /// Longer keys are not counted individually.

@@ -1,10 +1,10 @@
 //! How a queue's depths changed recently, and for how long its consumers were saturated.
 //!
-//! The windows are those of [`crate::Meter`].
+//! The windows are those of [`tanda_model::Meter`].
 
+use tanda_model::Millis;
 use tanda_model::meter::WINDOW_MS;
 
-use crate::Millis;
 use crate::leader::queue::Queue;
 
 /// The state of a queue between two changes.

@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
+use tanda_model::DeadLetterProblem;
+
 use super::waiting::Waiting;
-use crate::DeadLetterProblem;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::{Entry, Slot};
 

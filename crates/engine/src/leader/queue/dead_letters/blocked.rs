@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::relay::{Obstacle, Outcome, Wait};
-
-use crate::{DeadLetterProblem, Millis};
+use tanda_model::{DeadLetterProblem, Millis};
 
 /// The pause after a retry that sends something. It doubles with each one that sends nothing.
 pub(super) const RETRY_MS_MIN: u64 = 10;

@@ -8,13 +8,13 @@ pub(crate) mod waiter;
 pub(crate) mod waiting;
 
 use tanda_model::policy::delayed_retry::RequeueCause;
+use tanda_model::{AmqpOverflow, Millis, PublishError};
 
 use self::backlog::PENDING_MAX;
 use self::waiter::{LetterKind, Waiter, WaiterState};
 use super::Queue;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::{Entry, Location, NIL, Slot};
-use crate::{AmqpOverflow, Millis, PublishError};
 
 impl Queue {
     /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.

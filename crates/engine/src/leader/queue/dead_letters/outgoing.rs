@@ -7,6 +7,7 @@ use tanda_model::call::{Address, Letter, Message};
 use tanda_model::claims::{Claims, carried_priority, claimed_key, claimed_weight, with_claims};
 use tanda_model::dead_letter_cause::StoredCause;
 use tanda_model::relay::{LetterOptions, Obstacle, Outcome};
+use tanda_model::{Content, DeadLetterProblem, Form, Millis};
 
 use super::waiter::{LetterKind, Waiter};
 use crate::leader::context::Cx;
@@ -15,7 +16,6 @@ use crate::leader::queue::found::Found;
 use crate::leader::queue::incoming::QUORUM_HIGH_PRIORITY;
 use crate::leader::x_death::origin::Origins;
 use crate::state::queue::entries::Slot;
-use crate::{Content, DeadLetterProblem, Form, Millis};
 
 /// Reads the messages that leave a queue for another.
 pub(crate) struct Outgoing<'a>(pub(crate) &'a Queue);

@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use tanda_model::manage::browse::Load;
 use tanda_model::relay::{BatchStamp, Obstacle, Outcome};
+use tanda_model::{DeadLetterProblem, Millis};
 
 use super::blocked::{BlockedLists, RETRY_MS_MAX, RETRY_MS_MIN};
 use super::waiter::{Waiter, WaiterState};
-use crate::manage::browse::Load;
-use crate::{DeadLetterProblem, Millis};
 
 /// The work that failed probes may cost in a second. The lower budget applies once every letter
 /// has failed, until one is sent or the topology changes.

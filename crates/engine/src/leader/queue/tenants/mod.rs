@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ahash::RandomState;
+use tanda_model::{FrameLimit, Millis};
 
 use self::active::ActiveKeys;
 use self::ranking::Ranking;
@@ -17,7 +18,6 @@ use super::Queue;
 use super::leases::Lease;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{NIL, Slot};
-use crate::{FrameLimit, Millis};
 
 /// Approximate memory of a key with held lanes, without its text.
 const KEY_BYTES: usize = 96;

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use tanda_api::redrive::Job;
-use tanda_engine::VhostId;
+use tanda_model::VhostId;
 use tanda_runtime::random;
 use tokio::time::sleep;
 

@@ -11,7 +11,7 @@ use axum::{body::Bytes, extract::Path, http::StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use tanda_api::redrive::{Job, State};
-use tanda_engine::{MessageId, manage::browse::OpenRedrive};
+use tanda_model::{MessageId, manage::browse::OpenRedrive};
 
 use self::{calls::Action, runner::Runner};
 pub(in crate::http) use self::{

@@ -4,7 +4,7 @@
 use std::{ops::Range, sync::Arc, time::Duration};
 
 use tanda_api::redrive::{Job, State};
-use tanda_engine::{AdminCall, Permission, QueueId, manage::browse::BrowseError};
+use tanda_model::{AdminCall, Permission, QueueId, manage::browse::BrowseError};
 use tanda_runtime::client::ClientError;
 use tokio::time::{Instant, sleep_until};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use parking_lot::{Mutex, MutexGuard};
 use tanda_api::redrive::{Job, State};
-use tanda_engine::{Millis, NodeId, UsageByVhost, VhostId};
+use tanda_model::{Millis, NodeId, UsageByVhost, VhostId};
 use tokio::sync::{Notify, watch};
 
 use super::JobKind;

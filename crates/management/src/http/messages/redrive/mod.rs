@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::{body::Bytes, extract::RawQuery};
 use tanda_api::redrive::{self, Job, List, Start};
-use tanda_engine::{
+use tanda_model::{
     Permission, Reclassify,
     manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveStep},
 };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_api::redrive::{Destination, Job, Skipped};
-use tanda_engine::manage::browse::{RedriveProgress, Skip};
+use tanda_model::manage::browse::{RedriveProgress, Skip};
 
 /// Further destinations are counted without their names.
 const NAMES_MAX: usize = 100;

@@ -1,7 +1,7 @@
 //! Asks a queue about one message, and converts the engine's errors.
 
 use axum::http::StatusCode;
-use tanda_engine::manage::{
+use tanda_model::manage::{
     browse::MessageState,
     messages::{Action, MessageError, MessageReport, OnMessage, Selector},
 };

@@ -11,7 +11,7 @@ use axum::{
     http::{StatusCode, Uri},
 };
 use tanda_api::message::{MessageDetails, MessageEvent, MessageHistory};
-use tanda_engine::{
+use tanda_model::{
     MessageId, Permission,
     manage::messages::{Action, EventKind, HistoryEvent, MessageReport},
     settings::SETTINGS_VERSION,

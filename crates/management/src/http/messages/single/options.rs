@@ -4,7 +4,7 @@ use std::fmt;
 
 use axum::{extract::Query, http::Uri};
 use tanda_api::message::Encoding;
-use tanda_engine::{MessageId, manage::messages::Action};
+use tanda_model::{MessageId, manage::messages::Action};
 
 use crate::http::{
     body::bad,

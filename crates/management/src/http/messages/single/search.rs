@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use tanda_engine::{
+use tanda_model::{
     MessageId,
     manage::browse::{Filter, Peek},
 };
