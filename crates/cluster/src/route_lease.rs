@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 use tanda_forward::CurrentRoutes;
 use tanda_model::Millis;
-use tanda_model::local_routes::LeaderRoutes;
+use tanda_model::cluster::local_routes::LeaderRoutes;
 use tanda_wal::Disk;
 
 use crate::lease::NodeLease;

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_forward::Gateway;
-use tanda_model::call::{CallKind, Order, ReturnKind};
+use tanda_model::cluster::call::{CallKind, Order, ReturnKind};
 use tanda_model::{
     AdminRequest, CALLS, Call, Event, GroupRequest, Millis, Outcome, QueueRequest, ReplyTo,
     Request, Return, SubRequest,

@@ -9,7 +9,8 @@ use tanda_api::{
 };
 use tanda_model::{
     BindingInfo, Destination, ExchangeInfo, GroupId, GroupReply, GroupRequest, Outcome, QueueInfo,
-    User, VhostId, VhostInfo, admin_call,
+    User, VhostId, VhostInfo,
+    admin::admin_call,
     manage::routing::{BindingCursor, BindingFilter, ReadBindings, SampleExchanges},
 };
 use tanda_runtime::client::{ClientError, LocalClient};

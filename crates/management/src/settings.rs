@@ -3,7 +3,8 @@
 pub(crate) mod json;
 
 use tanda_model::{
-    AppliedPolicy, CheckScriptsError, Defaults, PolicyKind, VhostId, admin_call,
+    AppliedPolicy, CheckScriptsError, Defaults, PolicyKind, VhostId,
+    admin::admin_call,
     manage::{
         monitor::SampleQueue,
         settings::{SettingsReport, ShowSettings},

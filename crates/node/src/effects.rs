@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 use std::collections::vec_deque;
 use tanda_model::GroupReply;
-use tanda_model::call::{Call, CallKind, Return, ReturnKind};
+use tanda_model::cluster::call::{Call, CallKind, Return, ReturnKind};
 
 use hashbrown::HashMap;
 use tanda_model::{

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::args;
-use tanda_model::binding::{Binding, Target};
+use tanda_model::topology::args;
+use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{TopologyCode, TopologyError};
 use tanda_wire::amqp::{Table, Value};
 

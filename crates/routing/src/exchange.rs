@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_model::binding::{Binding, Target};
 use tanda_model::ids::ExchangeId;
+use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{ExchangeKind, TopologyError};
 use tanda_wire::amqp::Table;
 

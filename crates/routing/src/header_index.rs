@@ -6,8 +6,8 @@
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_model::args;
-use tanda_model::binding::Target;
+use tanda_model::topology::args;
+use tanda_model::topology::binding::Target;
 use tanda_wire::amqp::{Table, Value};
 
 use crate::budget::{Budget, Exhausted};

@@ -3,7 +3,7 @@
 use core::cell::{Cell, OnceCell};
 use std::borrow::Cow;
 
-use tanda_model::args;
+use tanda_model::topology::args;
 use tanda_model::{Content, Form, TopologyCode, TopologyError};
 use tanda_wire::amqp::{Properties, ShortStr, Table, TableWriter, Value};
 use tanda_wire::mapping::write_amqp_table;

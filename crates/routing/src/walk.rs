@@ -1,7 +1,7 @@
 //! Follows the bindings for one message, visiting each exchange at most once.
 
-use tanda_model::binding::Target;
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::topology::binding::Target;
 use tanda_model::{PublishError, QueueId, VhostId};
 
 use crate::budget::{Budget, Exhausted};

@@ -5,7 +5,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use tanda_model::{ApiKeyHash, ApiKeyTable, Bootstrapped, CreateApiKeyError, Millis, admin_call};
+use tanda_model::{
+    ApiKeyHash, ApiKeyTable, Bootstrapped, CreateApiKeyError, Millis, admin::admin_call,
+};
 use tanda_session::fila::Authentication;
 
 use crate::{

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tanda_client::{Throttle, WhenThrottleKeyMissing};
-use tanda_model::key_syntax::KeySyntax;
+use tanda_model::keys::syntax::KeySyntax;
 use tanda_model::settings::{DefaultValue, QueueType};
 use tanda_text::{counted, durations, grouped, parse_bool, parse_size};
 

@@ -1,7 +1,7 @@
 //! Counters and rates of queues and of the broker. They are leader state and never logged.
 
 use ahash::RandomState;
-use tanda_model::local_routes::RoutedTraffic;
+use tanda_model::cluster::local_routes::RoutedTraffic;
 use tanda_model::manage::monitor::{BrokerReadings, Counter};
 use tanda_model::{
     DeadLetterReason, DeliveryBatch, Ledger, Meter, Millis, PublishBatch, PublishResult,

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::group::{GroupId, QueuePlacement};
+use tanda_model::cluster::group::{GroupId, QueuePlacement};
 use tanda_model::{ConnId, NodeId, Origin, ReplayError};
 
 use super::declared_throttles::DeclaredThrottles;

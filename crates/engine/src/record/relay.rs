@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::relay::BatchStamp;
+use tanda_model::dead_letter::relay::BatchStamp;
 use tanda_model::{MessageId, Millis, QueueId, ReplayError};
 
 use super::reader::Reader;

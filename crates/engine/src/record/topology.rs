@@ -1,8 +1,8 @@
 //! Records of virtual hosts, exchanges and bindings (docs/formats/records.md).
 
 use bytes::Bytes;
-use tanda_model::binding::{Binding, Target};
 use tanda_model::ids::ExchangeId;
+use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{ExchangeKind, Millis, QueueId, ReplayError, VhostId};
 use tanda_routing::{Declaration, TopologyRecord};
 

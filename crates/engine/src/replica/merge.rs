@@ -11,8 +11,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tanda_model::group::QueuePlacement;
-use tanda_model::relay::BatchStamp;
+use tanda_model::cluster::group::QueuePlacement;
+use tanda_model::dead_letter::relay::BatchStamp;
 use tanda_model::{GroupId, Millis, QueueId, Rebalancing, ReplayError, VhostId};
 use tanda_routing::TopologyRecord;
 

@@ -1,7 +1,7 @@
 //! What a leader must know of a mixed page to schedule its messages without reading it.
 
 use tanda_model::Millis;
-use tanda_model::key_hash::idempotency_hash;
+use tanda_model::keys::hash::idempotency_hash;
 use tanda_model::manage::browse::Load;
 
 use super::id_filter::IdFilter;

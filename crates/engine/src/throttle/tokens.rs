@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use tanda_model::call::{Ask, Grant, TokenRequest};
+use tanda_model::cluster::call::{Ask, Grant, TokenRequest};
 use tanda_model::{GroupId, KeyPart, Millis, ThrottleSpec};
 
 use super::registry::Throttles;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_model::call::CallKind;
+use tanda_model::cluster::call::CallKind;
 use tanda_model::manage::browse::{Filter, OpenRedrive, Peeked, RedriveStep};
 use tanda_model::{
     AdminCall, AdminReply, AdminRequest, CALLS, Call, DeclareQueue, EngineConfig, Event, GroupHint,

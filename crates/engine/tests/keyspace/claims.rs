@@ -1,6 +1,6 @@
 //! The claims that map a client's IDs to the leased messages of a queue.
 
-use tanda_model::admin_call::CreateQueue;
+use tanda_model::admin::admin_call::CreateQueue;
 use tanda_model::typed::{Action, Argument, Arguments, Claim, Command, Detail, Rights};
 use tanda_model::{AdminCall, KvOp, KvReply, Millis, QueueSpec};
 

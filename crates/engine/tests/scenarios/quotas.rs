@@ -4,7 +4,7 @@ use tanda_model::manage::quotas::{ChangeQuota, ListQuotas};
 use tanda_model::{
     BindingSpec, Classification, CreateQueueError, DeclareQueue, Destination, Event, NewUser,
     PasswordChange, PublishError, PublishResult, QueueEvent, QueueRequest, QueueSpec, Request,
-    Resource, ScriptOutcome, Subject, VhostId, admin_call,
+    Resource, ScriptOutcome, Subject, VhostId, admin::admin_call,
 };
 use tanda_wire::amqp::Value;
 

@@ -1,7 +1,7 @@
 //! Bound API keys and the runtime configuration of virtual hosts, in snapshots, logs and copies.
 
-use tanda_model::admin_call::{CreateBoundApiKey, OpenVhost};
-use tanda_model::call::{Call, CallKind, Order, Shared, SharedConfig};
+use tanda_model::admin::admin_call::{CreateBoundApiKey, OpenVhost};
+use tanda_model::cluster::call::{Call, CallKind, Order, Shared, SharedConfig};
 use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ApiKeyHash, ConfigChange, ConfigRequest, ConfigScope,
     GroupRequest, NewApiKey, ReplyTo, Request, VhostId,

@@ -2,7 +2,7 @@
 
 use tanda_model::{
     AdminCall, ConnId, EngineConfig, LeaseMode, Limits, QueueSpec, SubscribeSpec, ThrottleName,
-    ThrottleSpec, ThrottleStats, VhostId, admin_call,
+    ThrottleSpec, ThrottleStats, VhostId, admin::admin_call,
 };
 use tanda_wire::amqp::Value;
 

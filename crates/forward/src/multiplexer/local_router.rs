@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::cluster::local_routes::{LeaderRoutes, RoutedTraffic};
 use tanda_model::ids::{ExchangeId, QueueIndex};
-use tanda_model::local_routes::{LeaderRoutes, RoutedTraffic};
 use tanda_model::manage::routing::RecentKey;
 use tanda_model::{
     Content, ExchangeKind, GroupId, GroupRequest, Millis, PublishBatch, PublishItem, PublishTarget,

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tanda_model::{NewUser, PasswordChange, VhostId, admin_call};
+use tanda_model::{NewUser, PasswordChange, VhostId, admin::admin_call};
 use tanda_runtime::{
     client::LocalClient,
     config::{ConfiguredPassword, ConfiguredUser},

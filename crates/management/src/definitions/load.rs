@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use tanda_model::{
     AdminCall, BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewVhostPermissions,
-    PermissionError, Resource, Subject, TopologyError, VhostId, admin_call,
+    PermissionError, Resource, Subject, TopologyError, VhostId,
+    admin::admin_call,
     manage::{
         policy::{ListVhostMetadata, PolicyEntry, SetVhostMetadata},
         quotas::ChangeQuota,

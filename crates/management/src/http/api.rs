@@ -10,7 +10,7 @@ use axum::{
 };
 use serde_json::Value;
 use tanda_api::queue::{CheckScripts, ScriptsChecked};
-use tanda_model::{VHOST_SCOPE_VERSION, VhostId, admin_call};
+use tanda_model::{VHOST_SCOPE_VERSION, VhostId, admin::admin_call};
 
 use super::{
     Answer, Api, ApiState,

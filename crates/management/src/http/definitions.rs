@@ -10,7 +10,7 @@ use tanda_api::{
     Error,
     definitions::{Export, ImportError, ImportReport},
 };
-use tanda_model::{VhostInfo, admin_call};
+use tanda_model::{VhostInfo, admin::admin_call};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::{

@@ -13,7 +13,7 @@ use tanda_api::{
 };
 use tanda_model::{
     ApiKey, ApiKeyNotFound, CreateApiKeyError, Grant, Millis, NewApiKey, Permission, SetAclError,
-    admin_call,
+    admin::admin_call,
 };
 use tanda_runtime::random;
 use tanda_session::secret::Secret;

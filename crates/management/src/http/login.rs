@@ -217,6 +217,6 @@ async fn access(
 
 async fn parent_of(state: &ApiState, vhost: &str, name: String) -> Option<String> {
     let vhost = super::vhosts::id_of(state, vhost).await.ok()?;
-    let request = tanda_model::admin_call::InspectQueue { vhost, name };
+    let request = tanda_model::admin::admin_call::InspectQueue { vhost, name };
     state.client.ask(request).await.ok()?.ok()?.parent
 }

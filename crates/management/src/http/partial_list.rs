@@ -1,7 +1,7 @@
 //! `GET /api/tanda/queues` while a group is unavailable.
 
 use tanda_api::queue::{List, Summary};
-use tanda_model::{VhostId, admin_call::InspectQueue};
+use tanda_model::{VhostId, admin::admin_call::InspectQueue};
 use tanda_runtime::client::ClientError;
 use tokio::task::JoinSet;
 

@@ -14,7 +14,7 @@ use tanda_api::{
 };
 use tanda_model::{
     AdminCall, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions, User,
-    VhostPermissions, admin_call,
+    VhostPermissions, admin::admin_call,
 };
 use tanda_runtime::users::{Pattern, PatternOf};
 

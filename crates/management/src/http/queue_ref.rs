@@ -2,7 +2,8 @@
 
 use tanda_api::rabbit_queue::{ListedQueue, Queue};
 use tanda_model::{
-    LEDGER_VERSION, Permission, QueueDetails, QueueLedger, QueueNotFound, VhostId, admin_call,
+    LEDGER_VERSION, Permission, QueueDetails, QueueLedger, QueueNotFound, VhostId,
+    admin::admin_call,
     manage::{
         consumers::CONSUMERS_MAX,
         controls::ControlSummary,

@@ -12,7 +12,8 @@ use tanda_api::{
     rabbit_queue::ListedQueue,
 };
 use tanda_model::{
-    MessageId, Permission, PurgeQueueError, QueueNotFound, admin_call, manage::monitor::ServedKeys,
+    MessageId, Permission, PurgeQueueError, QueueNotFound, admin::admin_call,
+    manage::monitor::ServedKeys,
 };
 use tanda_runtime::client::ClientError;
 use tokio::task::spawn_blocking;

@@ -4,7 +4,7 @@ use axum::{
     extract::{Path, RawQuery},
     http::StatusCode,
 };
-use tanda_model::admin_call::UnsetConfig;
+use tanda_model::admin::admin_call::UnsetConfig;
 
 use super::{
     Api, EmptyAnswer, auth::AuthContext, pagination::Query, problem::Problem, routes::Routes,

@@ -4,7 +4,7 @@
 use axum::extract::{Path, RawQuery};
 use tanda_api::throttle::{Bucket, ScopedThrottle, ThrottleList, ThrottleState};
 use tanda_model::{
-    BucketStats, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo, admin_call,
+    BucketStats, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo, admin::admin_call,
     manage::throttles::ListThrottles,
 };
 

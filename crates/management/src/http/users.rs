@@ -15,7 +15,7 @@ use tanda_api::{
 };
 use tanda_model::{
     NewUser, PasswordChange, PasswordHash, PutUserError, QuotaTable, Subject, User, UserNotFound,
-    admin_call,
+    admin::admin_call,
 };
 use tanda_runtime::users::{Authenticator, password, tag_warning};
 use tanda_session::login::{Login, LoginError, Password, Proof};

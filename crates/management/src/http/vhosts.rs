@@ -13,7 +13,8 @@ use tanda_api::{
     vhost::{PutVhost, Vhost, VhostState},
 };
 use tanda_model::{
-    QueueKind, VhostId, VhostInfo, VhostMetadata, admin_call,
+    QueueKind, VhostId, VhostInfo, VhostMetadata,
+    admin::admin_call,
     manage::{
         monitor::Depths,
         policy::{ListVhostMetadata, SetVhostMetadata},

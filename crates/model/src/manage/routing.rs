@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::binding::Binding;
 use crate::ids::{ExchangeId, QueueIndex};
+use crate::topology::binding::Binding;
 use crate::{Destination, ExchangeInfo, Millis, PublishBatch, PublishError, Reading, VhostId};
 
 family! { Routing:

@@ -58,7 +58,7 @@ impl crate::AdminCall for DefineQueue {
     }
 
     fn from_reply(reply: AdminReply) -> Option<Self::Reply> {
-        crate::admin_call::CreateQueue::from_reply(reply)
+        crate::admin::admin_call::CreateQueue::from_reply(reply)
     }
 }
 
@@ -70,7 +70,7 @@ impl crate::AdminCall for ChangeSettings {
     }
 
     fn from_reply(reply: AdminReply) -> Option<Self::Reply> {
-        crate::admin_call::UpdateQueue::from_reply(reply)
+        crate::admin::admin_call::UpdateQueue::from_reply(reply)
     }
 }
 

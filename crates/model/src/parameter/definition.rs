@@ -5,8 +5,8 @@ use tanda_wire::amqp::table::Entry;
 use tanda_wire::amqp::{Table, Value};
 
 use crate::PolicyKind;
-use crate::args::{self, quoted};
 use crate::settings::{KeyTable, Reach, Setting, SettingValue, ValueType, Values};
+use crate::topology::args::{self, quoted};
 
 const DEFINITION_BYTES_MAX: usize = 16 << 10;
 

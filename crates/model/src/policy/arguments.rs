@@ -7,10 +7,10 @@ use core::fmt;
 
 use tanda_wire::amqp::{Table, Value};
 
-use crate::args::{display_value, quoted};
 use crate::settings::{
     KeyTable, QueueDefinition, QueueType, Reach, Setting, SettingValue, ValueType, Values,
 };
+use crate::topology::args::{display_value, quoted};
 use crate::{DeclareQueue, Defaults, TopologyCode, TopologyError};
 
 /// RabbitMQ's arguments that are checked, but have no effect.

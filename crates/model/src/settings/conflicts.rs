@@ -1,7 +1,7 @@
 //! Combinations of values that no queue can have. Each error names both settings.
 
 use super::{QueueDefinition, Setting, SettingError, SettingValue, Values};
-use crate::args::quoted;
+use crate::topology::args::quoted;
 
 /// The conflicts among the values of a queue or a policy, each with its second setting.
 pub(super) fn among(values: &Values) -> Vec<(SettingError, Setting)> {

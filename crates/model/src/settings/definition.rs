@@ -8,7 +8,7 @@ use super::{
     Changes, DefaultValue, KeyTable, KeyValue, QueueSettings, Resolver, Setting, SettingError,
     SettingValue, Values, conflicts,
 };
-use crate::key_syntax::KEY_SYNTAX_VERSION;
+use crate::keys::syntax::KEY_SYNTAX_VERSION;
 use crate::{Defaults, KeyPart, MissingOrderingKey, Ordering, QueueKind};
 
 /// Replaced values that a queue remembers: the first half of them, and the latest.

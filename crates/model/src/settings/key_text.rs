@@ -3,7 +3,7 @@
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use crate::KeyPart;
-use crate::key_syntax::KeySyntax;
+use crate::keys::syntax::KeySyntax;
 
 /// A string, or a table whose only field says how its string is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use tanda_wire::amqp::{Array, Table, TableWriter, Value};
 
 use super::key_text::{KeyText, Reading};
 use super::{Setting, SettingError, SettingValue, ValueType, Values};
-use crate::key_syntax::{KEY_SYNTAX_VERSION, KeySyntax};
+use crate::keys::syntax::{KEY_SYNTAX_VERSION, KeySyntax};
 use crate::{KeyKind, KeyPart};
 
 const NEEDS_KEY_SYNTAX: &str =
@@ -66,7 +66,7 @@ impl<'a> KeyValue<'a> {
         let texts = KeyValue(setting, &stored).texts();
         if let Some(it) = texts.iter().find(|it| it.key.parts(it.syntax).is_none()) {
             let (text, valid) = (
-                crate::args::quoted(&Value::text(it.key.text)),
+                crate::topology::args::quoted(&Value::text(it.key.text)),
                 it.syntax.describe(),
             );
             let rest = format!("cannot have the key {text}; use {valid}");

@@ -10,6 +10,7 @@ pub(crate) mod key_text;
 mod key_value;
 mod legacy;
 mod presets;
+pub mod queue_config;
 mod resolver;
 mod table;
 mod value;

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::{Array, Value};
 
 use super::key_text::KeyText;
-use crate::key_syntax::KeySyntax;
+use crate::keys::syntax::KeySyntax;
+use crate::throttle::args::{check_throttle_fields, parse_throttles};
 use crate::throttle::check_declarations;
-use crate::throttle_args::{check_throttle_fields, parse_throttles};
 use crate::{KeyPart, Limits, SubscribeError, ThrottleSpec};
 
 /// The longest name that fits AMQP's fields.
@@ -39,7 +39,7 @@ pub enum ValueType {
         /// The parts `idempotency-key`, `payload` and `headers` are valid too.
         is_dedup: bool,
     },
-    /// An array of tables, as in [`crate::throttle_args`].
+    /// An array of tables, as in [`crate::throttle::args`].
     Throttles,
     /// Lua source.
     Script,
@@ -144,7 +144,7 @@ impl SettingValue {
             Self::Flag(*flag)
         } else if let Value::Array(items) = value {
             items.validate().ok()?;
-            Self::List(crate::args::normal_items(*items).into())
+            Self::List(crate::topology::args::normal_items(*items).into())
         } else if let Some(bytes) = value.as_long_string() {
             core::str::from_utf8(bytes).ok()?.into()
         } else {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::{KeyValue, Setting, SettingValue};
-use crate::args::quoted;
+use crate::topology::args::quoted;
 
 /// Settings with their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

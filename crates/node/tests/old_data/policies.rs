@@ -8,7 +8,7 @@ use tanda_model::manage::policy::{
 };
 use tanda_model::{
     AdminCall, ApplyTo, DeclareQueue, ParameterKey, Policy, PolicyKind, QueueKind, VhostId,
-    VhostMetadata, admin_call,
+    VhostMetadata, admin::admin_call,
 };
 use tanda_wal::mem_disk::MemDisk;
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::QueueId;
-use tanda_model::binding::Target;
 use tanda_model::ids::ExchangeId;
+use tanda_model::topology::binding::Target;
 
 use super::Topology;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::binding::Target;
 use tanda_model::ids::ExchangeId;
+use tanda_model::topology::binding::Target;
 use tanda_model::{QueueId, UsageByVhost, VhostId};
 
 use super::{Topology, memory_of, name_of};

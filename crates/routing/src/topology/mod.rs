@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_model::binding::{Binding, Target};
 use tanda_model::ids::ExchangeId;
+use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{ExchangeKind, LimitReached, QueueId, SharedLimit, UsageByVhost, VhostId};
 
 use self::record::{Declaration, TopologyRecord};

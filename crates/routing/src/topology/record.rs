@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::binding::Binding;
 use tanda_model::ids::ExchangeId;
+use tanda_model::topology::binding::Binding;
 use tanda_model::{ExchangeKind, VhostId};
 
 /// An exchange's declared properties.

@@ -1,8 +1,8 @@
 //! Snapshots of the topology, in slices.
 
 use tanda_model::VhostId;
-use tanda_model::binding::Binding;
 use tanda_model::ids::ExchangeId;
+use tanda_model::topology::binding::Binding;
 
 use super::{Topology, TopologyRecord};
 

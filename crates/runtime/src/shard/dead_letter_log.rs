@@ -1,6 +1,6 @@
 //! Logs dead letters that are dropped or have to wait, and expired queues, at a bounded rate.
 
-use tanda_model::expired_queues::ExpiredQueues;
+use tanda_model::stats::expired_queues::ExpiredQueues;
 use tanda_model::{DeadLetterFate, DeadLetterReports, Millis};
 
 /// Minimum time between two log writes; reports accumulate meanwhile.

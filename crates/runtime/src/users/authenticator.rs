@@ -6,7 +6,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tanda_model::{ApiKeyTable, PasswordHash, User, UserId, admin_call::Rehash};
+use tanda_model::{ApiKeyTable, PasswordHash, User, UserId, admin::admin_call::Rehash};
 use tanda_session::{
     access_token::{TokenError, is_jwt},
     login::{Authentication, Identity, Login, LoginError, Proof},

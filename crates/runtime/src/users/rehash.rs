@@ -1,6 +1,6 @@
 //! Stores upgraded password hashes.
 
-use tanda_model::admin_call::Rehash;
+use tanda_model::admin::admin_call::Rehash;
 use tokio::sync::mpsc;
 
 use crate::client::LocalClient;

@@ -2,7 +2,7 @@
 
 use tanda_model::{
     NewUser, NewVhostPermissions, PasswordChange, PasswordHash, UserTable, VhostPermissions,
-    admin_call,
+    admin::admin_call,
 };
 
 use super::password;

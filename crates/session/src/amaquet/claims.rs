@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tanda_model::VhostId;
-use tanda_model::share::{SharedLimit, UsageByVhost};
+use tanda_model::limits::share::{SharedLimit, UsageByVhost};
 
 /// Payloads up to this size fit a connection's read buffer and need no reservation, so clients that
 /// exhaust the reservation cannot get all other connections closed.

@@ -5,9 +5,9 @@
 
 use std::borrow::Cow;
 
-use tanda_model::dead_letter_cause::{Stamp, StoredCause};
-use tanda_model::x_death::{self, History, NewDeath};
-use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form, Millis, delivery_marker};
+use tanda_model::dead_letter::cause::{Stamp, StoredCause};
+use tanda_model::dead_letter::x_death::{self, History, NewDeath};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form, Millis, content::delivery_marker};
 use tanda_wire::amqp::{self, Properties, Property, ShortStr, Table, TableWriter};
 use tanda_wire::fila::Headers;
 use tanda_wire::firemq::writer::MapWriter;

@@ -1,7 +1,7 @@
 //! Which deliveries show a stored cause. `tests/queues` checks the headers in each protocol.
 
 use tanda_model::content::put_attributes;
-use tanda_model::dead_letter_cause::{Stamp, StoredCause};
+use tanda_model::dead_letter::cause::{Stamp, StoredCause};
 use tanda_model::{Content, DeadLetterCause, DeadLetterReason, Form, Millis};
 use tanda_wire::fila::Headers;
 

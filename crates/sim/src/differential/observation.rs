@@ -3,7 +3,7 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
-use tanda_model::admin_call::InspectQueue;
+use tanda_model::admin::admin_call::InspectQueue;
 use tanda_model::manage::browse::{Filter, MessageState, Peek, Peeked};
 use tanda_model::manage::monitor::ReadLedger;
 use tanda_model::settings::{Setting, SettingValue, Values};

@@ -281,7 +281,7 @@ fn list(changes: &Changes) -> String {
             .iter()
             .map(|it| format!("{:?}({})", it.kind, it.name))
             .collect(),
-        None => tanda_model::args::display_value(&value.to_amqp()),
+        None => tanda_model::topology::args::display_value(&value.to_amqp()),
     };
     let entries = changes.0.iter().map(|(setting, value)| {
         let value = value.as_ref().map_or_else(|| "default".to_owned(), text);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::admin_call::{Bind, DeclareExchange};
+use tanda_model::admin::admin_call::{Bind, DeclareExchange};
 use tanda_model::manage::browse::{Filter, MessageState, OpenRedrive, RedriveSource, RedriveStep};
 use tanda_model::manage::messages::RemovalStep;
 use tanda_model::manage::settings::ShowSettings;

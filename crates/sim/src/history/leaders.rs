@@ -3,7 +3,7 @@
 use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
 
-use tanda_model::call::{CallKind, Order};
+use tanda_model::cluster::call::{CallKind, Order};
 use tanda_model::{AdminRequest, GroupRequest, Millis, Request};
 
 #[derive(Debug, Default)]

@@ -68,7 +68,7 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
 fn adds_only_known_headers(message: &DeliveryMessage<'_>, sent: &Sent) -> bool {
     let headers = message.headers.iter();
     let mut headers = headers
-        .filter(|it| it.0 != tanda_model::delivery_marker::HEADER)
+        .filter(|it| it.0 != tanda_model::content::delivery_marker::HEADER)
         .peekable();
     let own = sent.headers.iter().map(|(name, value)| (&**name, &**value));
     let is_sent = Content::new(Form::Fila, &sent.content).payload() == Ok(message.payload)

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use tanda_model::binding::Target;
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::topology::binding::Target;
 use tanda_model::{
     AdminReply, AdminRequest, Destination, Lsn, QueueId, ReplyTo, Request, Subject, VhostId, manage,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::attach::RemainingGrace;
+use tanda_model::cluster::attach::RemainingGrace;
 use tanda_model::{AttachedConsumer, ConsumerState, Millis, Origin, QueueId};
 
 use crate::leader::queue::Queue;

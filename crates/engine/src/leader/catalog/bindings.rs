@@ -1,10 +1,10 @@
 //! Creates, lists and removes bindings.
 
-use tanda_model::binding::{Binding, Target};
 use tanda_model::settings::NEEDS_FINALIZE;
+use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{
     BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, QueueKind, TopologyCode,
-    TopologyError, VhostId, args,
+    TopologyError, VhostId, topology::args,
 };
 use tanda_routing::consistent_hash::{stable_hash, weight_of};
 use tanda_routing::exchange::NAME_BYTES_MAX;

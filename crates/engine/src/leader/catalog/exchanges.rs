@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use tanda_model::ids::ExchangeId;
 use tanda_model::{
-    ExchangeInfo, ExchangeKind, ExchangeSpec, Limits, TopologyCode, TopologyError, VhostId, args,
+    ExchangeInfo, ExchangeKind, ExchangeSpec, Limits, TopologyCode, TopologyError, VhostId,
+    topology::args,
 };
 use tanda_routing::consistent_hash::HashInput;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};

@@ -5,7 +5,7 @@ pub(crate) mod causes;
 use std::sync::Arc;
 
 use tanda_model::content::fila::Pairs;
-use tanda_model::dead_letter_cause::{Stamp, StoredCause};
+use tanda_model::dead_letter::cause::{Stamp, StoredCause};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     CallContent, Classification, Content, EnqueueCall, Form, Lsn, Millis, PublishError,

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use tanda_model::settle::holder_of;
+use tanda_model::messaging::settle::holder_of;
 use tanda_model::{MessageId, Millis, SettleItem, SettleQueue};
 
 /// The time of each delivery, by its consumer and message.

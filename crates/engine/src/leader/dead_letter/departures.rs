@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::QueueId;
-use tanda_model::group::QueuePlacement;
-use tanda_model::relay::BatchStamp;
+use tanda_model::cluster::group::QueuePlacement;
+use tanda_model::dead_letter::relay::BatchStamp;
 
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use tanda_model::dead_letter::relay::{Obstacle, Outcome};
 use tanda_model::ids::QueueIndex;
-use tanda_model::relay::{Obstacle, Outcome};
 use tanda_model::{
     Content, DeadLetterCause, DeadLetterProblem, DepartureReason, MessageId, Overflow,
 };

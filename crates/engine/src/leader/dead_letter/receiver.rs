@@ -5,10 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::call::{Arrival, Message};
+use tanda_model::cluster::call::{Arrival, Message};
+use tanda_model::dead_letter::relay::{
+    BatchStamp, LetterOptions, Obstacle, Outcome, RECEIPTS_VERSION, Wait,
+};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Load;
-use tanda_model::relay::{BatchStamp, LetterOptions, Obstacle, Outcome, RECEIPTS_VERSION, Wait};
 use tanda_model::{DeadLetterProblem, Limit, PublishError, idempotency_hash};
 
 use crate::leader::agenda::receipts::QueuePair;

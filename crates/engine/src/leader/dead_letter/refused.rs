@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::call::Message;
+use tanda_model::cluster::call::Message;
+use tanda_model::dead_letter::relay::{LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
-use tanda_model::relay::{LetterOptions, Outcome};
 use tanda_model::{Content, DeadLetterFate, DeadLetterProblem, DepartureReason, MessageId};
 
 use super::receiver::{Offer, Origin};

@@ -1,9 +1,9 @@
 //! Finds the target queues of a letter. With groups, the meta group does this for all.
 
-use tanda_model::call::{Address, Arrival, Letter, Message};
-use tanda_model::claims::claimed_weight;
+use tanda_model::cluster::call::{Address, Arrival, Letter, Message};
+use tanda_model::content::claims::claimed_weight;
+use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome};
 use tanda_model::ids::QueueIndex;
-use tanda_model::relay::{LetterOptions, Obstacle, Outcome};
 use tanda_model::{Content, DeadLetterProblem, VhostId};
 
 use crate::leader::consumers::Consumers;

@@ -1,8 +1,8 @@
 //! Applies the outcomes of letters to the queue that sent them.
 
+use tanda_model::dead_letter::relay::Outcome;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
-use tanda_model::relay::Outcome;
 use tanda_model::{DeadLetterFate, DeadLetterProblem, DepartureReason};
 
 use crate::leader::context::Cx;

@@ -207,7 +207,7 @@ impl World {
                 let content = Content::new(entry.flags.form(), &bytes);
                 let body = String::from_utf8_lossy(content.payload().unwrap()).into_owned();
                 let mut line = format!("{}: {body}", queue.identity().name);
-                for death in tanda_model::x_death::History::of(content).deaths {
+                for death in tanda_model::dead_letter::x_death::History::of(content).deaths {
                     line += &format!(", {} {} {}", death.queue, death.reason, death.count);
                 }
                 lines.push(line);

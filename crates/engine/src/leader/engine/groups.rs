@@ -1,9 +1,9 @@
 //! Dispatches calls between groups, and their results.
 
-use tanda_model::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
-use tanda_model::copy::CopyRequest;
-use tanda_model::group::QueuePlacement;
-use tanda_model::relay::Batch;
+use tanda_model::cluster::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
+use tanda_model::cluster::copy::CopyRequest;
+use tanda_model::cluster::group::QueuePlacement;
+use tanda_model::dead_letter::relay::Batch;
 use tanda_model::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, QueueId, ReplyTo};
 
 use super::Engine;

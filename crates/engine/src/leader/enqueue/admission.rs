@@ -1,7 +1,7 @@
 //! Applies limits to a publisher: blocks it, or refuses its message with a text.
 
+use tanda_model::dead_letter::relay::RECEIPTS_VERSION;
 use tanda_model::ids::QueueIndex;
-use tanda_model::relay::RECEIPTS_VERSION;
 use tanda_model::{
     DeadLetterFate, DeadLetterProblem, DepartureReason, Limit, MessageId, PublishBatch,
     PublishError, PublishResult, QueueId, Reasons,

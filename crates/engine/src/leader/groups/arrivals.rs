@@ -1,7 +1,7 @@
 //! Stores the letters that the meta group has routed to this group's queues.
 
-use tanda_model::call::Arrival;
-use tanda_model::relay::{Batch, Outcome};
+use tanda_model::cluster::call::Arrival;
+use tanda_model::dead_letter::relay::{Batch, Outcome};
 
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use tanda_model::copy::MoveProgress;
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::copy::MoveProgress;
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{GroupId, Millis, QueueId, QueueMove, QueuesByGroup};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::call::{Call, CallKind, Letter, Order, ReturnKind};
-use tanda_model::relay::Batch;
+use tanda_model::cluster::call::{Call, CallKind, Letter, Order, ReturnKind};
+use tanda_model::dead_letter::relay::Batch;
 use tanda_model::{CALLS, Event, GroupId, GroupReply, Lsn, Millis, QueueId};
 
 use super::departures::SentBatch;

@@ -3,9 +3,9 @@
 //! A letter is first logged as waiting, so that it is never delivered again here, and is removed
 //! once its targets have it. A queue has one batch in flight.
 
-use tanda_model::call::{CallKind, Letter, ReturnKind};
+use tanda_model::cluster::call::{CallKind, Letter, ReturnKind};
+use tanda_model::dead_letter::relay::{Batch, BatchStamp, LetterOptions, RECEIPTS_VERSION};
 use tanda_model::ids::QueueIndex;
-use tanda_model::relay::{Batch, BatchStamp, LetterOptions, RECEIPTS_VERSION};
 use tanda_model::{GroupId, QueueId};
 
 use super::calls::{CallPurpose, Calls};

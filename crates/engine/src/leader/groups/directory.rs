@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     AdminReply, GroupHint, GroupId, Millis, NodeId, QueueId, QueueKey, RemainingGraces, ReplyTo,

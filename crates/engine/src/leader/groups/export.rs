@@ -1,7 +1,7 @@
 //! Encodes a frozen queue in chunks, for a move in cluster version 1.
 
 use bytes::Bytes;
-use tanda_model::call::{ExportCursor, MoveChunk, ReturnKind};
+use tanda_model::cluster::call::{ExportCursor, MoveChunk, ReturnKind};
 use tanda_model::ids::QueueIndex;
 
 use super::frozen::graces;

@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
-use tanda_model::call::{Order, ReturnKind};
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::call::{Order, ReturnKind};
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Millis, RemainingGraces};
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_model::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
+use tanda_model::cluster::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
 use tanda_model::{GroupId, KeyPart, Millis, ThrottleSpec};
 
 use super::calls::{CallPurpose, Calls};

@@ -1,8 +1,8 @@
 //! Stores the queues that the meta group creates in this group or moves to it.
 
-use tanda_model::call::{MoveChunk, ReturnKind};
-use tanda_model::copy::CopyChunk;
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::call::{MoveChunk, ReturnKind};
+use tanda_model::cluster::copy::CopyChunk;
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Millis, ReplayError};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use tanda_model::GroupId;
-use tanda_model::call::{Arrival, Letter};
-use tanda_model::relay::{Batch, Outcome};
+use tanda_model::cluster::call::{Arrival, Letter};
+use tanda_model::dead_letter::relay::{Batch, Outcome};
 
 use super::arrivals::Arrivals;
 use super::relay::Recipients;

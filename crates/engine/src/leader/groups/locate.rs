@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use tanda_model::call::{CallKind, Order, ReturnKind};
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::call::{CallKind, Order, ReturnKind};
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     AdminReply, GroupId, GroupReply, Located, Outcome, Place, QueueId, QueueKey, ReplyTo, VhostId,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::call::{CallKind, Return, ReturnKind, Shared, SharedConfig, Survey};
+use tanda_model::cluster::call::{CallKind, Return, ReturnKind, Shared, SharedConfig, Survey};
 use tanda_model::{ConfigChange, ConfigScope, GroupId, GroupReply, ParameterKey, ReplyTo};
 use tanda_routing::TopologyRecord;
 

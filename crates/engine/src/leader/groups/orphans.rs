@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use tanda_model::call::{Letter, ReturnKind};
+use tanda_model::cluster::call::{Letter, ReturnKind};
+use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
 use tanda_model::ids::QueueIndex;
-use tanda_model::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
 use tanda_model::{
     DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Millis, QueueId,
 };

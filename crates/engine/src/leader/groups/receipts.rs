@@ -3,8 +3,8 @@
 //! The target asks, so the source keeps nothing after a removal, and no failure leaves a receipt
 //! behind. An answer leaves the source only when its log is committed.
 
-use tanda_model::call::{CallKind, ReturnKind};
-use tanda_model::relay::BatchStamp;
+use tanda_model::cluster::call::{CallKind, ReturnKind};
+use tanda_model::dead_letter::relay::BatchStamp;
 use tanda_model::{GroupHint, GroupId, QueueId};
 
 use super::calls::{CallPurpose, Calls};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::call::{Arrival, Return, ReturnKind};
-use tanda_model::relay::{BatchStamp, LetterOptions, Outcome};
+use tanda_model::cluster::call::{Arrival, Return, ReturnKind};
+use tanda_model::dead_letter::relay::{BatchStamp, LetterOptions, Outcome};
 use tanda_model::{GroupReply, QueueId, ReplyTo};
 
 use crate::leader::context::Cx;

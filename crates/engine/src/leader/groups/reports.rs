@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::call::{CallKind, ReturnKind, SETTINGS_REPORT_VERSION, SettingsReport};
+use tanda_model::cluster::call::{CallKind, ReturnKind, SETTINGS_REPORT_VERSION, SettingsReport};
 use tanda_model::{GroupId, Millis, QueueId};
 
 use super::calls::{CallPurpose, Calls};

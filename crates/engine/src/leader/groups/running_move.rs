@@ -1,7 +1,7 @@
 //! What the meta group knows about one move.
 
-use tanda_model::call::{ExportCursor, Order, ReturnKind};
-use tanda_model::copy::{COPY_VERSION, CopyRequest};
+use tanda_model::cluster::call::{ExportCursor, Order, ReturnKind};
+use tanda_model::cluster::copy::{COPY_VERSION, CopyRequest};
 use tanda_model::{
     AdminReply, ClusterChangeError, EngineConfig, GroupId, GroupReply, Millis, NodeId, QueueId,
     ReplyTo,

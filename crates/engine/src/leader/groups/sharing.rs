@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::call::{ByteLimit, Order, Return, ReturnKind, Shared, SharedConfig};
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::call::{ByteLimit, Order, Return, ReturnKind, Shared, SharedConfig};
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::manage::{policy, quotas};
 use tanda_model::{
     AdminReply, GroupHint, GroupId, GroupReply, Lsn, Millis, QueueId, ReplyTo, Subject,

@@ -1,6 +1,6 @@
 //! What a node needs from the meta leader to route publishes.
 
-use tanda_model::local_routes::LeaderRoutes;
+use tanda_model::cluster::local_routes::LeaderRoutes;
 use tanda_routing::RouteTables;
 
 use crate::leader::policy::Policies;

@@ -1,6 +1,6 @@
 //! What a node can read between steps.
 
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::manage::monitor::BrokerReadings;
 use tanda_model::manage::routing::ExchangeCounts;
 use tanda_model::{

@@ -5,8 +5,8 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 
+use tanda_model::dead_letter::x_death::History;
 use tanda_model::ids::QueueIndex;
-use tanda_model::x_death::History;
 use tanda_model::{
     BucketStats, Content, DeadLetterCause, ExplanationDetails, HeldGroup, KeyKind, KeyPart,
     MessageId, MessageStatus, OldestLease, Ordering,

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::binding::{Binding, Target};
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::routing::{
     BindingCursor, BindingFilter, BindingPosition, BindingRow, ExchangeSample, Slice,
 };
+use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{Destination, ExchangeInfo, Millis, VhostId};
 use tanda_routing::Topology;
 use tanda_routing::exchange::Exchange;

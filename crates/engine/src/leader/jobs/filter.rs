@@ -1,8 +1,8 @@
 //! Compares messages with a filter.
 
+use tanda_model::dead_letter::x_death::History;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{DeadLetter, Filter, MessageState};
-use tanda_model::x_death::History;
 use tanda_model::{Content, DeadLetterCause, DeadLetterReason};
 
 use crate::leader::queue::Queue;

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::call::{Arrival, ReturnKind};
+use tanda_model::cluster::call::{Arrival, ReturnKind};
+use tanda_model::dead_letter::relay::LetterOptions;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{
     BrowseError, Filter, Load, RedriveProgress, RedriveStep, Reply, Skip,
 };
-use tanda_model::relay::LetterOptions;
 use tanda_model::{AdminReply, Content, Reclassify, ReplyTo};
 
 use super::filter::{Matcher, state_of};

@@ -1,7 +1,7 @@
 //! Shows, cancels or releases one message.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::key_hash::idempotency_hash;
+use tanda_model::keys::hash::idempotency_hash;
 use tanda_model::manage::browse::{BrowseError, Peeked};
 use tanda_model::manage::messages::{
     Action, EventKind, MessageError, MessageReport, OnMessage, Reply, Selector,

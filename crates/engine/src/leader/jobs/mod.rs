@@ -15,11 +15,11 @@ mod search;
 pub(crate) mod start;
 mod taker;
 
-use tanda_model::call::Letter;
+use tanda_model::cluster::call::Letter;
+use tanda_model::dead_letter::relay::Batch;
 use tanda_model::manage::browse::BrowseError;
 use tanda_model::manage::messages::MessageError;
 use tanda_model::manage::{browse, messages};
-use tanda_model::relay::Batch;
 use tanda_model::{AdminReply, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
 use self::candidates::Candidates;

@@ -1,7 +1,7 @@
 //! Redrives dead letters to their source queue, optionally through its script.
 
 use tanda_base::collections::ChunkedDeque;
-use tanda_model::claims::reclassified;
+use tanda_model::content::claims::reclassified;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Load;
 use tanda_model::{

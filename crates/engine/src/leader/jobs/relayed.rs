@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use tanda_model::DeadLetterProblem;
-use tanda_model::call::{Letter, ReturnKind};
+use tanda_model::cluster::call::{Letter, ReturnKind};
+use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{Load, Skip};
-use tanda_model::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
 
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};

@@ -1,7 +1,7 @@
 //! The time during which a data group may act on its copy of the policies
 //! ([ADR 28](../../../../../docs/adr/0028-policy-leases.md)).
 
-use tanda_model::call::POLICY_LEASE_VERSION;
+use tanda_model::cluster::call::POLICY_LEASE_VERSION;
 use tanda_model::{EngineConfig, Millis, NODE_LEASE_MS};
 
 /// A data group outlasts every meta election that its clients' connections outlast.

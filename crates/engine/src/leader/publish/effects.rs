@@ -1,7 +1,7 @@
 //! Notifies watches, counts traffic, and diverts messages for the queues of other groups. The meta
 //! group only routes such a message, and the publisher's node sends it on.
 
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::{Content, Event, PublishBatch, PublishItem, QueueEvent, ReplyTo};
 use tanda_routing::WatchMatch;

@@ -1,6 +1,6 @@
 //! The detached consumers that a queue waits for.
 
-use tanda_model::attach::RemainingGrace;
+use tanda_model::cluster::attach::RemainingGrace;
 use tanda_model::{ConnId, HeldLease, Millis, ThrottleSpec};
 
 use super::Queue;

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use tanda_model::delivery_marker::is_republished;
-use tanda_model::key_hash::{Properties, WHOLE_QUEUE, key_hash};
+use tanda_model::content::delivery_marker::is_republished;
+use tanda_model::keys::hash::{Properties, WHOLE_QUEUE, key_hash};
 use tanda_model::{
     Content, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, Overflow, PublishError,
     PublishItem, idempotency_hash,

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::binding::Target;
+use tanda_model::cluster::local_routes::RoutedTraffic;
 use tanda_model::ids::ExchangeId;
-use tanda_model::local_routes::RoutedTraffic;
 use tanda_model::manage::routing::{ExchangeCounts, RecentKey, UnroutableAt};
+use tanda_model::topology::binding::Target;
 use tanda_model::{Meter, Millis, QueueId, Reading, VhostId};
 use tanda_routing::Topology;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};

@@ -1,6 +1,6 @@
 //! Runs `on_enqueue` on new messages and stores them according to its result.
 
-use tanda_model::claims::attributes_of;
+use tanda_model::content::claims::attributes_of;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     CallContent, Classification, EnqueueCall, Form, PublishError, PublishResult, QueueId, Reasons,

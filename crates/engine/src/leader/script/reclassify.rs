@@ -1,6 +1,6 @@
 //! Retries unclassified messages after a script change or a timeout.
 
-use tanda_model::claims::reclassified;
+use tanda_model::content::claims::reclassified;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
 use tanda_model::{

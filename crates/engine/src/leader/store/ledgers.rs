@@ -1,7 +1,7 @@
 //! Counts what happens to messages, in their queue's ledger and in the broker's totals.
 
-use tanda_model::expired_queues::ExpiredQueue;
 use tanda_model::ids::QueueIndex;
+use tanda_model::stats::expired_queues::ExpiredQueue;
 use tanda_model::{DepartureReason, LEDGER_VERSION, PublishError, PublishResult};
 
 use super::QueueStore;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::policy::arguments::queue_text;
 use tanda_model::{

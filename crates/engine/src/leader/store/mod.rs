@@ -10,7 +10,7 @@ pub(crate) mod messages;
 pub(crate) mod recorder;
 mod shared_changes;
 
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
 use tanda_model::{

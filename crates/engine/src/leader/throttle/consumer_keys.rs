@@ -2,7 +2,7 @@
 //! because its meaning depends on the cluster version.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::key_syntax::{KEY_SYNTAX_VERSION, KeySyntax};
+use tanda_model::keys::syntax::{KEY_SYNTAX_VERSION, KeySyntax};
 use tanda_model::{KeyKind, KeyPart, LeaseMode, SubscribeError, SubscribeSpec, ThrottleSpec};
 
 use super::namespace;

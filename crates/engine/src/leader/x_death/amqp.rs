@@ -1,7 +1,7 @@
 //! Rewrites the AMQP properties of a dead letter.
 
-use tanda_model::x_death::amqp::{cc_keys, read, write};
-use tanda_model::x_death::{History, NewDeath};
+use tanda_model::dead_letter::x_death::amqp::{cc_keys, read, write};
+use tanda_model::dead_letter::x_death::{History, NewDeath};
 use tanda_model::{MessageId, Millis};
 use tanda_wire::amqp::{
     LongStr, Properties, Property, PropertyKind, ShortStr, Table, TableWriter, Value,

@@ -5,9 +5,9 @@
 //! limit. A rejection resets the count, since it costs the client a request.
 
 use tanda_model::Content;
-use tanda_model::claims::PRIORITY;
+use tanda_model::content::claims::PRIORITY;
 use tanda_model::content::put_attributes;
-use tanda_model::dead_letter_cause::StoredCause;
+use tanda_model::dead_letter::cause::StoredCause;
 
 /// Maximum number of copies that may be dead-lettered again.
 const COPIES_MAX: usize = 10_000;

@@ -1,7 +1,7 @@
 //! Rewrites the FireMQ properties of a dead letter.
 
-use tanda_model::x_death::fire::{read, write};
-use tanda_model::x_death::{History, NewDeath};
+use tanda_model::dead_letter::x_death::fire::{read, write};
+use tanda_model::dead_letter::x_death::{History, NewDeath};
 use tanda_wire::firemq::writer::MapWriter;
 use tanda_wire::firemq::{RawMap, Value};
 use tanda_wire::mapping::FireMessage;

@@ -8,9 +8,9 @@ pub(crate) mod origin;
 #[cfg(test)]
 mod tests;
 
-use tanda_model::claims::claimed_key;
-use tanda_model::dead_letter_cause::{Stamp, StoredCause};
-use tanda_model::x_death::History;
+use tanda_model::content::claims::claimed_key;
+use tanda_model::dead_letter::cause::{Stamp, StoredCause};
+use tanda_model::dead_letter::x_death::History;
 use tanda_model::{Content, Form, MessageId, Millis, WallOffset};
 
 use self::copies::Copies;

@@ -1,7 +1,7 @@
 //! Where a dead letter came from, according to its `x-death` header.
 
 use tanda_model::Content;
-use tanda_model::x_death::{Death, History};
+use tanda_model::dead_letter::x_death::{Death, History};
 
 use super::put_name;
 use crate::record::put_long;

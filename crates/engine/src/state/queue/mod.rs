@@ -22,7 +22,7 @@ pub(crate) mod unclassified;
 use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::NIL;
 use tanda_model::manage::browse::Load;
 use tanda_model::settings::{QueueDefinition, QueueSettings};

@@ -4,7 +4,7 @@ use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tanda_model::relay::BatchStamp;
+use tanda_model::dead_letter::relay::BatchStamp;
 use tanda_model::{MessageId, Millis, QueueId};
 
 use crate::record::relay::{Receipt, RelayRecord};

@@ -14,7 +14,7 @@ use tanda_model::manage::monitor::SampleQueue;
 use tanda_model::manage::policy::{ClearPolicy, SetPolicy};
 use tanda_model::{
     AdminCall, AppliedPolicy, ApplyTo, EngineConfig, Policy, PolicyKind, QueueConfig, VhostId,
-    admin_call,
+    admin::admin_call,
 };
 use tanda_wire::amqp::{Array, Table, Value};
 

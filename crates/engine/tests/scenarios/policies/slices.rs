@@ -3,7 +3,7 @@
 use tanda_model::manage::policy::SetPolicy;
 use tanda_model::{
     AdminCall, AdminRequest, DeliveryDurability, MessageStatus, PolicyKind, QueueChanges,
-    admin_call,
+    admin::admin_call,
 };
 use tanda_wire::amqp::Value;
 

@@ -4,7 +4,7 @@ use tanda_model::manage::policy::{
 };
 use tanda_model::{
     DeclareQueue, ParameterKey, PolicyKind, QueueKind, TopologyCode, VhostId, VhostMetadata,
-    admin_call,
+    admin::admin_call,
 };
 use tanda_wire::amqp::Value;
 

@@ -21,7 +21,7 @@ use tanda_model::manage::settings::{ChangeSettings, DefineQueue, ShowSettings};
 use tanda_model::settings::{Changes, Setting, SettingValue, Source};
 use tanda_model::{
     AdminCall, ApplyTo, DeclareQueue, Event, Policy, PolicyKind, QueueEvent, QueueRequest, Request,
-    Settlement, VhostId, admin_call,
+    Settlement, VhostId, admin::admin_call,
 };
 use tanda_wire::amqp::{Array, Table, Value};
 

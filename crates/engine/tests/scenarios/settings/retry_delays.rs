@@ -1,7 +1,7 @@
 //! A first retry delay is capped only by a maximum that is given with it or after it.
 
 use tanda_model::settings::Setting;
-use tanda_model::{QueueSpec, admin_call};
+use tanda_model::{QueueSpec, admin::admin_call};
 
 use super::{Broker, scripted};
 

@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use tanda_engine::PolicyPreview;
 use tanda_model::{
-    QueueCounts, VhostInfo, admin_call,
+    QueueCounts, VhostInfo,
+    admin::admin_call,
     settings::{DeadLetterTarget, QueueDefinition, QueueSettings},
 };
 use tanda_runtime::client::{ClientError, LocalClient};

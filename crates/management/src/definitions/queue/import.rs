@@ -1,8 +1,9 @@
 //! Creates the queue of an entry, or compares the entry with the existing queue.
 
 use tanda_model::{
-    DeclareQueue, Defaults, QueueSpec, VhostId, admin_call,
-    key_syntax::KEY_SYNTAX_VERSION,
+    DeclareQueue, Defaults, QueueSpec, VhostId,
+    admin::admin_call,
+    keys::syntax::KEY_SYNTAX_VERSION,
     manage::settings::ChangeSettings,
     settings::{
         Changes, KeyTable, NEEDS_FINALIZE, QueueDefinition, Resolver, SETTINGS_VERSION, Setting,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use tanda_api::{attention::AttentionSubject, controls::Pause};
 use tanda_model::{
     Content, DeadLetterReason, HeldGroup, MessageId, MessageStatus, Millis, QueueExplanation,
-    QueueId, VhostId, admin_call,
+    QueueId, VhostId,
+    admin::admin_call,
     manage::{
         browse::{Filter, Peek},
         consumers::{ConsumerInfo, ConsumerStatus},

@@ -7,7 +7,7 @@ use axum::{
     http::{Method, StatusCode},
 };
 use tanda_model::{
-    ClusterChange, ClusterChangeError, ClusterView, NodeId, admin_call::ChangeCluster,
+    ClusterChange, ClusterChangeError, ClusterView, NodeId, admin::admin_call::ChangeCluster,
 };
 use tanda_runtime::{client::ClientError, cluster::is_removed};
 use tokio::time::timeout;

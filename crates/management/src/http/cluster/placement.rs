@@ -7,8 +7,8 @@ use tanda_api::cluster::{MoveProgress, PlacedQueue, Placement};
 use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ClusterChangeError, GroupReply, GroupRequest, NodeId,
     QueueKey, VhostInfo,
-    admin_call::InspectQueue,
-    copy::{self, COPY_VERSION},
+    admin::admin_call::InspectQueue,
+    cluster::copy::{self, COPY_VERSION},
 };
 use tokio::time::sleep;
 

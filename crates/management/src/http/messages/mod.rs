@@ -18,8 +18,8 @@ use axum::{extract::Path, http::StatusCode};
 use serde::Deserialize;
 use tanda_api::message::{Get, Got};
 use tanda_model::{
-    AdminCall, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
-    manage::browse::BrowseError,
+    AdminCall, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId,
+    admin::admin_call, manage::browse::BrowseError,
 };
 use tokio::sync::Semaphore;
 

@@ -3,7 +3,8 @@
 use axum::extract::Path;
 use tanda_api::dead_letters::DeadLetterTargets;
 use tanda_model::{
-    Permission, QueueNotFound, admin_call,
+    Permission, QueueNotFound,
+    admin::admin_call,
     manage::settings::{SettingsReport, ShowSettings},
     settings::{DeadLetterTarget, Setting, SettingValue},
 };

@@ -3,7 +3,8 @@
 use axum::http::StatusCode;
 use tanda_api::policy::Loss;
 use tanda_model::{
-    CreateQueueError, Subject, UpdateQueueError, VhostId, VhostInfo, admin_call,
+    CreateQueueError, Subject, UpdateQueueError, VhostId, VhostInfo,
+    admin::admin_call,
     manage::settings::{ChangeSettings, DefineQueue},
     settings::{
         Changes, QueueDefinition, QueueType, SETTINGS_VERSION, Setting, SettingValue, Values,

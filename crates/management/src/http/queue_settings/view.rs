@@ -5,7 +5,8 @@ use tanda_api::{
     settings::{EffectiveSetting, SettingSource, SettingSpec, SettingTable, SettingType, Settings},
 };
 use tanda_model::{
-    Defaults, MissingOrderingKey, Ordering, QueueKind, admin_call,
+    Defaults, MissingOrderingKey, Ordering, QueueKind,
+    admin::admin_call,
     manage::{monitor::QueueSample, settings::SettingsReport},
     settings::{
         KeyValue, Presets, QueueDefinition, QueueType, Resolver, Setting, SettingValue, Source,

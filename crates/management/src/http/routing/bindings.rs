@@ -12,7 +12,9 @@ use tanda_api::{
     routing::Bind,
     topology::{Binding, Listing},
 };
-use tanda_model::{BindingSpec, Destination, VhostId, admin_call, manage::routing::BindingFilter};
+use tanda_model::{
+    BindingSpec, Destination, VhostId, admin::admin_call, manage::routing::BindingFilter,
+};
 
 use super::{
     binding_list::{BindingList, ENCODED, NamedBinding},

@@ -13,7 +13,8 @@ use tanda_api::{
     topology::{Exchange, Listing, RecentKey, Unroutable},
 };
 use tanda_model::{
-    ExchangeKind, ExchangeSpec, Permission as Granted, VhostId, admin_call,
+    ExchangeKind, ExchangeSpec, Permission as Granted, VhostId,
+    admin::admin_call,
     manage::routing::{ExchangeSample, SampleExchange, SampleExchanges},
 };
 use tanda_session::login::Permission;

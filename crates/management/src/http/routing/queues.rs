@@ -2,7 +2,7 @@
 
 use axum::{body::Bytes, extract::Path};
 use tanda_api::routing::PutQueue;
-use tanda_model::{DeclareQueue, admin_call};
+use tanda_model::{DeclareQueue, admin::admin_call};
 use tanda_wire::amqp::Table;
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::admin_call::CountVhost;
+use tanda_model::admin::admin_call::CountVhost;
 use tanda_model::typed::text::excerpt;
 use tanda_model::typed::{
     Action, Argument, Arguments, Claim, Content, DataType, Document, Expiry, Inspection,

@@ -1,6 +1,6 @@
 //! CREATE and DEL of the broker's queues and exchanges.
 
-use tanda_model::admin_call::{
+use tanda_model::admin::admin_call::{
     CreateQueue, DeclareExchange, DeleteExchange, DeleteQueue, UpdateQueue,
 };
 use tanda_model::typed::{

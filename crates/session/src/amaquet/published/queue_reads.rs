@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::admin_call::InspectQueue;
+use tanda_model::admin::admin_call::InspectQueue;
 use tanda_model::manage::browse::{BrowseError, Filter, MessageState, Peek, Peeked};
 use tanda_model::typed::text::{format_nanos, format_time};
 use tanda_model::typed::{DataType, Document, Object};

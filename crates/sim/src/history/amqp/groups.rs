@@ -1,6 +1,6 @@
 //! Records what the checks need to know of the traffic between groups.
 
-use tanda_model::call::{Address, Call, Fate, Return, ReturnKind};
+use tanda_model::cluster::call::{Address, Call, Fate, Return, ReturnKind};
 use tanda_model::{
     AdminReply, CallProbe, ConnId, Content, Event, GroupReply, PublishBatch, ReplyTo,
 };

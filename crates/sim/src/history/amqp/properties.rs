@@ -85,7 +85,7 @@ impl DecodedProperties {
     pub(crate) fn without_history(mut self, has_died: bool) -> Self {
         let is_history = |name: &str| {
             name == "x-delivery-count"
-                || name == tanda_model::delivery_marker::HEADER
+                || name == tanda_model::content::delivery_marker::HEADER
                 || has_died
                     && (name == "x-death"
                         || name == "CC"

@@ -1,6 +1,6 @@
 //! The meta group's decision when a copy has come close enough to pause its queue.
 
-use tanda_model::copy::{ChunkId, CopyChunk, CopyProgress};
+use tanda_model::cluster::copy::{ChunkId, CopyChunk, CopyProgress};
 use tanda_model::{EngineConfig, Millis};
 
 /// The budget of a chunk for each message of a page: 1 MiB by default.

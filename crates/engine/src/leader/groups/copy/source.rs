@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::call::{Return, ReturnKind};
-use tanda_model::copy::{ChunkId, CopyChunk, CopyProgress, CopyRequest};
+use tanda_model::cluster::call::{Return, ReturnKind};
+use tanda_model::cluster::copy::{ChunkId, CopyChunk, CopyProgress, CopyRequest};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{GroupReply, Millis, QueueId, ReplyTo};
 

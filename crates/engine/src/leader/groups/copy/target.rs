@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use tanda_model::QueueId;
-use tanda_model::call::ReturnKind;
-use tanda_model::copy::{ChunkId, CopyChunk};
-use tanda_model::group::QueuePlacement;
+use tanda_model::cluster::call::ReturnKind;
+use tanda_model::cluster::copy::{ChunkId, CopyChunk};
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 
 use super::updates;

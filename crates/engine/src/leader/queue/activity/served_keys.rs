@@ -4,7 +4,7 @@
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_model::meter::WINDOW_MS;
+use tanda_model::stats::meter::WINDOW_MS;
 use tanda_model::{Meter, Millis, Reading};
 
 const KEYS_MAX: usize = 200;

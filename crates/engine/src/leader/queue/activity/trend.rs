@@ -3,7 +3,7 @@
 //! The windows are those of [`tanda_model::Meter`].
 
 use tanda_model::Millis;
-use tanda_model::meter::WINDOW_MS;
+use tanda_model::stats::meter::WINDOW_MS;
 
 use crate::leader::queue::Queue;
 

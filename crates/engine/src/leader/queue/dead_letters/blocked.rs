@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::relay::{Obstacle, Outcome, Wait};
+use tanda_model::dead_letter::relay::{Obstacle, Outcome, Wait};
 use tanda_model::{DeadLetterProblem, Millis};
 
 /// The pause after a retry that sends something. It doubles with each one that sends nothing.

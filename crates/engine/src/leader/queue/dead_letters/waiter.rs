@@ -1,6 +1,6 @@
 //! A *letter* in its source: a message that is out of the schedule, on its way to other queues.
 
-use tanda_model::relay::Outcome;
+use tanda_model::dead_letter::relay::Outcome;
 
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::Slot;

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use tanda_model::dead_letter::relay::{BatchStamp, Obstacle, Outcome};
 use tanda_model::manage::browse::Load;
-use tanda_model::relay::{BatchStamp, Obstacle, Outcome};
 use tanda_model::{DeadLetterProblem, Millis};
 
 use super::blocked::{BlockedLists, RETRY_MS_MAX, RETRY_MS_MIN};

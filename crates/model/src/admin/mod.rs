@@ -1,5 +1,8 @@
 //! Administrative requests and their replies.
 
+pub mod admin_call;
+pub mod runtime_config;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{

@@ -1,5 +1,10 @@
 //! Throttle declarations and their validation (fila.md, 'Throttle declarations').
 
+pub mod args;
+pub mod limit;
+pub mod name;
+pub mod stats;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleLimit, ThrottleName, VhostId};

@@ -1,6 +1,6 @@
 //! Lets the simulator read and corrupt the calls between engines, which nodes only carry.
 
-use super::call::{Address, Call, CallKind, Order};
+use crate::cluster::call::{Address, Call, CallKind, Order};
 use crate::{Content, QueueId};
 
 /// The simulator's access to a call.
@@ -37,7 +37,7 @@ impl CallProbe<'_> {
     }
 
     /// The chunk of a copy on its way to the target.
-    pub fn chunk(&mut self) -> Option<&mut crate::copy::CopyChunk> {
+    pub fn chunk(&mut self) -> Option<&mut crate::cluster::copy::CopyChunk> {
         if let CallKind::Order {
             order: Order::StoreCopy(chunk),
             ..

@@ -1,11 +1,13 @@
 //! Topology requests, replies and errors.
 
+pub mod args;
+pub mod binding;
+
 use core::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::args;
 use crate::VhostId;
 
 /// The class of a topology error; each protocol maps it to its own code.

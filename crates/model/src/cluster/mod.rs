@@ -1,5 +1,12 @@
 //! A cluster as clients and operators see it.
 
+pub mod attach;
+pub mod call;
+pub mod call_probe;
+pub mod copy;
+pub mod group;
+pub mod local_routes;
+
 use crate::GroupId;
 use core::fmt;
 

@@ -15,7 +15,7 @@ use tanda_wire::amqp::{Table, Value};
 use tanda_wire::cursor::DecodeError;
 
 use self::ThrottleArgumentError::Invalid;
-use crate::key_syntax::KeySyntax;
+use crate::keys::syntax::KeySyntax;
 use crate::settings::key_text::KeyText;
 use crate::{KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
 

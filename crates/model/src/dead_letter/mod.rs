@@ -1,12 +1,17 @@
 //! Aggregated reports of undelivered dead letters, for the server log.
 
+pub mod cause;
+pub(crate) mod error_pattern;
+pub mod relay;
+pub mod x_death;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::QueueId;
-use crate::expired_queues::ExpiredQueues;
+use crate::stats::expired_queues::ExpiredQueues;
 
 /// Maximum reports kept until the server takes them. Queue counters remain exact.
 const REPORTS_MAX: usize = 100;

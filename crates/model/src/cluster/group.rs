@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::call::{Call, Return};
+use crate::cluster::call::{Call, Return};
+use crate::cluster::local_routes::RoutedTraffic;
 use crate::ids::ExchangeId;
-use crate::local_routes::RoutedTraffic;
 use crate::manage::{self, browse, consumers, monitor};
 use crate::{AdminRequest, ConnId, NodeId, QueueId, QueueRequest, Request, SubRequest, VhostId};
 
@@ -183,7 +183,7 @@ pub enum GroupReply {
     /// The answer to `AwaitRoutes`.
     RoutesCurrent,
     /// The answer to `MoveProgress`.
-    MoveProgress(Vec<crate::copy::MoveProgress>),
+    MoveProgress(Vec<crate::cluster::copy::MoveProgress>),
 }
 
 /// Where queues are.

@@ -5,7 +5,7 @@
 //! can reference.
 
 use crate::content::put_attributes;
-use crate::dead_letter_cause::StoredCause;
+use crate::dead_letter::cause::StoredCause;
 use crate::{Classification, Content, EnqueueCall};
 
 const KEY: &[u8] = &[0xff];

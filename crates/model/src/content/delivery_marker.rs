@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use sha2::{Digest, Sha256};
 
 use crate::content::fila::Pairs;
-use crate::key_hash::Properties;
+use crate::keys::hash::Properties;
 use crate::{Content, KeyKind, KeyPart};
 
 /// The name of the header.

@@ -1,12 +1,14 @@
 //! Events that the engine sends to connections.
 
+mod wall_time;
+
 use core::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::settle::holder_of;
+use crate::messaging::settle::holder_of;
 use crate::{
     AdminReply, ConnId, Content, Form, GetError, Got, KvError, KvReply, Lsn, MessageId, Millis,
     PublishResult, QueueId, Reasons, SettleResult, Span, SubscribeError, TopologyError, VhostId,
@@ -191,11 +193,11 @@ pub enum DeliveryCount {
 }
 
 impl DeliveryBatch {
-    /// The first byte of [`Self::keys`] if deliveries get a [`crate::delivery_marker`]. No UTF-8
+    /// The first byte of [`Self::keys`] if deliveries get a [`crate::content::delivery_marker`]. No UTF-8
     /// text has this byte, and nodes of every release pass it on.
     pub const NEEDS_MARKER: u8 = 0xff;
 
-    /// Whether the deliveries get a [`crate::delivery_marker`].
+    /// Whether the deliveries get a [`crate::content::delivery_marker`].
     #[must_use]
     #[inline]
     pub fn needs_marker(&self) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::call::Fate;
+use crate::cluster::call::Fate;
 use crate::{DeadLetterProblem, Millis, QueueId};
 
 /// The cluster version from which groups exchange a [`Batch`], and targets keep receipts.

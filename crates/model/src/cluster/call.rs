@@ -6,8 +6,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::copy::{CopyChunk, CopyRequest};
-use crate::relay::{Batch, BatchStamp, LetterOptions, Outcome};
+use crate::cluster::copy::{CopyChunk, CopyRequest};
+use crate::dead_letter::relay::{Batch, BatchStamp, LetterOptions, Outcome};
 use crate::{
     ConfigChange, DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis,
     ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,

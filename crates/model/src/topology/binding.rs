@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::Table;
 
-use super::args;
-use super::ids::ExchangeId;
 use crate::QueueId;
+use crate::ids::ExchangeId;
+use crate::topology::args;
 
 /// A binding's destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

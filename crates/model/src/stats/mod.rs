@@ -1,5 +1,11 @@
 //! Statistics and listings of queues.
 
+pub mod counts;
+pub mod expired_queues;
+pub mod explanation;
+pub mod ledger;
+pub mod meter;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -1,0 +1,4 @@
+//! Ordering, deduplication and throttle keys.
+
+pub mod hash;
+pub mod syntax;

@@ -1,0 +1,6 @@
+//! Requests that publish, receive and settle messages.
+
+pub mod publish;
+pub mod settle;
+pub mod subscribe;
+pub mod watch;
