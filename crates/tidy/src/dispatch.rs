@@ -1,7 +1,7 @@
 //! `Engine` only dispatches: it has few methods, and the leader's other modules do not know it.
 
 use crate::Finding;
-use crate::engine_source::{SOURCES, is_identifier, modules};
+use crate::imports::{ENGINE_SOURCES, is_identifier, modules};
 use crate::tree::SourceFile;
 
 /// The most functions in the `impl` blocks of `Engine`, outside test code.
@@ -11,7 +11,10 @@ pub const METHODS_MAX: usize = 80;
 #[must_use]
 pub fn method_count(files: &[SourceFile]) -> Option<Finding> {
     let (mut count, mut in_impl) = (0, false);
-    for line in modules(files).iter().flat_map(|it| it.code.lines()) {
+    for line in modules(ENGINE_SOURCES, files)
+        .iter()
+        .flat_map(|it| it.code.lines())
+    {
         if line.starts_with("impl") || line == "}" {
             in_impl = line.ends_with("Engine {") && has_word(line, "Engine");
         }
@@ -19,14 +22,14 @@ pub fn method_count(files: &[SourceFile]) -> Option<Finding> {
         count += usize::from(in_impl && is_item && line.contains(" fn "));
     }
     let what = format!("Engine has {count} methods, over {METHODS_MAX}; move some to a new type");
-    (count > METHODS_MAX).then(|| Finding::whole(SOURCES, what))
+    (count > METHODS_MAX).then(|| Finding::whole(ENGINE_SOURCES, what))
 }
 
 /// No module of `leader` other than `engine` names `Engine` outside comments and test code.
 #[must_use]
 pub fn mentions(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for module in modules(files) {
+    for module in modules(ENGINE_SOURCES, files) {
         if matches!(*module.path, ["leader", child, ..] if child != "engine")
             && let Some(at) = module.code.lines().position(|it| has_word(it, "Engine"))
         {
@@ -46,7 +49,7 @@ mod tests {
     use super::*;
 
     fn file(name: &str, text: &str) -> SourceFile {
-        SourceFile::new(&format!("{SOURCES}leader/{name}.rs"), text)
+        SourceFile::new(&format!("{ENGINE_SOURCES}leader/{name}.rs"), text)
     }
 
     #[test]

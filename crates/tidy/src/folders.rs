@@ -1,24 +1,32 @@
-//! The engine's top-level folders form layers, and so do the modules of `leader`: each imports only
-//! from those below it.
+//! The children of some modules form layers: each imports only from those below it.
 //!
-//! A name that `lib.rs` or `leader/mod.rs` imports belongs to the module that it comes from. The
-//! items that `leader/mod.rs` defines are above all its modules. Test code is not checked.
+//! A name that a `lib.rs` or `mod.rs` imports belongs to the module that it comes from. The items
+//! that a `mod.rs` defines are above all its modules. Test code is not checked.
 
 use crate::Finding;
-use crate::engine_source::{Import, Module, modules};
+use crate::imports::{ENGINE_SOURCES, Import, Module, modules};
 use crate::tree::SourceFile;
 
-/// The layers within one module of the engine.
+/// All enforced orders.
+pub const ORDERS: &[Order] = &[ENGINE, LEADER];
+
+/// The layers within one module.
 #[derive(Clone, Copy, Debug)]
 pub struct Order {
+    /// The crate's source folder.
+    pub sources: &'static str,
     /// The module's path from the crate root.
     pub parent: &'static [&'static str],
     /// Its child modules, bottom first.
     pub children: &'static [&'static str],
+    /// Whether the unlisted children form a top layer, in which none imports from another.
+    pub has_independent_children: bool,
 }
 
-/// The top-level folders.
+/// The engine's top-level folders.
 pub const ENGINE: Order = Order {
+    sources: ENGINE_SOURCES,
+    has_independent_children: false,
     parent: &[],
     children: &[
         "storage", "record", "throttle", "state", "replica", "leader",
@@ -27,6 +35,8 @@ pub const ENGINE: Order = Order {
 
 /// The modules of `leader`.
 pub const LEADER: Order = Order {
+    sources: ENGINE_SOURCES,
+    has_independent_children: false,
     parent: &["leader"],
     children: &[
         "context",
@@ -73,26 +83,30 @@ impl Order {
     /// Every child module is listed, and imports nothing from a later one.
     #[must_use]
     pub fn check(&self, files: &[SourceFile]) -> Vec<Finding> {
-        let modules = modules(files);
+        let modules = modules(self.sources, files);
         let mut ancestors: Vec<_> = modules
             .iter()
             .filter(|it| self.parent.starts_with(&it.path))
             .map(|it| (it, it.imports()))
             .collect();
-        ancestors.sort_by_key(|it| it.0.path.len());
+        ancestors.sort_by_key(|(module, _)| module.path.len());
         let mut findings = Vec::new();
+        if !modules.iter().any(|module| module.path == self.parent) {
+            let what = format!("no module {:?}; update tidy's folders.rs", self.parent);
+            findings.push(Finding::whole(self.sources, what));
+        }
         for module in &modules {
             let Some([own, ..]) = module.path.strip_prefix(self.parent) else {
                 continue;
             };
-            let Some(rank) = self.rank(own) else {
+            if self.rank(own).is_none() && !self.has_independent_children {
                 let what = format!("the module {own} has no layer; add it to tidy's folders.rs");
                 findings.push(Finding::whole(module.file, what));
                 continue;
-            };
+            }
             for import in module.imports() {
                 let path = ancestors.iter().fold(import.path, resolve);
-                if self.is_above(&path, rank) {
+                if self.is_forbidden(&path, own, &modules) {
                     let what = format!(
                         "{own} may not use crate::{}; move the item to a lower layer of tidy's \
                          folders.rs",
@@ -109,15 +123,17 @@ impl Order {
         self.children.iter().position(|it| *it == child)
     }
 
-    fn is_above(&self, path: &[&str], rank: usize) -> bool {
+    fn is_forbidden(&self, path: &[&str], own: &str, modules: &[Module<'_>]) -> bool {
         match path.strip_prefix(self.parent) {
             None => false,
             // Importing the parent, or `*` from it, would hide which children are used.
             Some([]) => true,
-            // The other names in the crate root are those of `tanda_model`.
-            Some([name, ..]) => self
-                .rank(name)
-                .map_or(!self.parent.is_empty(), |it| it > rank),
+            Some([name, ..]) if *name == own => false,
+            Some([name, ..]) => match self.rank(name) {
+                Some(rank) => self.rank(own).is_some_and(|own| rank > own),
+                // A name in the crate root may be another crate.
+                None => !self.parent.is_empty() || modules.iter().any(|it| it.path == [*name]),
+            },
         }
     }
 }
@@ -138,14 +154,14 @@ fn resolve<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine_source::SOURCES;
 
     const LIB: &str = "mod record;\npub use record::ids::Id;\npub use leader::{\n    Engine, \
                        cleanup::Garbage,\n};\npub use tanda_base::Millis;\n";
 
     fn check(order: Order, sources: &[(&str, &str)]) -> Vec<Finding> {
         let all = sources.iter().chain(&[("lib.rs", LIB)]);
-        let files = all.map(|(path, text)| SourceFile::new(&format!("{SOURCES}{path}"), text));
+        let files =
+            all.map(|(path, text)| SourceFile::new(&format!("{ENGINE_SOURCES}{path}"), text));
         order.check(&files.collect::<Vec<_>>())
     }
 
@@ -181,6 +197,7 @@ mod tests {
         let order = Order {
             parent: &["leader"],
             children: &["queue", "publish", "cleanup"],
+            ..LEADER
         };
         let parent = "use self::queue::Queue;\npub(crate) use cleanup::{Job as Task, Engine};\n";
         for (code, expected) in [
@@ -199,6 +216,29 @@ mod tests {
             let sources = [("leader/mod.rs", parent), ("leader/publish/store.rs", code)];
             assert_eq!(check(order, &sources).len(), expected, "{code}");
         }
+    }
+
+    #[test]
+    fn independent_children_import_only_from_listed_ones() {
+        let order = Order {
+            children: &["queue"],
+            has_independent_children: true,
+            ..LEADER
+        };
+        for (file, code, expected) in [
+            ("leader/a/part.rs", "use super::{A, super::queue::Q};", 0),
+            ("leader/a.rs", "use super::b::B;", 1),
+            ("leader/b.rs", "use crate::leader::a::A;", 1),
+            ("leader/queue.rs", "use super::a::A;", 1),
+        ] {
+            let sources = [("leader/mod.rs", ""), (file, code)];
+            assert_eq!(check(order, &sources).len(), expected, "{code}");
+        }
+    }
+
+    #[test]
+    fn an_order_of_a_missing_module_is_found() {
+        assert_eq!(check(LEADER, &[]).len(), 1);
     }
 
     #[test]

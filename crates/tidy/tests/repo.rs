@@ -52,13 +52,10 @@ fn crates_follow_the_order_of_the_layers() {
 }
 
 #[test]
-fn folders_of_the_engine_import_only_downwards() {
-    assert_none(&folders::ENGINE.check(&files()));
-}
-
-#[test]
-fn modules_of_the_leader_import_only_downwards() {
-    assert_none(&folders::LEADER.check(&files()));
+fn modules_import_only_downwards() {
+    let files = files();
+    let findings = folders::ORDERS.iter().flat_map(|order| order.check(&files));
+    assert_none(&findings.collect::<Vec<_>>());
 }
 
 #[test]

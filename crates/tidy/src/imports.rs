@@ -1,4 +1,4 @@
-//! Reads the engine's modules, without comments and test code, and the paths that they name.
+//! Reads a crate's modules, without comments and test code, and the paths that they name.
 //!
 //! The scan is textual and relies on rustfmt's layout.
 
@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use crate::sizes::is_test_file;
 use crate::tree::SourceFile;
 
-pub(crate) const SOURCES: &str = "crates/engine/src/";
+pub(crate) const ENGINE_SOURCES: &str = "crates/engine/src/";
 
-/// One file of the engine.
+/// One file of a crate.
 pub(crate) struct Module<'a> {
     pub(crate) file: &'a str,
     /// The path from the crate root.
@@ -26,10 +26,11 @@ pub(crate) struct Import<'a> {
     pub(crate) name: &'a str,
 }
 
-pub(crate) fn modules(files: &[SourceFile]) -> Vec<Module<'_>> {
+/// The modules in the source folder `root`.
+pub(crate) fn modules<'a>(root: &str, files: &'a [SourceFile]) -> Vec<Module<'a>> {
     let sources: BTreeMap<&str, &str> = files
         .iter()
-        .filter(|file| file.path.starts_with(SOURCES) && !is_test_file(&file.path))
+        .filter(|file| file.path.starts_with(root) && !is_test_file(&file.path))
         .filter_map(|file| Some((file.path.as_str(), file.text_of(&[".rs"])?)))
         .collect();
     let all = sources.iter().map(|(file, text)| Module {
@@ -112,11 +113,13 @@ pub(crate) fn is_identifier(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// `a/b.rs` and `a/b/mod.rs` are both `[a, b]`; `lib.rs` is empty.
+/// `a/b.rs` and `a/b/mod.rs` are both `[a, b]`; the crate root is empty.
 fn module_path(file: &str) -> Vec<&str> {
-    let relative = file.trim_start_matches(SOURCES);
+    let relative = file.split_once("/src/").map_or(file, |(_, rest)| rest);
     let parts = relative.trim_end_matches(".rs").split('/');
-    parts.filter(|it| !matches!(*it, "mod" | "lib")).collect()
+    parts
+        .filter(|it| !matches!(*it, "mod" | "lib" | "main"))
+        .collect()
 }
 
 /// Whether the parent module declares `module` with `#[cfg(test)]`.
