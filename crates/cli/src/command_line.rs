@@ -12,7 +12,7 @@ use clap::{
 };
 use tanda_text::{escape_controls, escape_lines, redact_url};
 
-use crate::{failure::Failure, login::SHORT_NAMES};
+use crate::{connect::login::SHORT_NAMES, failure::Failure};
 
 /// Parses the arguments of the process. The error is the exit code; its message has been printed.
 pub(crate) fn parse<T: Parser>() -> Result<T, ExitCode> {

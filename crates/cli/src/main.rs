@@ -1,68 +1,28 @@
 //! The `tanda` command. Parses the command line and dispatches to one module per subcommand.
 
-mod acl;
-mod amaquet;
-mod backup;
-mod bench;
-mod check_config;
-mod cluster;
+mod args;
 mod command_line;
-mod completions;
-mod config;
-mod config_args;
-mod confirm;
-mod connection;
-mod consume;
-mod consumer;
-mod credentials;
-mod definitions;
-mod demo;
-mod doctor;
-mod encryption;
-mod exchange;
+mod commands;
+mod connect;
 mod failure;
-mod health;
-mod http_client;
-mod jobs;
-mod key;
-mod key_parts;
-mod listing;
-mod login;
-mod man_pages;
-mod message;
-mod migrate;
-mod note;
+mod input;
 mod output;
-mod password;
-mod permission;
-mod policy;
-mod progress;
-mod queue;
-mod quota;
-mod redrive;
-mod repair;
-mod send;
-mod serve;
-mod settings;
-mod signals;
-mod status;
-mod table;
-mod target;
-mod throttle;
-mod timestamps;
-mod token_file;
-mod top;
-mod user;
-mod verb;
-mod vhost;
+mod resources;
+mod text;
 
 use std::{env, path::PathBuf, process::ExitCode};
-use tanda_text::durations;
 
 use clap::{Parser, Subcommand};
 
+use args::config_args;
+use commands::{
+    acl, amaquet, backup, bench, check_config, cluster, completions, config, connection, consume,
+    consumer, definitions, demo, doctor, exchange, health, key, man_pages, message, migrate,
+    permission, policy, queue, quota, redrive, repair, send, serve, status, throttle, top, user,
+    vhost,
+};
+use connect::{credentials, target::TargetArgs};
 use failure::Failure;
-use target::TargetArgs;
 
 /// Message bodies are allocated on one thread and freed on another, and an idle broker should stay
 /// small. mimalloc handles both well.

@@ -4,7 +4,7 @@ use std::{fmt, io, process::ExitCode};
 
 use tanda_client::{ConnectError, ErrorCode, RequestError, SubscriptionError};
 
-use crate::{note::note, output::printable};
+use crate::{output::printable, text::note::note};
 
 mod connect;
 mod hints;

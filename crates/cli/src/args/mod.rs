@@ -1,0 +1,5 @@
+//! Arguments that several commands accept.
+
+pub(crate) mod config_args;
+pub(crate) mod settings;
+pub(crate) mod verb;

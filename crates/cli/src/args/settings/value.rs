@@ -1,0 +1,123 @@
+//! Converts the values of settings between the command line and JSON. The broker checks the ranges.
+
+use serde_json::{Value, json};
+use tanda_client::{Throttle, WhenThrottleKeyMissing};
+use tanda_model::keys::syntax::KeySyntax;
+use tanda_model::settings::{DefaultValue, QueueType};
+use tanda_text::{counted, durations, grouped, parse_bool, parse_size};
+
+use super::{Setting, ValueType};
+use crate::{commands::queue::peek::plain, text::key_parts};
+
+/// As in Fila's requests, zero selects a default from the broker's configuration.
+pub(super) fn of_queue(setting: Setting, text: &str) -> Result<Value, String> {
+    let value = parse(setting, text)?;
+    let is_configured = matches!(setting.default_in(QueueType::Fila), DefaultValue::Broker(_));
+    Ok(if is_configured && value == 0 {
+        Value::Null
+    } else {
+        value
+    })
+}
+
+/// An ordering key of one header stays a string, the only form that release 0.1.1 reads.
+pub(super) fn of_policy(setting: Setting, text: &str) -> Result<Value, String> {
+    let name = text.strip_prefix("header:").unwrap_or(text);
+    let is_word = !text.contains([',', ':']);
+    if setting == Setting::OrderingKey && (is_word || KeySyntax::Grouping.is_plain_name(name)) {
+        return Ok(name.into());
+    }
+    parse(setting, text)
+}
+
+fn parse(setting: Setting, text: &str) -> Result<Value, String> {
+    let count = |expected| {
+        text.parse::<u64>()
+            .map_err(|_error| format!("expected {expected}"))
+    };
+    let word = text.to_lowercase();
+    Ok(match setting.spec().value_type {
+        ValueType::Flag => parse_bool(text).ok_or("expected true or false")?.into(),
+        ValueType::Integer { .. } => count("a whole number")?.into(),
+        ValueType::Limit { .. } if word == "unlimited" || word == "-1" => json!(-1),
+        ValueType::Limit { .. } => count("a whole number, or unlimited")?.into(),
+        ValueType::Bytes => parse_size(text).map_err(|it| it.to_string())?.into(),
+        ValueType::Duration { .. } => parse_ms(text)?.into(),
+        ValueType::Queue => word.parse().map_or_else(|_error| text.into(), Value::Bool),
+        ValueType::Key { is_dedup: true } => {
+            key_parts::texts(&key_parts::parse_dedup(text)?).into()
+        }
+        ValueType::Key { .. } => key_parts::texts(&key_parts::parse_ordering(text)?).into(),
+        ValueType::Header => header(text)?,
+        ValueType::Text { .. }
+        | ValueType::Choice(_)
+        | ValueType::Throttles
+        | ValueType::Script => text.into(),
+    })
+}
+
+/// Every release reads a plain name.
+fn header(text: &str) -> Result<Value, String> {
+    let syntax = KeySyntax::Header;
+    if syntax.is_plain_name(text) {
+        return Ok(text.into());
+    }
+    let part = syntax.parse(text).and_then(|mut it| it.pop());
+    let name = part
+        .ok_or("expected one header, as NAME or header:NAME")?
+        .name;
+    Ok(match syntax.is_plain_name(&name) {
+        true => name.into(),
+        false => json!([{"header": name}]),
+    })
+}
+
+/// A broker that would take a part for the name of a header refuses its explicit form.
+///
+/// `fairness_header` replaces the part `fairness-key`, so that a command stores the same key as it
+/// did in release 0.1.2. Another key would conflict with the throttles that it stored then.
+pub(super) fn of_throttle(throttle: &Throttle, fairness_header: Option<&str>) -> Value {
+    let key = key_parts::texts(throttle.key()).into_iter();
+    let key = key.map(|text| match fairness_header {
+        Some(name) if text == "fairness-key" => format!("header:{name}"),
+        Some(_) | None => text,
+    });
+    let key = key.map(|text| match text.strip_prefix("header:") {
+        Some(name) if KeySyntax::Grouping.is_plain_name(name) => json!(name),
+        Some(name) => json!({"header": name}),
+        None => json!({"parts": text}),
+    });
+    let limits = throttle.limits().iter();
+    let limits =
+        limits.map(|it| json!({"max_deliveries": it.max_deliveries, "window_ms": it.window_ms}));
+    let is_unthrottled = throttle.when_key_missing() == WhenThrottleKeyMissing::Unthrottled;
+    json!({
+        "name": throttle.name(),
+        "limits": limits.collect::<Value>(),
+        "key": key.collect::<Value>(),
+        "when_key_missing": if is_unthrottled { "unthrottled" } else { "shared" },
+    })
+}
+
+/// Parses a duration into milliseconds.
+pub(crate) fn parse_ms(text: &str) -> Result<u64, String> {
+    let duration = tanda_text::parse_duration(text).map_err(|error| error.to_string())?;
+    Ok(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
+}
+
+/// Formats a value for people. Throttles and scripts are only summarized.
+pub(crate) fn shown(setting: Option<Setting>, value: &Value) -> String {
+    if let Some(items) = value.as_array() {
+        let items = items.iter().map(|it| plain(it.get("name").unwrap_or(it)));
+        return items.collect::<Vec<_>>().join(",");
+    }
+    match (setting.map(|it| it.spec().value_type), value.as_u64()) {
+        _ if value.is_null() => "off".to_owned(),
+        (Some(ValueType::Script), _) => counted(plain(value).len() as u64, "byte"),
+        (Some(ValueType::Duration { .. }), Some(ms)) => durations::exact(ms),
+        (Some(ValueType::Limit { .. }), None) => "unlimited".to_owned(),
+        (_, Some(number)) => grouped(number),
+        _ if value == "" => value.to_string(),
+        _ => plain(value),
+    }
+}

@@ -1,0 +1,174 @@
+//! `tanda config`: the runtime key-value configuration. For the broker's own options, see
+//! `check-config`.
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+use tanda_client::RequestError;
+
+use crate::{
+    args::verb::{Create, Object, Verb},
+    connect::{http_client::segment, target::TargetArgs},
+    failure::Failure,
+    output::{
+        Output, done,
+        listing::{Listing, Selection},
+    },
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Set a new key.
+    Create(Create<SetArgs>),
+    /// List keys and values.
+    List(ListArgs),
+    /// Print the value of a key.
+    #[command(visible_alias = "get")]
+    Show(EntryArgs),
+    /// Change the value of an existing key.
+    Update(SetArgs),
+    /// Remove a key, if it is set.
+    #[command(visible_alias = "unset")]
+    Delete(EntryArgs),
+    /// Create or update a key.
+    Set(SetArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct EntryArgs {
+    key: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct SetArgs {
+    /// At most 1 KiB
+    key: String,
+    /// At most 65,535 bytes; may be empty
+    value: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    /// Only keys that start with this
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(command: ConfigCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        ConfigCommand::Show(args) => read(args, before).await,
+        ConfigCommand::Set(args) => set(Verb::Set, args, before).await,
+        ConfigCommand::Create(it) => set(it.verb(), it.args, before).await,
+        ConfigCommand::Update(args) => set(Verb::Update, args, before).await,
+        ConfigCommand::Delete(args) => delete(args, before).await,
+        ConfigCommand::List(args) => list(args, before).await,
+    }
+}
+
+async fn read(args: EntryArgs, before: TargetArgs) -> Result<(), Failure> {
+    let key = args.key;
+    let target = args.target.or(before);
+    let admin = target.connect().await?.admin();
+    let found = admin.config(&key).await.map_err(failed("read", &key))?;
+    let Some(value) = found else {
+        return Err(Failure::NotFound(format!(
+            "the key {key:?} is not set; `tanda config list` shows all keys"
+        )));
+    };
+    let mut out = Output::new();
+    if target.json {
+        out.document(&json!({"key": key, "value": value}))?;
+    } else {
+        out.payload(value.as_bytes())?;
+    }
+    out.flush()
+}
+
+async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (key, value) = (args.key, args.value);
+    let target = args.target.or(before);
+    let admin = target.connect().await?.admin();
+    let exists = async {
+        Ok(admin
+            .config(&key)
+            .await
+            .map_err(failed("read", &key))?
+            .is_some())
+    };
+    if !verb
+        .proceeds(
+            Object {
+                noun: "config",
+                name: &key,
+            },
+            exists,
+            target.json,
+        )
+        .await?
+    {
+        return Ok(());
+    }
+    admin
+        .set_config(&key, &value)
+        .await
+        .map_err(failed("set", &key))?;
+    let mut out = Output::new();
+    if target.json {
+        out.document(&json!({"key": key, "value": value}))?;
+    } else {
+        out.line(format_args!("set {key}"))?;
+    }
+    out.flush()
+}
+
+async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let admin = target.connect().await?.admin();
+    let entries = admin
+        .list_config(&args.prefix)
+        .await
+        .map_err(|error| Failure::request("list the keys", &error))?;
+    let mut listing = Listing::new(&["KEY", "VALUE"], &[]);
+    for (key, value) in entries {
+        listing.add(json!({"key": key, "value": value}), [key, value]);
+    }
+    listing.print(&args.selection, target.json)
+}
+
+/// Fila has no request that removes a key.
+async fn delete(args: EntryArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (key, mut target) = (args.key, args.target.or(before));
+    let query = target
+        .take_vhost()
+        .map(|it| format!("?vhost={}", segment(&it)));
+    let path = format!(
+        "/api/tanda/config/{}{}",
+        segment(&key),
+        query.as_deref().unwrap_or("")
+    );
+    match target.http()?.delete(&path).await {
+        // Exit code 3 would tell a script that the key is gone.
+        Err(Failure::NotFound(_)) if query.is_none() && !key.is_empty() => {
+            let text = "this broker cannot remove a key; upgrade it to 0.1.2 or later";
+            return Err(Failure::Refused(text.to_owned()));
+        }
+        deleted => deleted?,
+    };
+    done(
+        target.json,
+        &json!({"key": key, "deleted": true}),
+        &format!("unset {key}"),
+    )
+}
+
+fn failed(verb: &str, key: &str) -> impl FnOnce(RequestError) -> Failure {
+    let action = format!("{verb} the key {key:?}");
+    move |error| Failure::request(action, &error)
+}

@@ -1,0 +1,259 @@
+//! `tanda connection`: lists, shows and closes the connections of all protocols.
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tanda_api::connection::{Channel, Connection};
+
+use crate::{
+    connect::{
+        http_client::{HttpClient, decode, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    input::confirm::ConfirmArgs,
+    output::{
+        Output, done,
+        listing::{Cell, Listing, Selection, cells},
+    },
+    text::{
+        table::{Table, counted, grouped},
+        timestamps::{now_ms, utc},
+    },
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConnectionCommand {
+    /// List the open connections.
+    List(ListArgs),
+    /// Show a connection with its client properties and channels.
+    Show(ShowArgs),
+    /// Close a connection, or all connections of a user.
+    #[command(visible_alias = "close")]
+    Delete(CloseArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ShowArgs {
+    /// Connection name, or only the client's address that it starts with
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct CloseArgs {
+    /// Connection name, or only the client's address that it starts with
+    #[arg(required_unless_present = "of_user", conflicts_with = "of_user")]
+    name: Option<String>,
+    /// Close all connections of this user, or of the API key with this id
+    #[arg(long, value_name = "USER")]
+    of_user: Option<String>,
+    /// Text that the client receives
+    #[arg(long, default_value = "closed with tanda connection close")]
+    reason: String,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(command: ConnectionCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        ConnectionCommand::List(args) => list(args, before).await,
+        ConnectionCommand::Show(args) => show(args, before).await,
+        ConnectionCommand::Delete(args) => close(args, before).await,
+    }
+}
+
+async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    let path = match &vhost {
+        Some(vhost) => format!("/api/vhosts/{}/connections", segment(vhost)),
+        None => "/api/connections".to_owned(),
+    };
+    let connections = target.http()?.read_and_warn(&path).await;
+    let connections = connections.map_err(|failure| name_missing_vhost(failure, vhost))?;
+    let texts = &[
+        "NAME", "NODE", "PROTOCOL", "USER", "VHOST", "STATE", "CLIENT",
+    ];
+    let mut listing = Listing::new(texts, &["CHANNELS", "AGE"]);
+    let now_ms = now_ms();
+    for object in decode::<Vec<Value>>(&connections)? {
+        let it: Connection = decode(&object)?;
+        let product = it.client_properties.get("product").and_then(Value::as_str);
+        let client = it.user_provided_name.as_deref().or(product);
+        let texts = [
+            it.name,
+            it.node,
+            it.protocol,
+            it.user,
+            it.vhost,
+            it.state.to_string(),
+            client.unwrap_or("-").chars().take(40).collect(),
+        ];
+        let age = Cell::age(now_ms.saturating_sub(it.connected_at));
+        listing.add(object, cells(texts, [Cell::from(it.channels as u64), age]));
+    }
+    listing.print(&args.selection, target.json)
+}
+
+/// RabbitMQ's error format does not say which object is missing.
+pub(crate) fn name_missing_vhost(failure: Failure, vhost: Option<String>) -> Failure {
+    match (failure, vhost) {
+        (Failure::NotFound(_), Some(name)) => Failure::NotFound(format!(
+            "there is no virtual host named {name:?}; `tanda vhost list` lists them"
+        )),
+        (failure, _) => failure,
+    }
+}
+
+async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http()?;
+    let path = path(&full_name(&api, &args.name).await?);
+    let connection = api.read(&path).await?;
+    let channels = api.read(&format!("{path}/channels")).await?;
+    let mut out = Output::new();
+    if target.json {
+        out.document(&json!({"connection": connection, "channels": channels}))?;
+        return out.flush();
+    }
+    for (label, value) in details(&decode(&connection)?) {
+        out.line(format_args!("{label:<11} {value}"))?;
+    }
+    let channels: Vec<Channel> = decode(&channels)?;
+    if !channels.is_empty() {
+        out.line("")?;
+        out.table(&channel_table(&channels))?;
+    }
+    out.flush()
+}
+
+fn details(it: &Connection) -> Vec<(&'static str, String)> {
+    let bytes = |total, rate: f64| format!("{}, {rate:.0} per second", counted(total, "byte"));
+    let tls = it.ssl_protocol.as_deref().unwrap_or("off");
+    let mut lines = vec![
+        ("name", it.name.clone()),
+        ("node", it.node.clone()),
+        ("protocol", it.protocol.clone()),
+        ("state", it.state.to_string()),
+        ("user", it.user.clone()),
+        ("vhost", it.vhost.clone()),
+        ("tls", tls.to_owned()),
+        ("connected", utc(it.connected_at)),
+        ("received", bytes(it.recv_oct, it.recv_oct_details.rate)),
+        ("sent", bytes(it.send_oct, it.send_oct_details.rate)),
+    ];
+    lines.extend(it.proxy_address.clone().map(|proxy| ("proxy", proxy)));
+    if it.timeout > 0 {
+        lines.push(("heartbeat", format!("{} s", it.timeout)));
+    }
+    let properties = it.client_properties.iter();
+    let scalars = properties.filter(|(_, value)| !value.is_object());
+    lines.extend(scalars.map(|(key, value)| ("client", format!("{key} = {value}"))));
+    lines
+}
+
+fn channel_table(channels: &[Channel]) -> Table {
+    let numbers = [
+        "CONSUMERS",
+        "PREFETCH",
+        "IN FLIGHT",
+        "UNCONFIRMED",
+        "PUBLISHED",
+        "DELIVERED",
+    ];
+    let mut table = Table::new(&["CHANNEL", "MODE"], &numbers);
+    for it in channels {
+        let mode = match (it.confirm, it.transactional) {
+            (true, _) => "confirm",
+            (false, true) => "transaction",
+            (false, false) => "-",
+        };
+        let numbers = [
+            it.consumer_count as u64,
+            it.prefetch_count.into(),
+            it.messages_unacknowledged as u64,
+            it.messages_unconfirmed,
+            it.message_stats.publish.unwrap_or(0),
+            it.message_stats.deliver_get.unwrap_or(0),
+        ];
+        let texts = [it.number.to_string(), mode.to_owned()];
+        table.row(texts.into_iter().chain(numbers.map(grouped)));
+    }
+    table
+}
+
+async fn close(args: CloseArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http()?;
+    let (path, closed, what) = if let Some(user) = args.of_user {
+        let path = format!("/api/connections/username/{}", segment(&user));
+        let closed = names(&api.read_and_warn(&format!("{path}?columns=name")).await?)?;
+        let count = counted(closed.len() as u64, "connection");
+        let what = format!("{count} of user {user:?}");
+        args.confirm
+            .ask(&format!("close {what}"), &format!("Close {what}?"))?;
+        (path, closed, what)
+    } else {
+        let name = full_name(&api, &args.name.unwrap_or_default()).await?;
+        let what = format!("connection {name}");
+        (path(&name), vec![name], what)
+    };
+    let reason = segment(&args.reason);
+    api.delete(&format!("{path}?reason={reason}")).await?;
+    let sentence = format!("closed {what}");
+    done(target.json, &json!({ "closed": closed }), &sentence)
+}
+
+fn path(name: &str) -> String {
+    format!("/api/connections/{}", segment(name))
+}
+
+/// Completes a client's address to its connection's name, which needs quotes in a shell.
+async fn full_name(api: &HttpClient, given: &str) -> Result<String, Failure> {
+    let query = format!("/api/connections?columns=name&name={}", segment(given));
+    let (listed, missing) = api.read_partial(&query).await?;
+    let mut found = names(&listed)?;
+    if found.iter().any(|name| name == given) {
+        return Ok(given.to_owned());
+    }
+    found.retain(|name| {
+        [" -> ", " on "]
+            .iter()
+            .any(|it| name.split(it).next() == Some(given))
+    });
+    if let Some(missing) = missing {
+        // Another client of a missing node may have the same address.
+        let advice = match found.first() {
+            Some(name) => format!("give the full name, such as {name:?}"),
+            None => "send the command to the connection's node, or try again later".to_owned(),
+        };
+        return Err(Failure::Refused(format!(
+            "{given:?} may name a connection of another node, and {missing}; {advice}"
+        )));
+    }
+    match <[String; 1]>::try_from(found) {
+        Ok([name]) => Ok(name),
+        Err(found) if found.is_empty() => Err(Failure::NotFound(format!(
+            "there is no connection named {given:?}; `tanda connection list` lists them"
+        ))),
+        Err(found) => Err(Failure::Refused(format!(
+            "several connections come from {given}; give one of the names {found:?}"
+        ))),
+    }
+}
+
+fn names(connections: &Value) -> Result<Vec<String>, Failure> {
+    let connections: Vec<Connection> = decode(connections)?;
+    Ok(connections.into_iter().map(|it| it.name).collect())
+}

@@ -1,0 +1,80 @@
+//! `tanda consumer`: lists the consumers of all protocols.
+
+use clap::{Args, Subcommand};
+use serde_json::Value;
+use tanda_api::connection::Consumer;
+
+use crate::{
+    commands::connection::name_missing_vhost,
+    connect::{
+        http_client::{decode, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::listing::{Cell, Listing, Selection, cells},
+    text::table::grouped,
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConsumerCommand {
+    /// List consumers with their connections and messages in flight.
+    List(ListArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    /// List only the consumers of this queue
+    queue: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(command: ConsumerCommand, before: TargetArgs) -> Result<(), Failure> {
+    let ConsumerCommand::List(args) = command;
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    let path = format!(
+        "/api/consumers/{}?name={}",
+        segment(vhost.as_deref().unwrap_or_default()),
+        segment(args.queue.as_deref().unwrap_or_default()),
+    );
+    let consumers = target.http()?.read_and_warn(&path).await;
+    let mut consumers = consumers.map_err(|failure| name_missing_vhost(failure, vhost))?;
+    // The server's filter also matches parts of names.
+    if let (Some(queue), Some(all)) = (&args.queue, consumers.as_array_mut()) {
+        all.retain(|it| it.pointer("/queue/name").and_then(Value::as_str) == Some(queue));
+    }
+    listing(decode(&consumers)?)?.print(&args.selection, target.json)
+}
+
+fn listing(consumers: Vec<Value>) -> Result<Listing, Failure> {
+    let texts = &["QUEUE", "VHOST", "TAG", "CONNECTION", "NODE", "STATE"];
+    let mut listing = Listing::new(texts, &["PREFETCH", "IN FLIGHT", "OLDEST"]);
+    for object in consumers {
+        let it: Consumer = decode(&object)?;
+        let prefetch = Some(u64::from(it.prefetch_count)).filter(|count| *count > 0);
+        let at_least = if it.unacknowledged_is_partial {
+            "+"
+        } else {
+            ""
+        };
+        let in_flight = it.messages_unacknowledged;
+        let in_flight = Cell::number(in_flight, grouped(in_flight.into()) + at_least);
+        let oldest = it.oldest_unacknowledged.map(|it| Cell::age(it.age_ms));
+        let connection = Some(it.channel_details.connection_name).filter(|it| !it.is_empty());
+        let node = Some(it.channel_details.node).filter(|it| !it.is_empty());
+        let texts = [
+            it.queue.name,
+            it.queue.vhost,
+            it.consumer_tag,
+            connection.unwrap_or_else(|| "(on another node)".to_owned()),
+            node.unwrap_or_else(|| "-".to_owned()),
+            it.state.to_string().replace('_', " "),
+        ];
+        let numbers = [prefetch.into(), in_flight].into_iter().chain(oldest);
+        listing.add(object, cells(texts, numbers));
+    }
+    Ok(listing)
+}

@@ -1,0 +1,154 @@
+//! `tanda definitions ...`: the broker's topology, users and policies as one JSON document.
+
+use std::{
+    fs,
+    io::{self, Read},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::{Args, Subcommand};
+use serde_json::Value;
+use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
+
+use crate::{
+    commands::policy,
+    connect::{
+        http_client::{decode, segment},
+        target::{Target, TargetArgs},
+    },
+    failure::Failure,
+    output::Output,
+    text::{note::note, table::grouped},
+};
+
+pub(crate) const PATH: &str = "/api/definitions";
+pub(crate) const DRY_RUN_PATH: &str = "/api/tanda/definitions/dry-run";
+/// The broker syncs its log for each entry, and stops the import when the client disconnects.
+pub(crate) const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DefinitionsCommand {
+    /// Create the objects in a definitions file in RabbitMQ's format; with --vhost, in that virtual
+    /// host.
+    Import(ImportArgs),
+    /// Print the definitions. Without --vhost they include password hashes, so keep them secret.
+    Export(ExportArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ImportArgs {
+    /// JSON definitions file; - reads standard input
+    file: PathBuf,
+    /// Report what the import would do and which queues would lose messages, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ExportArgs {
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(command: DefinitionsCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        DefinitionsCommand::Import(args) => import(args, before).await,
+        DefinitionsCommand::Export(args) => export(args, before).await,
+    }
+}
+
+async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let base = if args.dry_run { DRY_RUN_PATH } else { PATH };
+    let path = path(base, &mut target);
+    let document = read(&args.file)?;
+    let mut http = target.http()?;
+    http.timeout = IMPORT_TIMEOUT;
+    let answer = http.ask(&path, &document).await?;
+    let report: ImportReport = decode(&answer)?;
+    if args.dry_run && report.losses.is_none() {
+        note(format_args!(
+            "this broker cannot tell which queues would lose messages; upgrade it to find out"
+        ));
+    }
+    let mut out = Output::new();
+    if target.json {
+        out.document(&answer)?;
+    } else {
+        if args.dry_run {
+            out.line("dry run: nothing was changed")?;
+        } else if report.imported.is_empty() {
+            out.line("nothing was imported")?;
+        }
+        for (list, count) in report.imported {
+            out.line(counted_entries(&list, count))?;
+        }
+        if let Some(losses) = report.losses {
+            policy::losses::print(
+                &mut out,
+                &PolicyDryRun {
+                    losses,
+                    ..PolicyDryRun::default()
+                },
+            )?;
+        }
+    }
+    out.flush()?;
+    for (kind, messages) in [("skipped", &report.skipped), ("refused", &report.rejected)] {
+        for message in messages {
+            note(format_args!("{kind}: {message}"));
+        }
+    }
+    if report.rejected.is_empty() {
+        return Ok(());
+    }
+    let text = if args.dry_run {
+        "an import would refuse some entries; correct them first"
+    } else {
+        "some entries were refused; correct them and import the document again"
+    };
+    Err(Failure::Refused(text.to_owned()))
+}
+
+/// Such as "1 policy", for the list `policies`.
+pub(crate) fn counted_entries(list: &str, count: u64) -> String {
+    let mut name = list.replace('_', " ");
+    if count == 1 {
+        name = name.trim_end_matches('s').replace("policie", "policy");
+    }
+    format!("{} {name}", grouped(count))
+}
+
+fn read(path: &Path) -> Result<Value, Failure> {
+    let shown = path.display();
+    let mut bytes = Vec::new();
+    let read = if path == Path::new("-") {
+        io::stdin().lock().read_to_end(&mut bytes).map(drop)
+    } else {
+        fs::read(path).map(|all| bytes = all)
+    };
+    read.map_err(|error| Failure::io(format!("read {shown}"), error))?;
+    tanda_server::parse_definitions(&bytes)
+        .map(Value::Object)
+        .map_err(|problem| Failure::Usage(format!("cannot import {shown}: {problem}")))
+}
+
+async fn export(args: ExportArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let path = path(PATH, &mut target);
+    let document = target.http()?.read(&path).await?;
+    let mut out = Output::new();
+    out.document(&document)?;
+    out.flush()
+}
+
+/// The API path for the virtual host given by `--vhost`, or for the whole broker.
+fn path(base: &str, target: &mut Target) -> String {
+    match target.take_vhost() {
+        Some(vhost) => format!("{base}/{}", segment(&vhost)),
+        None => base.to_owned(),
+    }
+}

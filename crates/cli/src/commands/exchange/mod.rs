@@ -1,0 +1,68 @@
+//! `tanda exchange`: manages exchanges and bindings, and sends and receives messages, over FireMQ.
+//! Listings use the HTTP API.
+
+mod connect;
+mod list;
+mod messages;
+mod topology;
+
+pub(crate) use list::{flags, list_path};
+
+use clap::Subcommand;
+use tanda_client::fire::{ReplyCode, RequestError};
+
+use crate::{
+    args::verb::{Create, Verb},
+    connect::target::TargetArgs,
+    failure::Failure,
+};
+use connect::{Connection, ConnectionArgs};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ExchangeCommand {
+    /// Create an exchange.
+    Create(Create<topology::DeclareArgs>),
+    /// List exchanges.
+    List(list::ListArgs),
+    /// Show an exchange.
+    Show(list::ShowArgs),
+    /// List bindings.
+    Bindings(list::BindingsArgs),
+    /// Declare an exchange; does nothing if it exists with the same properties.
+    Declare(topology::DeclareArgs),
+    /// Delete an exchange and its bindings.
+    Delete(topology::DeleteArgs),
+    /// Bind a queue or another exchange to an exchange.
+    Bind(topology::BindArgs),
+    /// Remove a binding.
+    Unbind(topology::BindArgs),
+    /// Send messages to an exchange, from arguments or lines of standard input.
+    Send(messages::SendArgs),
+    /// Print the messages that an exchange routes from now on, using a temporary queue.
+    Listen(messages::ListenArgs),
+}
+
+pub(crate) async fn run(command: ExchangeCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        ExchangeCommand::List(args) => list::list(args, before).await,
+        ExchangeCommand::Bindings(args) => list::bindings(args, before).await,
+        ExchangeCommand::Declare(args) => topology::declare(Verb::Set, args, before).await,
+        ExchangeCommand::Create(it) => topology::declare(it.verb(), it.args, before).await,
+        ExchangeCommand::Show(args) => list::show(args, before).await,
+        ExchangeCommand::Delete(args) => topology::delete(args, before).await,
+        ExchangeCommand::Bind(args) => topology::bind(args, before).await,
+        ExchangeCommand::Unbind(args) => topology::unbind(args, before).await,
+        ExchangeCommand::Send(args) => messages::send(args, before).await,
+        ExchangeCommand::Listen(args) => messages::listen(args, before).await,
+    }
+}
+
+/// Converts a request error to a failure. `action` completes "cannot ...".
+fn refused(action: &str, error: &RequestError) -> Failure {
+    let text = format!("cannot {action}: {error}");
+    if error.code() == Some(ReplyCode::NotFound) {
+        Failure::NotFound(text)
+    } else {
+        Failure::Refused(text)
+    }
+}

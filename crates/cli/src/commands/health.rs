@@ -1,0 +1,160 @@
+//! `tanda health`.
+
+use std::time::Duration;
+
+use clap::Args;
+use hyper::StatusCode;
+use serde_json::json;
+use tanda_api::health::{Health, Status};
+use tokio::time::sleep;
+
+use crate::{
+    connect::{
+        http_client::decode,
+        target::{Target, TargetArgs},
+    },
+    failure::Failure,
+    output::Output,
+    text::note::note,
+};
+use tanda_text::durations;
+
+/// A node may stop only during one second of its turn.
+const STOP_POLL: Duration = Duration::from_millis(250);
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+The exit code is 0 only if the broker itself works; `tanda status` also checks its queues.")]
+pub(crate) struct HealthArgs {
+    /// Check only that the broker is alive, without credentials; alarms and a lost quorum do not
+    /// fail this check
+    #[arg(long)]
+    probe: bool,
+    /// Wait until no other replica of this node's groups is down or about to stop; needs no
+    /// credentials
+    #[arg(long, conflicts_with = "probe")]
+    wait_to_stop: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// The resources with an active alarm.
+pub(crate) fn alarms(names: &[String]) -> String {
+    names.join(" and ")
+}
+
+/// Prints the warnings of a health response on standard error.
+pub(crate) fn note_warnings(health: &Health) {
+    for warning in &health.warnings {
+        note(format_args!("warning: {warning}"));
+    }
+}
+
+pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    if args.probe {
+        return probe(&target).await;
+    }
+    if args.wait_to_stop {
+        return wait_to_stop(&target).await;
+    }
+    let answer = target.http()?.read("/api/tanda/health").await?;
+    let health: Health = decode(&answer)?;
+    let (status, version, cause) = (&health.status, &health.version, health.cause.as_deref());
+    let mut out = Output::new();
+    if target.json {
+        out.document(&answer)?;
+    } else {
+        let uptime = durations::rough(health.uptime_ms);
+        let queues = health
+            .attention
+            .as_ref()
+            .and_then(crate::commands::status::summary);
+        let queues = queues
+            .map(|it| format!("  but {it}; see `tanda status`"))
+            .unwrap_or_default();
+        out.line(format_args!(
+            "{status}  version {version}  up {uptime}{queues}"
+        ))?;
+        for alert in &health.alerts {
+            out.line(format_args!("{} {}", alert.cause, alert.advice))?;
+        }
+    }
+    out.flush()?;
+    note_warnings(&health);
+    match status {
+        Status::Ok => Ok(()),
+        Status::StorageFull => Err(Failure::Refused(format!(
+            "{}; publishes are refused, consumers keep running",
+            cause.unwrap_or("the broker cannot create files")
+        ))),
+        Status::MemoryFull => Err(Failure::Refused(
+            "memory.limit is reached: publishes are refused until messages are consumed; \
+             consumers keep running"
+                .to_owned(),
+        )),
+        Status::Restricted => Err(Failure::Refused(
+            "the largest users of memory are restricted; the broker serves all others".to_owned(),
+        )),
+        Status::Alarm => Err(Failure::Refused(format!(
+            "the broker is low on {}: AMQP and FireMQ publishers are blocked; consumers keep \
+             running",
+            alarms(&health.alarms)
+        ))),
+        Status::QueuesUnavailable => Err(Failure::Refused(format!(
+            "some queues are unavailable: {}",
+            cause.unwrap_or("no cause was reported")
+        ))),
+        Status::Unavailable => Err(Failure::Refused(format!(
+            "the node cannot serve requests: {}",
+            cause.unwrap_or("no cause was reported")
+        ))),
+        Status::Failed | Status::Other(_) => Err(Failure::Refused(format!(
+            "the broker is unhealthy: {}",
+            cause.unwrap_or("no cause was reported")
+        ))),
+    }
+}
+
+async fn probe(target: &Target) -> Result<(), Failure> {
+    let status = target
+        .http_without_credentials()?
+        .status("/healthz")
+        .await?;
+    if status != StatusCode::OK {
+        return Err(Failure::Refused(format!(
+            "the broker is not serving: /healthz returned {status}; `tanda health` or the \
+             broker's log shows the cause"
+        )));
+    }
+    print_ok(target)
+}
+
+async fn wait_to_stop(target: &Target) -> Result<(), Failure> {
+    let (api, mut is_announced) = (target.http_without_credentials()?, false);
+    loop {
+        match api.status("/stopz").await? {
+            StatusCode::OK => return print_ok(target),
+            StatusCode::SERVICE_UNAVAILABLE => {}
+            status => {
+                return Err(Failure::Refused(format!(
+                    "/stopz returned {status}; --wait-to-stop needs release 0.1.2 or later"
+                )));
+            }
+        }
+        if !std::mem::replace(&mut is_announced, true) {
+            note("waiting for the other replicas of this node's groups, and for its turn");
+        }
+        sleep(STOP_POLL).await;
+    }
+}
+
+fn print_ok(target: &Target) -> Result<(), Failure> {
+    let mut out = Output::new();
+    if target.json {
+        out.document(&json!({"status": "ok"}))?;
+    } else {
+        out.line("ok")?;
+    }
+    out.flush()
+}

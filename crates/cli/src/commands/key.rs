@@ -1,0 +1,431 @@
+//! `tanda key`: manages API keys.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tanda_api::{
+    Field,
+    key::{ApiKey, CreateKey, CreatedKey, Grant},
+};
+use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permission};
+
+use crate::{
+    args::verb::{Create, Object},
+    commands::acl::{self, Grants, grants, parse_grants},
+    connect::{
+        http_client::{decode, segment},
+        target::{Target, TargetArgs},
+    },
+    failure::Failure,
+    output::{
+        Output,
+        listing::{Listing, Selection},
+        printable,
+    },
+    text::{note::note, timestamps},
+};
+
+pub(crate) const KEYS_PATH: &str = "/api/tanda/keys";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum KeyCommand {
+    /// Create an API key and print its secret, which is shown only once.
+    Create(Create<CreateArgs>),
+    /// List the API keys, without their secrets; with --vhost, those bound to it.
+    List(ListArgs),
+    /// Show an API key with its grants.
+    Show(IdArgs),
+    /// Replace all grants of an API key.
+    Update(UpdateArgs),
+    /// Revoke an API key immediately, including on open connections.
+    #[command(visible_alias = "revoke")]
+    Delete(IdArgs),
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Only the secret is printed on standard output, so it can be redirected to a file:
+  tanda key create worker --grant consume:orders > worker.key
+A key without grants can do nothing; `tanda key update` replaces a key's grants.
+With --vhost, the key is bound: its connections use that virtual host, and see no other.")]
+pub(crate) struct CreateArgs {
+    #[command(flatten)]
+    key: NewKeyArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+struct NewKeyArgs {
+    /// Name of the key in listings and logs
+    name: String,
+    /// Give the key all permissions
+    #[arg(long, conflicts_with = "grant")]
+    superadmin: bool,
+    /// Grant produce, consume or admin on queues whose name matches the pattern, where * matches
+    /// any characters and ? matches one; may be repeated
+    #[arg(long, value_name = "KIND:PATTERN", value_parser = parse_grants)]
+    grant: Vec<Grants>,
+    /// Expire the key after this long
+    #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
+    expires_in: Option<Duration>,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct IdArgs {
+    /// The key's ID, as `tanda key list` shows it; not its secret
+    #[arg(value_name = "KEY_ID")]
+    id: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct UpdateArgs {
+    /// A grant, as for `key create`; may be repeated
+    #[arg(long, value_name = "KIND:PATTERN", value_parser = parse_grants)]
+    #[arg(required_unless_present = "no_grants")]
+    grant: Vec<Grants>,
+    /// Remove all grants
+    #[arg(long, conflicts_with = "grant")]
+    no_grants: bool,
+    #[command(flatten)]
+    key: IdArgs,
+}
+
+pub(crate) async fn run(command: KeyCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        KeyCommand::Create(Create { if_absent, args }) => {
+            let (mut target, name) = (args.target.or(before), &args.key.name);
+            if if_absent && exists(&mut target, name).await? {
+                return Object { noun: "key", name }.report_kept(target.json);
+            }
+            create(args.key, target).await
+        }
+        KeyCommand::Show(args) => show(args, before).await,
+        KeyCommand::Update(UpdateArgs { grant, key, .. }) => {
+            acl::set(key.id, grant.concat(), key.target.or(before)).await
+        }
+        KeyCommand::List(args) => list(args, before).await,
+        KeyCommand::Delete(args) => revoke(args, before).await,
+    }
+}
+
+/// Whether an unexpired key has this name and the virtual host of the command.
+async fn exists(target: &mut Target, name: &str) -> Result<bool, Failure> {
+    let (vhost, now_ms) = (target.take_vhost(), timestamps::now_ms());
+    let mut keys = read_keys(target, None).await?;
+    keys.retain(|it| it.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms));
+    Ok(keys.iter().any(|it| it.name == name && it.vhost == vhost))
+}
+
+async fn create(args: NewKeyArgs, mut target: Target) -> Result<(), Failure> {
+    let vhost = target.take_vhost();
+    if vhost.is_some() && args.superadmin {
+        let text = "--superadmin cannot be used with --vhost; for all permissions in one virtual \
+                    host, use --grant 'produce:*,consume:*,admin:*'";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let expiry = expiry(args.expires_in, timestamps::now_ms())?;
+    // A key in the environment takes precedence over a user there, as for the other key commands.
+    let has_key = !target.login.is_given() && target.key_or_token()?.is_some();
+    let (created, granted) = if vhost.is_some() || target.has_url() || target.is_user() && !has_key
+    {
+        let created = create_over_http(&target, &args, expiry, vhost.clone());
+        (created.await?, Ok(()))
+    } else {
+        let admin = target.connect().await?.admin();
+        let created = admin
+            .create_api_key(&args.name, expiry, args.superadmin)
+            .await;
+        let action = format!("create the key {:?}", args.name);
+        let created = created.map_err(|error| Failure::request(action, &error))?;
+        let granted = grant(&admin, &created, &args.grant.concat()).await;
+        (created, granted)
+    };
+    let mut out = Output::new();
+    let id = &created.key_id;
+    if target.json {
+        let key = json!({
+            "key_id": id,
+            "name": args.name,
+            "key": created.key,
+            "expires_at_ms": expires_at_ms(expiry),
+            "is_superadmin": created.is_superadmin,
+        });
+        out.document(&with_vhost(key, vhost.as_deref()))?;
+    } else {
+        out.line(&created.key)?;
+    }
+    out.flush()?;
+    let may = if created.is_superadmin {
+        "is a superadmin key".to_owned()
+    } else {
+        may(&args.grant.concat(), granted.is_ok())
+    };
+    let expires = expires_at_ms(expiry).map_or_else(
+        || "never expires".to_owned(),
+        |at| format!("expires {}", timestamps::utc(at)),
+    );
+    let bound = vhost.map(|it| format!("is bound to the virtual host {it:?}, "));
+    note(format_args!(
+        "created the key {:?} with ID {id}; it {}{may}, and {expires}. Its secret cannot be \
+         shown again",
+        args.name,
+        bound.unwrap_or_default(),
+    ));
+    granted
+}
+
+/// Fila's frames have no field for a password or a virtual host.
+async fn create_over_http(
+    target: &Target,
+    args: &NewKeyArgs,
+    expiry: ApiKeyExpiry,
+    vhost: Option<String>,
+) -> Result<CreatedApiKey, Failure> {
+    let grants = args.grant.iter().flatten().map(api_grant);
+    let request = CreateKey {
+        name: Field::Valid(args.name.clone()),
+        is_superadmin: Field::Valid(args.superadmin),
+        expires_at_ms: Field::Valid(expires_at_ms(expiry)),
+        grants: Field::Valid(grants.collect()),
+        vhost: Field::Valid(vhost.clone()),
+    };
+    let api = target.http()?;
+    let created: CreatedKey = decode(&api.ask(KEYS_PATH, &request).await?)?;
+    // Release 0.1.1 ignores the field, and creates an unbound key.
+    if created.vhost != vhost {
+        let path = format!("{KEYS_PATH}/{}", segment(&created.key_id));
+        api.delete(&path).await?;
+        let text = "this broker cannot bind a key to a virtual host; upgrade it first";
+        return Err(Failure::Refused(text.to_owned()));
+    }
+    Ok(CreatedApiKey {
+        key_id: created.key_id,
+        key: created.key,
+        is_superadmin: args.superadmin,
+    })
+}
+
+/// Sets the grants in a separate request. The key exists even if this fails.
+async fn grant(
+    admin: &Admin,
+    created: &CreatedApiKey,
+    permissions: &[Permission],
+) -> Result<(), Failure> {
+    if permissions.is_empty() {
+        return Ok(());
+    }
+    let id = &created.key_id;
+    admin.set_acl(id, permissions).await.map_err(|error| {
+        let action = format!("set the grants of the new key {id} (try `tanda acl set {id}`)");
+        Failure::request(action, &error)
+    })
+}
+
+fn may(permissions: &[Permission], is_granted: bool) -> String {
+    if permissions.is_empty() || !is_granted {
+        return "has no grants yet".to_owned();
+    }
+    format!("grants {}", grants(permissions))
+}
+
+fn expiry(after: Option<Duration>, now_ms: u64) -> Result<ApiKeyExpiry, Failure> {
+    let Some(after) = after else {
+        return Ok(ApiKeyExpiry::Never);
+    };
+    let after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
+    match now_ms.checked_add(after_ms) {
+        Some(at_ms) if after_ms > 0 => Ok(ApiKeyExpiry::AtMs(at_ms)),
+        Some(_) | None => Err(Failure::Usage(
+            "--expires-in must be above zero and must not overflow the clock".to_owned(),
+        )),
+    }
+}
+
+const fn expires_at_ms(expiry: ApiKeyExpiry) -> Option<u64> {
+    match expiry {
+        ApiKeyExpiry::Never => None,
+        ApiKeyExpiry::AtMs(at_ms) => Some(at_ms),
+    }
+}
+
+async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let keys = read_keys(&mut target, None).await?;
+    listing(&keys, timestamps::now_ms(), as_json).print(&args.selection, target.json)
+}
+
+async fn show(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
+    let (name, mut target) = (args.id.as_str(), args.target.or(before));
+    let keys = read_keys(&mut target, Some(name)).await?;
+    let key = keys.into_iter().find(|it| it.key_id == name);
+    let key = key.ok_or_else(|| Object { noun: "key", name }.missing())?;
+    let grants = key
+        .grants
+        .iter()
+        .map(|it| ("grant", format!("{}:{}", it.kind, it.pattern)));
+    let grants: Vec<_> = grants.collect();
+    listing(&[key], timestamps::now_ms(), |it| json!(it)).show(&grants, target.json)
+}
+
+/// Prefers the HTTP API, because Fila's list has no virtual hosts. Over Fila, only the key with the
+/// ID `detailed` has its grants.
+async fn read_keys(target: &mut Target, detailed: Option<&str>) -> Result<Vec<ApiKey>, Failure> {
+    if let Some((api, vhost)) = target.http_if_available().await? {
+        let response = api.read(KEYS_PATH).await;
+        // HTTP prefers a user in the environment, who may have fewer permissions than the key.
+        if response.is_ok() || vhost.is_some() || target.has_url() || target.login.is_given() {
+            let mut keys: Vec<ApiKey> = decode(&response?)?;
+            keys.retain(|it| vhost.is_none() || it.vhost == vhost);
+            return Ok(keys);
+        }
+    }
+    let admin = target.connect().await?.admin();
+    let failed = |error| Failure::request("list the keys", &error);
+    let keys = admin.list_api_keys().await.map_err(failed)?;
+    let mut keys: Vec<_> = keys.into_iter().map(listed).collect();
+    if let Some(key) = keys.iter_mut().find(|it| Some(&*it.key_id) == detailed) {
+        let acl = admin.acl(&key.key_id).await.map_err(failed)?;
+        key.grants = acl.permissions.iter().map(api_grant).collect();
+    }
+    Ok(keys)
+}
+
+fn api_grant(it: &Permission) -> Grant {
+    Grant {
+        kind: it.kind.name().to_owned(),
+        pattern: it.pattern.clone(),
+    }
+}
+
+fn listed(key: ApiKeyInfo) -> ApiKey {
+    ApiKey {
+        key_id: key.key_id,
+        name: key.name,
+        created_at_ms: key.created_at_ms,
+        expires_at_ms: expires_at_ms(key.expiry),
+        is_superadmin: key.is_superadmin,
+        grants: Vec::new(),
+        vhost: None,
+    }
+}
+
+fn as_json(key: &ApiKey) -> Value {
+    let json = json!({
+        "key_id": key.key_id,
+        "name": key.name,
+        "created_at_ms": key.created_at_ms,
+        "expires_at_ms": key.expires_at_ms,
+        "is_superadmin": key.is_superadmin,
+    });
+    with_vhost(json, key.vhost.as_deref())
+}
+
+fn with_vhost(mut key: Value, vhost: Option<&str>) -> Value {
+    if let Some((fields, vhost)) = key.as_object_mut().zip(vhost) {
+        fields.insert("vhost".to_owned(), vhost.into());
+    }
+    key
+}
+
+fn listing(keys: &[ApiKey], now_ms: u64, json: fn(&ApiKey) -> Value) -> Listing {
+    let mut listing = Listing::new(&["KEY ID", "NAME", "ACCESS", "CREATED", "EXPIRES"], &[]);
+    for key in keys {
+        let access = match &key.vhost {
+            Some(vhost) => format!("its grants, bound to {}", printable(vhost.as_bytes())),
+            None if key.is_superadmin => "everything".to_owned(),
+            None => "its grants".to_owned(),
+        };
+        let expiry = match key.expires_at_ms {
+            Some(at_ms) if at_ms <= now_ms => format!("{} (expired)", timestamps::utc(at_ms)),
+            Some(at_ms) => timestamps::utc(at_ms),
+            None => "never".to_owned(),
+        };
+        listing.add(
+            json(key),
+            [
+                printable(key.key_id.as_bytes()),
+                printable(key.name.as_bytes()),
+                access,
+                timestamps::utc(key.created_at_ms),
+                expiry,
+            ],
+        );
+    }
+    listing
+}
+
+async fn revoke(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
+    let id = args.id;
+    let target = args.target.or(before);
+    if target.has_url() {
+        target
+            .http()?
+            .delete(&format!("{KEYS_PATH}/{}", segment(&id)))
+            .await?;
+    } else {
+        let revoked = target.connect().await?.admin().revoke_api_key(&id).await;
+        revoked.map_err(|error| Failure::request(format!("revoke the key {id:?}"), &error))?;
+    }
+    let mut out = Output::new();
+    if target.json {
+        out.document(&json!({"key_id": id, "revoked": true}))?;
+    } else {
+        out.line(format_args!("revoked the key {}", printable(id.as_bytes())))?;
+    }
+    out.flush()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expiry_is_relative_to_now() {
+        assert_eq!(expiry(None, 5).unwrap(), ApiKeyExpiry::Never);
+        let second = Duration::from_secs(1);
+        assert_eq!(expiry(Some(second), 5).unwrap(), ApiKeyExpiry::AtMs(1_005));
+        assert!(expiry(Some(Duration::ZERO), 5).is_err());
+        assert!(expiry(Some(second), u64::MAX).is_err());
+    }
+
+    #[test]
+    fn expired_keys_are_marked() {
+        let key = |name: &str, expiry| ApiKeyInfo {
+            key_id: "1".to_owned(),
+            name: name.to_owned(),
+            created_at_ms: 0,
+            expiry,
+            is_superadmin: name == "root",
+        };
+        let keys = [
+            key("root", ApiKeyExpiry::Never),
+            key("old", ApiKeyExpiry::AtMs(1_000)),
+        ];
+        let text = listing(&keys.map(listed), 1_000, as_json)
+            .table(&Selection::default())
+            .unwrap()
+            .lines()
+            .join("\n");
+        let lines: Vec<&str> = text.lines().collect();
+        assert!(
+            lines[1].contains("everything") && lines[1].ends_with("never"),
+            "{text}"
+        );
+        assert!(
+            lines[2].ends_with("1970-01-01 00:00:01.000 UTC (expired)"),
+            "{text}"
+        );
+    }
+}

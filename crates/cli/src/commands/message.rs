@@ -1,0 +1,179 @@
+//! `tanda message`.
+
+use clap::{ArgGroup, Args, Subcommand, builder::NonEmptyStringValueParser};
+use hyper::Method;
+use tanda_api::message::{MessageDetails, MessageHistory};
+use tanda_client::MessageId;
+
+use crate::{
+    commands::queue::peek,
+    connect::{
+        http_client::{decode, queue_path, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::Output,
+    text::{
+        table::{Table, counted},
+        timestamps::utc,
+    },
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MessageCommand {
+    /// Show a message's content, state and history, also if it was dead-lettered.
+    Show {
+        /// Show at most this many bytes of the payload
+        #[arg(long, value_name = "N", default_value_t = 4096)]
+        payload_bytes: u32,
+        #[command(flatten)]
+        message: MessageArgs,
+    },
+    /// Remove a message without dead-lettering it.
+    Cancel {
+        /// Also cancel a message in flight; its consumer may still finish the job
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        message: MessageArgs,
+    },
+    /// End a message's delay or retry backoff now.
+    Release(MessageArgs),
+}
+
+/// Selects one message.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("selector"))]
+pub(crate) struct MessageArgs {
+    /// Queue or dead-letter queue name
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    queue: String,
+    /// The broker's ID of the message, as printed by `send` and `queue peek`
+    #[arg(group = "selector", value_parser = parse_id)]
+    #[arg(required_unless_present_any = ["idempotency_key", "message_id"])]
+    id: Option<MessageId>,
+    /// Select the message by its idempotency key instead
+    #[arg(long, group = "selector", value_name = "KEY")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    idempotency_key: Option<String>,
+    /// Select the message by the ID that its AMQP or FireMQ publisher set; reads the whole queue
+    #[arg(long, group = "selector", value_name = "VALUE")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    message_id: Option<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+fn parse_id(text: &str) -> Result<MessageId, &'static str> {
+    let hint =
+        "expected a UUID; for a publisher's own value, use --idempotency-key or --message-id";
+    text.parse().ok().ok_or(hint)
+}
+
+pub(crate) async fn run(command: MessageCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        MessageCommand::Show {
+            payload_bytes,
+            message,
+        } => {
+            let suffix = format!("?payload_bytes={payload_bytes}&");
+            message.send(before, Method::GET, &suffix, describe).await
+        }
+        MessageCommand::Cancel { force, message } => {
+            let print =
+                |it: &MessageDetails| vec![format!("cancelled message {} of {}", it.id, it.queue)];
+            message
+                .send(before, Method::DELETE, &format!("?force={force}&"), print)
+                .await
+        }
+        MessageCommand::Release(message) => {
+            let print =
+                |it: &MessageDetails| vec![format!("released message {} of {}", it.id, it.queue)];
+            message.send(before, Method::POST, "/release?", print).await
+        }
+    }
+}
+
+impl MessageArgs {
+    /// Sends a request and prints the result. `suffix` follows the message's path, and ends where
+    /// another query parameter can start.
+    async fn send(
+        self,
+        before: TargetArgs,
+        method: Method,
+        suffix: &str,
+        lines: fn(&MessageDetails) -> Vec<String>,
+    ) -> Result<(), Failure> {
+        let (by, id) = match (self.id, self.idempotency_key) {
+            (Some(id), _) => ("id", id.to_string()),
+            (None, Some(key)) => ("idempotency_key", key),
+            (None, None) => ("message_id", self.message_id.unwrap_or_default()),
+        };
+        let mut target = self.target.or(before);
+        let queue = queue_path(target.take_vhost().as_deref(), &self.queue);
+        let path = format!("{queue}/messages/{}{suffix}by={by}", segment(&id));
+        let response = target.http()?.call_recent(method, &path, None).await?;
+        let mut out = Output::new();
+        if target.json {
+            out.document(&response)?;
+        } else {
+            lines(&decode(&response)?)
+                .iter()
+                .try_for_each(|it| out.line(it))?;
+        }
+        out.flush()
+    }
+}
+
+fn describe(details: &MessageDetails) -> Vec<String> {
+    let MessageDetails { id, queue, .. } = details;
+    let mut lines = vec![format!("{id}  no longer in {queue}")];
+    if let Some(message) = &details.message {
+        lines = peek::lines(message);
+        lines.insert(1, format!("  {:<13} {queue}", "queue"));
+    }
+    lines.push(String::new());
+    lines.extend(timeline(&details.history));
+    lines
+}
+
+fn timeline(history: &MessageHistory) -> Vec<String> {
+    let Some(since) = history.since_ms.map(utc) else {
+        return vec!["the queue's history is off".to_owned()];
+    };
+    if history.events.is_empty() {
+        return vec![format!("no recorded events since {since}")];
+    }
+    let mut title = format!("history since {since}");
+    if history.omitted > 0 {
+        title.push_str(&format!(
+            ", without {}",
+            counted(history.omitted.into(), "older event")
+        ));
+    }
+    let mut table = Table::new(&["TIME", "EVENT", "ATTEMPT", "CONSUMER", "ERROR"], &[]);
+    for it in &history.events {
+        let reason = it
+            .reason
+            .as_ref()
+            .map(|it| format!(" ({it})"))
+            .unwrap_or_default();
+        let consumer = match (&it.consumer, &it.connection) {
+            (Some(tag), Some(connection)) => format!("{tag} ({connection})"),
+            (Some(name), None) | (None, Some(name)) => name.clone(),
+            (None, None) => "-".to_owned(),
+        };
+        let (event, error) = (
+            format!("{}{reason}", it.event),
+            it.error.clone().unwrap_or_default(),
+        );
+        table.row([
+            utc(it.at_ms),
+            event,
+            it.attempt.to_string(),
+            consumer,
+            error,
+        ]);
+    }
+    [vec![title], table.lines()].concat()
+}

@@ -1,0 +1,217 @@
+//! The management API of the source or of the target.
+
+use std::{collections::BTreeMap, fmt, time::Duration};
+
+use bytes::Bytes;
+use hyper::{Method, StatusCode};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::Value;
+use tanda_api::identity::{self, Identity};
+
+use super::error::Error;
+use crate::connect::http_client::{HttpClient, KeepAlive, refusal, segment};
+
+/// RabbitMQ takes long to list many objects.
+const TIMEOUT: Duration = Duration::from_mins(2);
+const COLUMNS: &str = "vhost,name,type,durable,auto_delete,exclusive,arguments,\
+    effective_policy_definition,messages,message_bytes,consumers";
+
+pub(super) struct Api {
+    client: KeepAlive,
+    /// RabbitMQ's `management.path_prefix`.
+    prefix: String,
+    /// The value of `--vhost`.
+    pub(super) vhost: Option<String>,
+    role: &'static str,
+    flag: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct QueueName {
+    pub(super) vhost: String,
+    pub(super) name: String,
+}
+
+/// A listed queue. RabbitMQ's counts are seconds old, and absent for a new or unavailable queue.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Queue {
+    #[serde(flatten)]
+    pub(super) id: QueueName,
+    #[serde(default, rename = "type")]
+    pub(super) kind: String,
+    #[serde(default)]
+    pub(super) durable: bool,
+    #[serde(default)]
+    pub(super) auto_delete: bool,
+    #[serde(default)]
+    pub(super) exclusive: bool,
+    #[serde(default)]
+    pub(super) arguments: Value,
+    #[serde(default)]
+    effective_policy_definition: Value,
+    pub(super) messages: Option<u64>,
+    pub(super) message_bytes: Option<u64>,
+    consumers: Option<u64>,
+}
+
+pub(super) type Queues = BTreeMap<QueueName, Queue>;
+
+impl Api {
+    pub(super) fn of_target(mut client: HttpClient, vhost: Option<String>) -> Self {
+        client.timeout = TIMEOUT;
+        Self {
+            client: KeepAlive::new(client),
+            prefix: String::new(),
+            vhost,
+            role: "Tanda",
+            flag: "--url",
+        }
+    }
+
+    pub(super) fn of_source(client: HttpClient, prefix: String, vhost: Option<String>) -> Self {
+        Self {
+            prefix,
+            role: "the source",
+            flag: "--from",
+            ..Self::of_target(client, vhost)
+        }
+    }
+
+    pub(super) fn authority(&self) -> &str {
+        self.client.authority()
+    }
+
+    pub(super) async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
+        self.call(Method::GET, path, Bytes::new()).await
+    }
+
+    pub(super) async fn call<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<T, Error> {
+        let body = self.send(method, path, body).await?;
+        // The parser's message could quote a password.
+        serde_json::from_slice(&body).map_err(|_error| {
+            Error::Permanent(format!(
+                "{self} returned an unexpected body for {path}; check that {} names a management \
+                 API",
+                self.flag
+            ))
+        })
+    }
+
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<Bytes, Error> {
+        let (path, flag) = (format!("{}{path}", self.prefix), self.flag);
+        let (status, body) = self
+            .client
+            .send(method, &path, body)
+            .await
+            .map_err(|cause| {
+                Error::Unavailable(format!(
+                    "cannot reach the HTTP API of {self} ({flag}): {cause}"
+                ))
+            })?;
+        if status.is_success() {
+            return Ok(body);
+        }
+        let error = serde_json::from_slice(&body).unwrap_or_default();
+        let path = path.split('?').next().unwrap_or_default();
+        let text = format!("{self} refused {path}: {}", refusal(status, &error));
+        Err(match status {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Error::Permanent(format!(
+                "{self} returned {status} for {path}; put an administrator's login in {flag}"
+            )),
+            StatusCode::NOT_FOUND => Error::NotFound(text),
+            StatusCode::TOO_MANY_REQUESTS => Error::Unavailable(text),
+            _ if status.is_server_error() => Error::Unavailable(text),
+            _ => Error::Permanent(text),
+        })
+    }
+
+    /// `None` for RabbitMQ and Tanda 0.1.1.
+    pub(super) async fn identity(&self) -> Result<Option<Identity>, Error> {
+        match self.read(identity::PATH).await {
+            Err(error @ Error::Unavailable(_)) => Err(error),
+            found => Ok(found.ok()),
+        }
+    }
+
+    pub(super) async fn queues(&self) -> Result<Queues, Error> {
+        let vhost = self.vhost.as_ref().map(|it| format!("/{}", segment(it)));
+        let path = format!("/api/queues{}?columns={COLUMNS}", vhost.unwrap_or_default());
+        let queues: Vec<Queue> = self.read(&path).await?;
+        Ok(queues.into_iter().map(|it| (it.id.clone(), it)).collect())
+    }
+}
+
+impl fmt::Display for Api {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {}", self.role, self.authority())
+    }
+}
+
+impl Queue {
+    /// Why the queue's messages cannot move.
+    pub(super) fn obstacle(&self) -> Option<&'static str> {
+        match self.kind.as_str() {
+            _ if self.exclusive => Some("only its own connection can read an exclusive queue"),
+            "" | "classic" | "quorum" | "fila" => None,
+            "stream" => Some("Tanda has no streams"),
+            _ => Some("Tanda lacks this type of queue"),
+        }
+    }
+
+    /// Whether a restart or a consumer's end deletes `other`, but not this queue.
+    pub(super) const fn outlives(&self, other: &Self) -> bool {
+        self.durable && !other.durable || !self.auto_delete && other.auto_delete
+    }
+
+    pub(super) fn has_consumers(&self) -> bool {
+        self.consumers.is_some_and(|it| it > 0)
+    }
+
+    /// How long the queue may be unused: the lower of its argument and its policy.
+    pub(super) fn expires(&self) -> Option<Duration> {
+        let both = [
+            self.arguments.get("x-expires"),
+            self.effective_policy_definition.get("expires"),
+        ];
+        both.into_iter()
+            .filter_map(|it| it?.as_u64())
+            .min()
+            .map(Duration::from_millis)
+    }
+
+    /// The argument `x-KEY`, or else the policy's key.
+    pub(super) fn setting(&self, key: &str) -> Option<&Value> {
+        let argument = self.arguments.get(format!("x-{key}"));
+        argument.or_else(|| self.effective_policy_definition.get(key))
+    }
+}
+
+impl fmt::Display for QueueName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.vhost.as_str() {
+            "/" => write!(f, "{:?}", self.name),
+            vhost => write!(f, "{:?} in {vhost:?}", self.name),
+        }
+    }
+}
+
+/// A string field; empty if it is absent.
+pub(super) fn text<'a>(object: &'a Value, key: &str) -> &'a str {
+    object.get(key).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// An array field; empty if it is absent.
+pub(super) fn list<'a>(object: &'a Value, key: &str) -> &'a [Value] {
+    let array = object.get(key).and_then(Value::as_array);
+    array.map(Vec::as_slice).unwrap_or_default()
+}

@@ -1,0 +1,169 @@
+//! Decides which queues move, and runs their transfers.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    rc::Rc,
+    time::Duration,
+};
+
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep_until},
+};
+
+use super::{
+    api::{Queue, QueueName},
+    error::Error,
+    status::Status,
+    summary::Summary,
+    transfer::{Context, QueueProgress, Transfer},
+};
+use crate::text::note::note;
+
+const TRANSFERS_MAX: usize = 4;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// `--finish` visits the queues again, for messages that were dead-lettered or requeued meanwhile.
+const SWEEPS_MAX: usize = 5;
+
+pub(super) type Progress = BTreeMap<QueueName, Rc<QueueProgress>>;
+
+pub(super) struct Migration {
+    context: Rc<Context>,
+    progress: Progress,
+    queued: VecDeque<Transfer>,
+    running: JoinSet<()>,
+    status: Status,
+}
+
+impl Migration {
+    pub(super) fn new(context: Rc<Context>) -> Self {
+        Self {
+            context,
+            progress: Progress::new(),
+            queued: VecDeque::new(),
+            running: JoinSet::new(),
+            status: Status::new(),
+        }
+    }
+
+    pub(super) async fn run(mut self) -> Result<Summary, Error> {
+        let summary = self.move_and_compare().await?;
+        // A quorum queue reports no messages while it recovers, but the comparison waits for it.
+        let context = &self.context;
+        if context.is_finishing
+            && context.source.is_rabbitmq()
+            && !context.retries.is_stopping()
+            && summary.has_movable_messages(&self.progress)
+        {
+            return self.move_and_compare().await;
+        }
+        Ok(summary)
+    }
+
+    async fn move_and_compare(&mut self) -> Result<Summary, Error> {
+        let result = match self.context.is_finishing {
+            true => self.finish().await,
+            false => self.follow_consumers().await,
+        };
+        if result.is_err() {
+            self.context.retries.stop();
+        }
+        self.work(None).await;
+        result?;
+        Summary::collect(&self.context, &self.progress).await
+    }
+
+    async fn follow_consumers(&mut self) -> Result<(), Error> {
+        note(
+            "a queue's messages move once all its consumers are on Tanda. After the publishers \
+             have moved too, press Ctrl-C and repeat the command with --finish",
+        );
+        while !self.context.retries.is_stopping() {
+            let start = Instant::now();
+            self.schedule().await?;
+            // Listing many queues is expensive for the source.
+            let pause = (4 * start.elapsed()).clamp(POLL_INTERVAL, 10 * POLL_INTERVAL);
+            self.work(Some(Instant::now() + pause)).await;
+        }
+        Ok(())
+    }
+
+    async fn finish(&mut self) -> Result<(), Error> {
+        let moved = |all: &Progress| all.values().map(|it| it.moved.get()).sum::<u64>();
+        for _ in 0..SWEEPS_MAX {
+            let before = moved(&self.progress);
+            self.schedule().await?;
+            self.work(None).await;
+            if moved(&self.progress) == before {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn schedule(&mut self) -> Result<(), Error> {
+        let context = &self.context;
+        let at_source = context.retries.run(|| context.source.api.queues()).await?;
+        let on_tanda = context.retries.run(|| context.tanda.queues()).await?;
+        context.renewals.update(&at_source, &on_tanda);
+        self.progress.retain(|id, it| {
+            if !at_source.contains_key(id) {
+                it.deleted.update(|count| count + it.remaining());
+                it.set_remaining(0);
+            }
+            let is_reported = it.moved.get() > 0 || it.deleted.get() > 0;
+            at_source.contains_key(id) || is_reported || it.is_scheduled.get()
+        });
+        for queue in at_source.into_values().filter(|it| it.obstacle().is_none()) {
+            let progress = self.progress.entry(queue.id.clone()).or_default();
+            if progress.is_scheduled.get() || progress.error.get().is_some() {
+                continue;
+            }
+            let has_target_consumers = on_tanda.get(&queue.id).is_some_and(Queue::has_consumers);
+            let is_due = has_target_consumers || context.is_finishing;
+            progress.is_waiting.update(|it| it || !is_due);
+            progress.is_scheduled.set(is_due);
+            // A transfer's own count is newer than the listed one.
+            if !is_due || progress.moved.get() == 0 {
+                progress.set_remaining(queue.messages.unwrap_or(0));
+            }
+            self.queued.extend(is_due.then(|| Transfer {
+                context: Rc::clone(context),
+                progress: Rc::clone(progress),
+                is_target_temporary: on_tanda.get(&queue.id).is_some_and(|it| queue.outlives(it)),
+                queue,
+                has_target_consumers,
+            }));
+        }
+        if context.is_finishing {
+            // The source would delete an expiring queue that waits too long for its turn.
+            self.queued
+                .make_contiguous()
+                .sort_by_cached_key(|it| it.queue.expires().unwrap_or(Duration::MAX));
+        }
+        Ok(())
+    }
+
+    /// Runs transfers until the given time, or else until none is left.
+    async fn work(&mut self, until: Option<Instant>) {
+        loop {
+            while self.running.len() < TRANSFERS_MAX
+                && let Some(transfer) = self.queued.pop_front()
+            {
+                self.running.spawn_local(transfer.run());
+            }
+            let now = Instant::now();
+            if until.map_or(self.running.is_empty(), |it| it <= now) {
+                return;
+            }
+            tokio::select! {
+                Some(ended) = self.running.join_next() => {
+                    ended.unwrap_or_else(|it| std::panic::resume_unwind(it.into_panic()));
+                }
+                () = sleep_until(until.unwrap_or(now + POLL_INTERVAL)) => {}
+            }
+            self.status.update(&self.progress);
+            self.context.source.close_unused().await;
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! One turn of one queue: moves the messages that are ready, and recovers from failures.
+
+use std::{
+    cell::{Cell, OnceCell},
+    rc::Rc,
+    time::{Duration, Instant},
+};
+
+use super::{
+    api::{Api, Queue},
+    error::Error,
+    pass::{Pass, PassLimits, Reading},
+    plan::RefusedDefinitions,
+    refusals::{Refusal, Refusals},
+    renewals::Renewals,
+    retry::Retries,
+    sink::Sink,
+    source::{Source, connection::Counts},
+};
+use crate::text::note::note;
+
+/// Without `--finish`, a long queue then lets the others move, and its consumers are checked again.
+const TURN: Duration = Duration::from_secs(5);
+/// Passes in a row that may fail. Each spends a delivery of its window.
+const FAILURES_MAX: u32 = 3;
+/// RabbitMQ loads the whole window into its memory.
+const PASS_BYTES_MAX: u64 = 64 << 20;
+
+/// What all transfers share.
+pub(super) struct Context {
+    pub(super) source: Source,
+    pub(super) tanda: Rc<Api>,
+    pub(super) retries: Retries,
+    pub(super) refusals: Refusals,
+    pub(super) renewals: Renewals,
+    pub(super) refused_definitions: RefusedDefinitions,
+    pub(super) window: u16,
+    pub(super) is_finishing: bool,
+}
+
+/// The state of one queue in this run.
+#[derive(Default)]
+pub(super) struct QueueProgress {
+    pub(super) moved: Cell<u64>,
+    /// The value of `moved` at which the source will be empty.
+    pub(super) total: Cell<u64>,
+    /// The messages that remained when the source deleted the queue.
+    pub(super) deleted: Cell<u64>,
+    /// A transfer is running or queued.
+    pub(super) is_scheduled: Cell<bool>,
+    /// The queue has consumers at the source, or none on Tanda.
+    pub(super) is_waiting: Cell<bool>,
+    pub(super) error: OnceCell<String>,
+    failures: Cell<u32>,
+    /// The most messages of the next pass: 1 after a refusal or a failure, and then doubling.
+    pass_max: Cell<Option<u64>>,
+}
+
+impl QueueProgress {
+    pub(super) fn set_remaining(&self, messages: u64) {
+        self.total.set(self.moved.get() + messages);
+    }
+
+    pub(super) const fn remaining(&self) -> u64 {
+        self.total.get().saturating_sub(self.moved.get())
+    }
+}
+
+pub(super) struct Transfer {
+    pub(super) context: Rc<Context>,
+    pub(super) queue: Queue,
+    pub(super) progress: Rc<QueueProgress>,
+    pub(super) has_target_consumers: bool,
+    pub(super) is_target_temporary: bool,
+}
+
+impl Transfer {
+    pub(super) async fn run(self) {
+        match self.move_ready().await {
+            // If the queue is only unavailable, the source keeps listing it.
+            Ok(()) | Err(Error::NotFound(_)) => {}
+            Err(error) => {
+                note(format_args!("stopped the queue {}: {error}", self.queue.id));
+                self.progress.error.get_or_init(|| error.to_string());
+            }
+        }
+        self.progress.is_scheduled.set(false);
+    }
+
+    async fn move_ready(&self) -> Result<(), Error> {
+        let (context, progress) = (&*self.context, &*self.progress);
+        let deadline = (!context.is_finishing).then(|| Instant::now() + TURN);
+        // Publishers may add messages for ever.
+        let mut goal = None;
+        while !context.retries.is_stopping() && deadline.is_none_or(|it| Instant::now() < it) {
+            let counts = context
+                .retries
+                .run(|| context.source.counts(&self.queue.id));
+            let Counts { ready, consumers } = counts.await?;
+            progress.set_remaining(ready);
+            progress
+                .is_waiting
+                .set(consumers > 0 && !context.is_finishing);
+            let before = progress.moved.get();
+            if ready == 0 {
+                context.refusals.forget(&self.queue.id).await;
+            }
+            let is_done = ready == 0 || before >= *goal.get_or_insert(before + ready);
+            if is_done || progress.is_waiting.get() {
+                break;
+            }
+            self.check_definition()?;
+            let result = Box::pin(self.pass(ready, deadline)).await;
+            let has_moved = progress.moved.get() > before;
+            // Only a completed pass shows that the source has read the acknowledgements.
+            if result.is_ok() {
+                progress.failures.set(0);
+            }
+            match result {
+                Ok(()) if !has_moved => break,
+                Err(cause @ (Error::Unavailable(_) | Error::Congested))
+                    if progress.failures.get() + 1 < FAILURES_MAX =>
+                {
+                    progress.failures.update(|it| it + 1);
+                    context
+                        .retries
+                        .pause(&format!("{}: {cause}", self.queue.id))
+                        .await;
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    /// A queue with another definition could drop messages that the source would keep.
+    fn check_definition(&self) -> Result<(), Error> {
+        if self.is_target_temporary {
+            let text = "the queue is transient or auto-delete only on Tanda; delete it there";
+            return Err(Error::Permanent(text.to_owned()));
+        }
+        let refused = self.context.refused_definitions.queues.get(&self.queue.id);
+        refused.map_or(Ok(()), |reason| {
+            Err(Error::Permanent(format!(
+                "Tanda refused the queue's definition: {reason}. Correct the queue on Tanda, or \
+                 pass --ignore refused-definitions"
+            )))
+        })
+    }
+
+    async fn pass(&self, ready: u64, deadline: Option<Instant>) -> Result<(), Error> {
+        let Context {
+            source,
+            tanda,
+            retries,
+            refusals,
+            ..
+        } = &*self.context;
+        let (queue, progress) = (&self.queue.id, &*self.progress);
+        let sink = Sink {
+            tanda,
+            retries,
+            queue,
+            has_consumers: self.has_target_consumers,
+            moved: &progress.moved,
+            full_since: Cell::new(None),
+        };
+        let known = refusals.next_size(queue, ready)?;
+        let target = match sink.wait_for_room(known.unwrap_or_default()).await {
+            Err(Error::Refused(..)) if retries.is_stopping() => return Ok(()),
+            Err(Error::Refused(text, _)) if known.is_some() => Err(Error::Permanent(format!(
+                "{text}. An earlier run found this message; if it has left, pass --retry"
+            ))),
+            checked => checked,
+        }?;
+        if refusals.contains(queue) {
+            progress.pass_max.set(Some(1));
+        }
+        let messages = self
+            .pass_size(&sink, ready.min(target.room.unwrap_or(u64::MAX)))
+            .await?;
+        let limits = self.limits(messages, target.max_message_bytes, deadline);
+        let before = progress.moved.get();
+        let mut connection = retries.run(|| source.connect(&queue.vhost)).await?;
+        let result = Pass::new(&mut connection, &sink, limits).run().await;
+        let result = source.release(connection, result).await;
+        let moved = progress.moved.get() - before;
+        progress
+            .pass_max
+            .update(|max| match (&result, sink.full_since.get()) {
+                (Ok(()), None) => max.map(|it| it.max(2 * moved)),
+                _ => Some(1),
+            });
+        if moved > 0 {
+            refusals.forget(queue).await;
+        }
+        let Err(Error::Refused(text, size)) = result else {
+            return result;
+        };
+        let has_other_cause = !retries.is_stopping() && sink.accepts(size).await;
+        let refusal = Refusal {
+            size,
+            remaining: progress.remaining(),
+            other_cause: has_other_cause.then(|| text.clone()),
+        };
+        refusals.record(queue, refusal).await;
+        Err(Error::Permanent(match has_other_cause {
+            true => format!("{text}. Remove the cause, and pass --retry"),
+            false => text,
+        }))
+    }
+
+    /// How many of `wanted` messages Tanda can probably store without waiting for its consumers.
+    async fn pass_size(&self, sink: &Sink<'_>, wanted: u64) -> Result<u64, Error> {
+        let Queue {
+            message_bytes,
+            messages,
+            ..
+        } = self.queue;
+        let average = message_bytes
+            .and_then(|it| it.checked_div(messages?))
+            .unwrap_or(0)
+            .max(1);
+        let max = self.progress.pass_max.get().unwrap_or(u64::MAX);
+        let max = (PASS_BYTES_MAX / average).clamp(1, max);
+        sink.fitting(wanted.min(max), average).await
+    }
+
+    fn limits(&self, messages: u64, body_bytes_max: u64, deadline: Option<Instant>) -> PassLimits {
+        let queue = &self.queue;
+        PassLimits {
+            reading: match (queue.auto_delete, self.context.source.is_rabbitmq()) {
+                (true, _) => Reading::Get,
+                (false, true) => Reading::ConsumeExactly,
+                // An ordered queue delivers nothing more while an acknowledgement is delayed.
+                (false, false) => Reading::Consume,
+            },
+            messages,
+            window: messages.clamp(1, self.context.window.into()),
+            body_bytes_max,
+            has_count_headers: queue.kind == "quorum",
+            deadline,
+        }
+    }
+}

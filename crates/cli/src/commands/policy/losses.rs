@@ -1,0 +1,115 @@
+//! Reports the messages that a change of policies or settings would remove.
+
+use hyper::{Method, StatusCode};
+use serde_json::Value;
+use tanda_api::policy::PolicyDryRun;
+use tanda_text::counted;
+
+use crate::{
+    connect::http_client::{HttpClient, decode, refusal},
+    failure::Failure,
+    input::confirm::ConfirmArgs,
+    output::Output,
+    text::note::note,
+};
+
+/// A dry run lists the other losses.
+const WARNINGS_MAX: usize = 20;
+
+/// The dry run that precedes a change.
+pub(crate) struct Precheck<'a> {
+    pub(crate) api: &'a HttpClient,
+    /// The route of the dry run.
+    pub(crate) path: String,
+    pub(crate) body: &'a Value,
+    /// Completes "did not ...".
+    pub(crate) action: String,
+}
+
+impl Precheck<'_> {
+    /// Warns of discarded messages, and then asks on a terminal. A script continues, so that its
+    /// success depends neither on the backlog nor on the availability of every queue.
+    pub(crate) async fn confirm(self, confirm: ConfirmArgs) -> Result<PolicyDryRun, Failure> {
+        let found = self.run().await;
+        let warnings = match &found {
+            Ok(found) => warnings(found),
+            Err(failure) => vec![format!(
+                "cannot check whether the change discards messages: {failure}"
+            )],
+        };
+        for warning in &warnings {
+            note(format_args!("warning: {warning}"));
+        }
+        if !warnings.is_empty() && confirm.is_interactive() {
+            confirm.ask(&self.action, "Apply the change?")?;
+        }
+        Ok(found.unwrap_or_default())
+    }
+
+    /// Finds nothing if the broker has no dry run, or will refuse the change too.
+    async fn run(&self) -> Result<PolicyDryRun, Failure> {
+        let (status, body) = self
+            .api
+            .fetch(Method::POST, &self.path, Some(self.body))
+            .await?;
+        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
+            return Err(refusal(
+                status,
+                &serde_json::from_slice(&body).unwrap_or_default(),
+            ));
+        }
+        Ok(serde_json::from_slice(&body).unwrap_or_default())
+    }
+}
+
+fn warnings(found: &PolicyDryRun) -> Vec<String> {
+    let mut losses = found.losses.iter().filter(|it| it.discarded_max() > 0);
+    let shown = losses.by_ref().take(WARNINGS_MAX);
+    let mut warnings: Vec<_> = shown.map(|it| it.description.clone()).collect();
+    if let more @ 1.. = losses.count() {
+        warnings.push(format!("this list omits {more} more; --dry-run shows all"));
+    }
+    warnings.extend(hidden(found));
+    warnings
+}
+
+fn hidden(found: &PolicyDryRun) -> Option<String> {
+    let queues = counted(found.hidden_queues, "queue");
+    (found.hidden_queues > 0).then(|| format!("{queues} that you may not see could lose messages"))
+}
+
+/// Prints the response to a dry run.
+pub(crate) fn report(answer: &Value, notes: &[String], is_json: bool) -> Result<(), Failure> {
+    let mut out = Output::new();
+    if is_json {
+        out.document(answer)?;
+    } else {
+        out.line("dry run: nothing was changed")?;
+        notes.iter().try_for_each(|it| out.line(it))?;
+        print(&mut out, &decode(answer)?)?;
+    }
+    out.flush()
+}
+
+/// Stored messages that share one key would use a single tenant's limits.
+pub(crate) fn note_old_fairness_keys(messages: u64) {
+    if messages > 0 {
+        note(format_args!(
+            "fairness-key applies only to new messages, so turns and limits still use the old \
+             key of {}",
+            counted(messages, "stored message")
+        ));
+    }
+}
+
+pub(crate) fn print(out: &mut Output, found: &PolicyDryRun) -> Result<(), Failure> {
+    for loss in &found.losses {
+        out.line(&loss.description)?;
+    }
+    if let Some(line) = hidden(found) {
+        out.line(line)?;
+    } else if found.losses.is_empty() {
+        out.line("no queue would lose messages")?;
+    }
+    Ok(())
+}

@@ -1,0 +1,175 @@
+//! `tanda queue pause`, `resume` and `limit`.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::{Map, Value, json};
+use tanda_api::{controls::Controls, queue::Details};
+
+use crate::{
+    connect::{
+        http_client::{HttpClient, decode, queue_path, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::done,
+    text::{note::note, table::counted},
+};
+use tanda_text::durations;
+
+/// A queue, or one of its fairness keys.
+#[derive(Args, Debug)]
+pub(crate) struct Subject {
+    /// Queue or dead-letter queue name
+    name: String,
+    /// Act only on this fairness key; '' selects the messages without one
+    #[arg(long, value_name = "KEY")]
+    fairness_key: Option<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct PauseArgs {
+    /// Resume after this time, such as 10m
+    #[arg(long = "for", value_name = "DURATION", value_parser = tanda_text::parse_duration)]
+    duration: Option<Duration>,
+    #[command(flatten)]
+    subject: Subject,
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+To limit the queue or every key, use `queue update` with --max-in-flight or
+--max-in-flight-per-key.")]
+pub(crate) struct LimitArgs {
+    /// Queue or dead-letter queue name
+    name: String,
+    /// The most messages of the key in flight; `none` restores the queue's setting
+    #[arg(value_parser = Override::parse, required_unless_present = "weight")]
+    limit: Option<Override>,
+    /// The fairness key; '' selects the messages without one
+    #[arg(long, value_name = "KEY")]
+    fairness_key: String,
+    /// The key's weight; `none` restores the weight of its messages
+    #[arg(long, value_parser = Override::parse)]
+    weight: Option<Override>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// `None` removes the key's own value.
+#[derive(Clone, Copy, Debug)]
+struct Override(Option<u32>);
+
+impl Override {
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        match text.parse() {
+            Ok(number @ 1..) => Ok(Self(Some(number))),
+            _ if text == "none" => Ok(Self(None)),
+            _ => Err("expected 1 to 4294967295, or `none`; `queue pause` stops a key"),
+        }
+    }
+}
+
+pub(super) async fn pause(args: PauseArgs, before: TargetArgs) -> Result<(), Failure> {
+    let ms = args
+        .duration
+        .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+    let time = ms
+        .map(|ms| format!(" for {}", durations::exact(ms)))
+        .unwrap_or_default();
+    let sentence = format!("paused {}{time}", args.subject.text());
+    let body = Map::from_iter([("duration_ms".to_owned(), json!(ms))]);
+    args.subject
+        .change(before, "pause", body, &sentence)
+        .await
+        .map(drop)
+}
+
+pub(super) async fn resume(subject: Subject, before: TargetArgs) -> Result<(), Failure> {
+    let sentence = format!("{} is not paused now", subject.text());
+    let left = subject
+        .change(before, "resume", Map::new(), &sentence)
+        .await?;
+    let keys = left
+        .fairness_keys
+        .iter()
+        .filter(|it| it.pause.is_some())
+        .count();
+    if left.pause.is_some() {
+        note(format_args!("still paused: the whole queue"));
+    } else if keys > 0 {
+        let keys = counted(keys as u64, "fairness key");
+        note(format_args!("still paused: {keys}; see `tanda queue show`"));
+    }
+    Ok(())
+}
+
+pub(super) async fn limit(args: LimitArgs, before: TargetArgs) -> Result<(), Failure> {
+    let subject = Subject {
+        name: args.name,
+        fairness_key: Some(args.fairness_key),
+        target: args.target,
+    };
+    let given = [("limit", args.limit), ("weight", args.weight)].into_iter();
+    let body = given.filter_map(|(name, value)| Some((name.to_owned(), json!(value?.0))));
+    let sentence = format!("updated {}", subject.text());
+    subject
+        .change(before, "limit", body.collect(), &sentence)
+        .await
+        .map(drop)
+}
+
+/// `None` if the queue is missing, or the broker is of release 0.1.1.
+pub(super) async fn read(api: &HttpClient, queue_path: &str) -> Result<Option<Value>, Failure> {
+    match api.read(&format!("{queue_path}/controls")).await {
+        Err(Failure::NotFound(_)) => Ok(None),
+        response => response.map(Some),
+    }
+}
+
+impl Subject {
+    fn text(&self) -> String {
+        match &self.fairness_key {
+            Some(key) => format!("fairness key {key:?} of {}", self.name),
+            None => self.name.clone(),
+        }
+    }
+
+    /// Sends the change, prints the result, and returns the queue's new controls.
+    async fn change(
+        self,
+        before: TargetArgs,
+        verb: &str,
+        mut body: Map<String, Value>,
+        sentence: &str,
+    ) -> Result<Controls, Failure> {
+        let mut target = self.target.or(before);
+        let path = queue_path(target.take_vhost().as_deref(), &self.name);
+        let api = target.http()?;
+        // Only the broker knows the login's default virtual host.
+        let Details { vhost, .. } = decode(&api.read(&path).await?)?;
+        body.extend(
+            self.fairness_key
+                .map(|it| ("fairness_key".to_owned(), it.into())),
+        );
+        let route = format!(
+            "/api/queues/{}/{}/{verb}",
+            segment(&vhost),
+            segment(&self.name)
+        );
+        match api.put(&route, &body).await {
+            Err(Failure::NotFound(_)) if api.exists(&path).await? => {
+                let text =
+                    format!("this broker has no `queue {verb}`; upgrade it to 0.1.2 or later");
+                return Err(Failure::Refused(text));
+            }
+            outcome => outcome?,
+        };
+        let controls = api.read(&format!("{path}/controls")).await;
+        let controls = controls.inspect_err(|_| note(format_args!("{sentence}")))?;
+        done(target.json, &controls, sentence)?;
+        decode(&controls)
+    }
+}

@@ -1,0 +1,121 @@
+//! `tanda queue dead-letters`.
+
+use clap::Args;
+use hyper::Method;
+use serde_json::json;
+use tanda_api::dead_letters::DeadLetterGroups;
+
+use crate::{
+    commands::redrive::{
+        DEAD_LETTER_SUFFIX,
+        source::{Source, SourceFinder, Subset},
+    },
+    connect::{
+        http_client::{HttpClient, decode, queue_path, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::Output,
+    text::table::{Table, counted, grouped},
+};
+
+/// Beyond this many groups, the smallest are dropped before the end of the queue.
+const GROUPS_MAX: usize = 10_000;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+To act on one group, pass its --reason and --error to `tanda redrive`. `tanda queue remove` and
+`tanda queue peek` take them too, with the name of the queue that holds the dead letters.")]
+pub(crate) struct DeadLettersArgs {
+    /// The queue whose dead letters to count, or the dead-letter queue that holds them
+    name: String,
+    /// Examine every message of the named queue itself
+    #[arg(long)]
+    exact: bool,
+    /// Count only the dead letters in the named queue that left this queue last
+    #[arg(long, value_name = "QUEUE")]
+    origin: Option<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(super) async fn run(args: DeadLettersArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let (vhost, api) = (target.take_vhost(), target.http()?);
+    let finder = SourceFinder {
+        api: &api,
+        vhost: vhost.as_deref(),
+        name: &args.name,
+    };
+    let source = match args.origin {
+        Some(origin) => finder.itself(Subset::Origin(origin)),
+        None if args.exact || args.name.ends_with(DEAD_LETTER_SUFFIX) => finder.itself(Subset::All),
+        None if finder.holds_dead_letters().await? => finder.itself(Subset::All),
+        None => finder
+            .find()
+            .await?
+            .unwrap_or_else(|| finder.itself(Subset::All)),
+    };
+    let all = count(&api, vhost.as_deref(), &source).await?;
+    print(all, &args.name, &source.queue, target.json)
+}
+
+async fn count(
+    api: &HttpClient,
+    vhost: Option<&str>,
+    source: &Source,
+) -> Result<DeadLetterGroups, Failure> {
+    let (queue, filter) = (queue_path(vhost, &source.queue), source.query());
+    let (mut all, mut next) = (DeadLetterGroups::default(), Some(String::new()));
+    while let Some(query) = next {
+        let path = format!("{queue}/dead-letters?{filter}{query}");
+        let page: DeadLetterGroups = decode(&api.call_recent(Method::GET, &path, None).await?)?;
+        all.examined += page.examined;
+        page.groups.into_iter().for_each(|it| all.add(it));
+        next = page
+            .next_cursor
+            .map(|it| format!("&cursor={}", segment(&it)));
+        if next.is_none() || all.groups.len() > GROUPS_MAX {
+            all.keep_largest();
+        }
+    }
+    Ok(all)
+}
+
+fn print(all: DeadLetterGroups, name: &str, holder: &str, is_json: bool) -> Result<(), Failure> {
+    let mut out = Output::new();
+    if is_json {
+        let mut document = json!(all);
+        if let Some(fields) = document.as_object_mut() {
+            fields.insert("dead_letter_queue".to_owned(), holder.into());
+        }
+        out.document(&document)?;
+    } else if all.groups.is_empty() && holder != name {
+        out.line(format_args!(
+            "Queue {holder:?} holds no dead letters of {name:?}."
+        ))?;
+    } else if all.groups.is_empty() {
+        out.line(format_args!(
+            "Queue {name:?} itself holds no dead letters; `tanda queue show` names a queue's \
+             dead-letter target."
+        ))?;
+    } else {
+        let mut table = Table::new(&["COUNT", "FROM", "REASON", "ERROR"], &[]);
+        for it in all.groups {
+            table.row([grouped(it.count), it.queues.join(", "), it.reason, it.error]);
+        }
+        out.table(&table)?;
+        if holder != name {
+            out.line(format_args!(
+                "These dead letters are in the queue {holder:?}."
+            ))?;
+        }
+        if all.ungrouped > 0 {
+            out.line(format_args!(
+                "The queue has {}.",
+                counted(all.ungrouped, "other message")
+            ))?;
+        }
+    }
+    out.flush()
+}

@@ -1,0 +1,85 @@
+//! `tanda queue delete`.
+
+use clap::Args;
+use serde_json::json;
+use tanda_api::queue::Details;
+use tanda_client::ErrorCode;
+
+use crate::{
+    connect::{
+        http_client::{decode, queue_path, segment},
+        target::{Target, TargetArgs},
+    },
+    failure::Failure,
+    input::confirm::ConfirmArgs,
+    output::Output,
+    text::table::counted,
+};
+
+#[derive(Args, Debug)]
+pub(crate) struct DeleteArgs {
+    /// Queue name
+    name: String,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(super) async fn run(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
+    let name = args.name;
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    if vhost.is_some() || target.is_user() {
+        return over_http(&target, vhost.as_deref(), &name, args.confirm).await;
+    }
+    let admin = target.connect().await?.admin();
+    let failed = |error| Failure::request(format!("delete queue {name:?}"), &error);
+    let stats = admin.queue_stats(&name).await.map_err(failed)?;
+    let messages = counted(stats.depth + stats.in_flight, "message");
+    args.confirm.ask(
+        &format!("delete queue {name:?}"),
+        &format!("Delete queue {name:?} with {messages}, and its dead-letter queue?"),
+    )?;
+    match admin.delete_queue(&name).await {
+        Ok(()) => print_deleted(&target, &name),
+        // Reading the statistics needed the same grant, so the API key is not the cause.
+        Err(error) if error.code() == Some(ErrorCode::Forbidden) => Err(Failure::Refused(format!(
+            "cannot delete queue {name:?}: it is exclusive to another connection, and is deleted \
+             when that connection closes"
+        ))),
+        Err(error) => Err(failed(error)),
+    }
+}
+
+/// Deletes through the HTTP API, which is needed for user logins and for virtual hosts that Fila
+/// may not serve.
+async fn over_http(
+    target: &Target,
+    vhost: Option<&str>,
+    name: &str,
+    confirm: ConfirmArgs,
+) -> Result<(), Failure> {
+    let api = target.http()?;
+    let details: Details = decode(&api.read(&queue_path(vhost, name)).await?)?;
+    let vhost = vhost.map_or(details.vhost, str::to_owned);
+    let messages = details.counts.depth + details.counts.in_flight;
+    let messages = counted(messages, "message");
+    confirm.ask(
+        &format!("delete queue {name:?}"),
+        &format!("Delete queue {name:?} of virtual host {vhost:?} with {messages}?"),
+    )?;
+    let path = format!("/api/queues/{}/{}", segment(&vhost), segment(name));
+    api.delete(&path).await?;
+    print_deleted(target, name)
+}
+
+fn print_deleted(target: &Target, name: &str) -> Result<(), Failure> {
+    let mut out = Output::new();
+    if target.json {
+        out.document(&json!({"name": name, "deleted": true}))?;
+    } else {
+        out.line(format_args!("deleted queue {name}"))?;
+    }
+    out.flush()
+}

@@ -1,0 +1,240 @@
+//! The effective settings of a queue.
+
+use serde_json::{Value, json};
+use tanda_api::{
+    queue::{Config, KeyKind, KeyPart},
+    settings::{EffectiveSetting, SettingSource, Settings},
+};
+
+use crate::{
+    args::settings::{Given, Setting, shown},
+    connect::http_client::{HttpClient, decode},
+    failure::Failure,
+    text::{
+        note::note,
+        table::{Table, counted},
+    },
+};
+use tanda_text::durations;
+
+pub(crate) struct Effective(pub(super) Settings);
+
+impl Effective {
+    /// `None` if the queue is missing, or the broker is of release 0.1.1.
+    pub(crate) async fn read(api: &HttpClient, queue_path: &str) -> Result<Option<Self>, Failure> {
+        match api.read(&format!("{queue_path}/settings")).await {
+            Err(Failure::NotFound(_)) => Ok(None),
+            response => Ok(Some(Self(decode(&response?)?))),
+        }
+    }
+
+    /// What release 0.1.1 reports, which has no sources.
+    pub(super) fn of_config(it: &Config) -> Self {
+        let attempts = Some(it.retry.max_attempts).filter(|it| *it < u32::MAX);
+        let values = [
+            (Setting::VisibilityTimeout, json!(it.visibility_timeout_ms)),
+            (Setting::Durability, json!(it.delivery_durability)),
+            (Setting::ReclaimGrace, json!(it.reclaim_grace_ms)),
+            (Setting::MaxAttempts, json!(attempts)),
+            (Setting::RetryBackoff, json!(it.retry.backoff)),
+            (Setting::RetryInitial, json!(it.retry.initial_ms)),
+            (Setting::RetryMax, json!(it.retry.max_ms)),
+            (Setting::Ordering, json!(it.ordering.by)),
+            (
+                Setting::OrderingKey,
+                json!(it.ordering.key.as_deref().map(key)),
+            ),
+            (Setting::MissingOrderingKey, json!(it.ordering.missing)),
+            (Setting::DedupKey, json!(it.dedup_key.as_deref().map(key))),
+            (Setting::DedupWindow, json!(it.dedup_window_ms)),
+            (Setting::ScriptFailure, json!(it.script_failure)),
+            (
+                Setting::ParkDeadLetterAfter,
+                json!(it.park_dead_letter_after),
+            ),
+        ];
+        let settings = values.map(|(setting, value)| {
+            (
+                setting.into(),
+                EffectiveSetting {
+                    value,
+                    ..EffectiveSetting::default()
+                },
+            )
+        });
+        Self(Settings {
+            settings: settings.into(),
+            ..Settings::default()
+        })
+    }
+
+    /// The settings that have a value or a pending change, in the order of the manual.
+    pub(super) fn table(&self) -> Table {
+        let mut all: Vec<_> = self.0.settings.iter().collect();
+        all.retain(|(_, it)| it.pending || !it.value.is_null());
+        all.sort_by_key(|it| Setting::from_name(it.0));
+        let mut table = Table::new(&["SETTING", "VALUE", "SOURCE"], &[]);
+        for (name, it) in all {
+            let setting = Setting::from_name(name);
+            let mut source = vec![it.source.to_string().replace('_', " ")];
+            source.extend(match it.source {
+                SettingSource::Policy => self.0.policy.clone(),
+                SettingSource::OperatorPolicy => self.0.operator_policy.clone(),
+                SettingSource::Default | SettingSource::Queue | SettingSource::Other(_) => None,
+            });
+            source.extend(
+                it.queue_value
+                    .iter()
+                    .map(|it| format!("(queue: {})", shown(setting, it))),
+            );
+            source.extend(it.pending.then(|| "(pending)".to_owned()));
+            let meaning = it.meaning.clone().map(Value::from);
+            let value = shown(setting, meaning.as_ref().unwrap_or(&it.value));
+            table.row([name.clone(), value, source.join(" ")]);
+        }
+        table
+    }
+
+    /// Warns if the queue discards failed messages, or a given value is not in effect.
+    pub(crate) fn warn(&self, given: &Given) {
+        let queue = &self.0.name;
+        if let Some(attempts) = self.value(Setting::MaxAttempts).as_u64()
+            && !self.has_target()
+        {
+            note(format_args!(
+                "warning: queue {queue:?} has no dead-letter target, so it discards a message \
+                 after {}; set --dead-letter-queue or --dead-letter-exchange",
+                counted(attempts, "failed attempt")
+            ));
+        }
+        self.note_retry_max(given);
+        for &setting in given.keys() {
+            let name = setting.name();
+            match self.0.settings.get(name) {
+                Some(it) if it.pending && setting == Setting::Throttles => note(
+                    "the throttles are pending while others of the same name conflict with them",
+                ),
+                Some(it) if it.pending => note(format_args!(
+                    "{name} is pending until the queue and its dead-letter queue are empty"
+                )),
+                Some(it) if self.is_from_policy(setting) => {
+                    let value = shown(Some(setting), &it.value);
+                    note(format_args!(
+                        "{name} is {value} because of a policy; see `tanda queue show`"
+                    ));
+                }
+                Some(_) | None => {}
+            }
+        }
+    }
+
+    fn note_retry_max(&self, given: &Given) {
+        let delays = [Setting::RetryInitial, Setting::RetryMax];
+        let [Some(initial), Some(max)] = delays.map(|it| self.value(it).as_u64()) else {
+            return;
+        };
+        let [has_initial, has_max] = delays.map(|it| given.contains_key(&it));
+        if self.value(Setting::RetryBackoff) != "exponential" {
+            return;
+        }
+        if initial > max && (has_max || given.contains_key(&Setting::RetryBackoff)) {
+            warn_of_cap(max);
+        } else if initial == max
+            && has_initial
+            && !has_max
+            && !self.is_from_policy(Setting::RetryMax)
+        {
+            note(format_args!(
+                "the longest retry delay is {} too; set --retry-max to let the delay grow",
+                durations::exact(max)
+            ));
+        }
+    }
+
+    /// Warns if a policy's longest retry delay shortens the queue's own first delay.
+    pub(crate) fn warn_of_policy_cap(&self) {
+        let initial = self.0.settings.get(Setting::RetryInitial.name());
+        if let Some(own) = initial.and_then(|it| it.queue_value.as_ref()?.as_u64())
+            && let Some(max) = self.value(Setting::RetryMax).as_u64()
+            && own > max
+            && self.is_from_policy(Setting::RetryMax)
+        {
+            note(format_args!(
+                "warning: queue {:?} has a first retry delay of {}, which the policy's \
+                 --retry-max limits to {}",
+                self.0.name,
+                durations::exact(own),
+                durations::exact(max)
+            ));
+        }
+    }
+
+    fn is_from_policy(&self, setting: Setting) -> bool {
+        let source = self.0.settings.get(setting.name()).map(|it| &it.source);
+        matches!(
+            source,
+            Some(SettingSource::Policy | SettingSource::OperatorPolicy)
+        )
+    }
+
+    fn has_target(&self) -> bool {
+        let queue = self.value(Setting::DeadLetterQueue);
+        let has_queue = if queue.is_null() {
+            self.0.dead_letter_queue.is_some()
+        } else {
+            queue != &Value::Bool(false)
+        };
+        has_queue || !self.value(Setting::DeadLetterExchange).is_null()
+    }
+
+    fn value(&self, setting: Setting) -> &Value {
+        self.0
+            .settings
+            .get(setting.name())
+            .map_or(&Value::Null, |it| &it.value)
+    }
+}
+
+pub(super) fn warn_of_cap(max_ms: u64) {
+    note(format_args!(
+        "warning: --retry-max is below --retry-initial, and limits an exponential backoff to {}",
+        durations::exact(max_ms)
+    ));
+}
+
+fn key(parts: &[KeyPart]) -> Vec<String> {
+    let part = |KeyPart { kind, name }: &KeyPart| match name.as_str() {
+        "" if *kind == KeyKind::AllHeaders => "headers".to_owned(),
+        "" => kind.to_string().replace('_', "-"),
+        name => format!("{kind}:{name}"),
+    };
+    parts.iter().map(part).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_settings_of_an_older_broker_are_shown_as_they_are_typed() {
+        let key = json!([{"kind": "header", "name": "a"}, {"kind": "fairness_key", "name": ""}]);
+        let config = json!({
+            "visibility_timeout_ms": 90_000,
+            "ordering": {"by": "key", "key": key, "missing": "reject"},
+            "dedup_key": [{"kind": "all_headers", "name": ""}],
+        });
+        let lines = Effective::of_config(&decode(&config).unwrap())
+            .table()
+            .lines();
+        for row in [
+            ["visibility-timeout", "1m30s"],
+            ["ordering-key", "header:a,fairness-key"],
+            ["dedup-key", "headers"],
+        ] {
+            assert!(
+                lines.iter().any(|it| it.split_whitespace().take(2).eq(row)),
+                "{lines:#?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! `tanda queue explain`.
+
+use clap::Args;
+use tanda_api::explain::{Explanation, Location};
+use tanda_client::MessageId;
+use tanda_text::escape_controls;
+
+use crate::{
+    connect::{
+        http_client::{decode, queue_path},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::Output,
+};
+
+#[derive(Args, Debug)]
+pub(crate) struct ExplainArgs {
+    /// Queue or dead-letter queue name
+    name: String,
+    /// Message ID, as printed by `send`
+    message: Option<MessageId>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Failure> {
+    let name = args.name;
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    let query = args.message.map(|id| format!("?message={id}"));
+    let queue = queue_path(vhost.as_deref(), &name);
+    let path = format!("{queue}/explain{}", query.unwrap_or_default());
+    let response = target.http()?.read_and_warn(&path).await?;
+    let explained: Explanation = decode(&response)?;
+    let mut out = Output::new();
+    if target.json {
+        out.document(&response)?;
+    } else {
+        print(&mut out, &explained)?;
+    }
+    out.flush()?;
+    match (args.message, explained.message) {
+        (Some(id), Some(Location::Unknown)) => Err(Failure::NotFound(format!(
+            "message {id} is not in queue {name:?}"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// The server writes the sentences; they are escaped again because it is not trusted with the
+/// terminal.
+fn print(out: &mut Output, explained: &Explanation) -> Result<(), Failure> {
+    if explained.summary.is_empty() {
+        let text = "the broker is too old to describe its findings; upgrade it, or add --json";
+        return Err(Failure::Refused(text.to_owned()));
+    }
+    if explained.message.is_none() {
+        out.line(escape_controls(&explained.summary))?;
+    }
+    for finding in &explained.findings {
+        let head = format!("{} [{}] {}", finding.severity, finding.code, finding.cause);
+        out.line(escape_controls(&head))?;
+        for line in [&finding.ends].into_iter().chain(&finding.advice) {
+            out.line(format_args!("  {}", escape_controls(line)))?;
+        }
+    }
+    Ok(())
+}

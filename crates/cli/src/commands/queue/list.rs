@@ -1,0 +1,201 @@
+//! `tanda queue list`.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tanda_api::{
+    controls::ControlSummary,
+    queue::List,
+    rabbit_queue::{DOWN, PAUSED, Queue},
+};
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    commands::exchange::{flags, list_path},
+    connect::{
+        http_client::decode,
+        target::{Target, TargetArgs},
+    },
+    failure::Failure,
+    output::listing::{Listing, Selection, cells},
+    text::{note::note, table::counted},
+};
+
+/// The time after which a missing answer over Fila suggests that a group is unavailable.
+const FILA_WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+With --vhost, lists the queues of that virtual host and their AMQP and FireMQ properties.
+Without it, lists the queues of the virtual host that Fila serves.")]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Serialize)]
+struct Row {
+    name: String,
+    /// The counts are null if the queue is unavailable.
+    depth: Option<u64>,
+    in_flight: Option<u64>,
+    active_consumers: Option<u32>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unavailable: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    controls: Option<ControlSummary>,
+}
+
+pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    if let Some(vhost) = target.take_vhost() {
+        let listing = of_vhost(&vhost, &target).await?;
+        return print(&listing, &args.selection, target.json);
+    }
+    let mut queues = if target.is_user() {
+        over_http(&target).await?
+    } else {
+        let rows = over_fila(&target).await?;
+        let with_controls = timeout(FILA_WAIT, with_controls(&mut target)).await;
+        with_controls.ok().flatten().unwrap_or(rows)
+    };
+    queues.sort_by(|a, b| a.name.cmp(&b.name));
+    let mut listing = Listing::new(&["QUEUE"], &["WAITING", "IN FLIGHT", "CONSUMERS"]);
+    for it in queues {
+        let counts = [it.depth, it.in_flight, it.active_consumers.map(u64::from)];
+        if it.unavailable {
+            listing.add(json!(it), [it.name, "unavailable".to_owned()]);
+        } else {
+            listing.add(json!(it), cells([it.name], counts));
+        }
+    }
+    print(&listing, &args.selection, target.json)
+}
+
+fn print(listing: &Listing, selection: &Selection, is_json: bool) -> Result<(), Failure> {
+    if !is_json {
+        for row in decode::<Vec<Value>>(&listing.json(selection)?)? {
+            // A row is a `Row`, or with `--vhost` a `Queue`.
+            let queue: Queue = decode(&row)?;
+            match row
+                .get("controls")
+                .map(decode::<ControlSummary>)
+                .transpose()?
+            {
+                Some(it) => note_pauses(&queue.name, it.paused, it.paused_fairness_keys),
+                None => note_pauses(
+                    &queue.name,
+                    queue.state == PAUSED,
+                    queue.paused_fairness_keys,
+                ),
+            }
+        }
+    }
+    listing.print(selection, is_json)
+}
+
+/// On standard error, so that the table keeps its columns.
+fn note_pauses(name: &str, is_paused: bool, keys: u64) {
+    if is_paused {
+        note(format_args!("queue {name:?} is paused"));
+    } else if keys > 0 {
+        note(format_args!(
+            "queue {name:?} has {}",
+            counted(keys, "paused fairness key")
+        ));
+    }
+}
+
+/// The HTTP API's list, if it shows controls, for which Fila's list has no field.
+async fn with_controls(target: &mut Target) -> Option<Vec<Row>> {
+    // HTTP might send the key without TLS.
+    if target.is_encrypted() && !target.has_url() {
+        return None;
+    }
+    target.http_if_available().await.ok()??;
+    let rows = over_http(target).await.ok()?;
+    rows.iter().any(|it| it.controls.is_some()).then_some(rows)
+}
+
+async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
+    let client = target.connect().await?;
+    let admin = client.admin();
+    // Fila's list cannot mark a queue as unavailable, so the broker delays and then refuses it.
+    let fallback = async {
+        sleep(FILA_WAIT).await;
+        over_http(target).await
+    };
+    let queues = tokio::select! {
+        queues = admin.list_queues() => queues,
+        Ok(rows) = fallback => return Ok(rows),
+    };
+    if queues
+        .as_ref()
+        .is_err_and(|it| it.code() == Some(tanda_client::ErrorCode::NodeNotReady))
+        && let Ok(rows) = over_http(target).await
+    {
+        return Ok(rows);
+    }
+    let queues = queues.map_err(|error| Failure::request("list the queues", &error))?;
+    let summaries = queues.into_iter().map(|queue| Row {
+        name: queue.name,
+        depth: Some(queue.depth),
+        in_flight: Some(queue.in_flight),
+        active_consumers: Some(queue.active_consumers),
+        unavailable: false,
+        controls: None,
+    });
+    Ok(summaries.collect())
+}
+
+/// Lists the queues over HTTP, because Fila has no user logins.
+async fn over_http(target: &Target) -> Result<Vec<Row>, Failure> {
+    let response = target.http()?.read("/api/tanda/queues").await?;
+    let List { queues } = decode(&response)?;
+    let summaries = queues.into_iter().map(|queue| Row {
+        name: queue.name,
+        depth: queue.counts.as_ref().map(|it| it.depth),
+        in_flight: queue.counts.as_ref().map(|it| it.in_flight),
+        active_consumers: queue.counts.as_ref().map(|it| it.active_consumers),
+        unavailable: queue.unavailable,
+        controls: queue.controls,
+    });
+    Ok(summaries.collect())
+}
+
+async fn of_vhost(vhost: &str, target: &Target) -> Result<Listing, Failure> {
+    let queues = target
+        .http()?
+        .read(&list_path("queues", Some(vhost)))
+        .await?;
+    let numbers = &["MESSAGES", "READY", "IN FLIGHT", "CONSUMERS", "WAITING"];
+    let mut listing = Listing::new(&["QUEUE", "FLAGS"], numbers);
+    for object in decode::<Vec<Value>>(&queues)? {
+        let it: Queue = decode(&object)?;
+
+        let flags = flags(
+            it.durable,
+            it.auto_delete,
+            it.exclusive.then_some("exclusive"),
+        );
+        let (all, in_flight) = (it.messages, it.messages_unacknowledged);
+        let waiting = all.saturating_sub(in_flight);
+        let counts = [
+            all,
+            it.messages_ready,
+            in_flight,
+            it.consumers.into(),
+            waiting,
+        ];
+        if it.state == DOWN {
+            listing.add(object, [it.name, flags, "unavailable".to_owned()]);
+        } else {
+            listing.add(object, cells([it.name, flags], counts));
+        }
+    }
+    Ok(listing)
+}

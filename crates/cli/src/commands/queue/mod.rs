@@ -1,0 +1,76 @@
+//! `tanda queue`.
+
+mod controls;
+mod create;
+mod dead_letters;
+mod declaration;
+mod declare;
+mod delete;
+mod effective;
+mod explain;
+mod fila_settings;
+mod ledger;
+mod list;
+pub(crate) mod peek;
+mod purge;
+mod remove;
+mod route;
+mod show;
+mod update;
+
+use clap::Subcommand;
+
+use crate::{args::verb::Create, connect::target::TargetArgs, failure::Failure};
+pub(crate) use effective::Effective;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum QueueCommand {
+    /// Create a queue, by default with a dead-letter queue.
+    Create(Box<Create<create::CreateArgs>>),
+    /// Declare a queue as an AMQP client does, with a type and arguments.
+    Declare(declare::DeclareArgs),
+    /// Change a queue's settings; options that are not given keep their value.
+    Update(Box<update::UpdateArgs>),
+    /// List the queues with their counts.
+    List(list::ListArgs),
+    /// Show a queue's counts, its settings with their sources, and its fairness keys.
+    #[command(visible_alias = "inspect")]
+    Show(show::ShowArgs),
+    /// Show messages without consuming or changing them.
+    Peek(peek::PeekArgs),
+    /// Count the dead letters in a queue by reason and error.
+    DeadLetters(dead_letters::DeadLettersArgs),
+    /// Delete a queue, its dead-letter queue and all their messages.
+    Delete(delete::DeleteArgs),
+    /// Remove all waiting messages from a queue; those in flight are kept.
+    Purge(purge::PurgeArgs),
+    /// Remove the messages of one fairness key, or those that match a filter; the queue stays.
+    Remove(remove::RemoveArgs),
+    /// Stop the deliveries of a queue or one fairness key; publishing continues.
+    Pause(controls::PauseArgs),
+    /// End the pause of a queue or one fairness key.
+    Resume(controls::Subject),
+    /// Set one fairness key's limit on messages in flight, or its weight.
+    Limit(controls::LimitArgs),
+    /// Explain why a queue, or one message, is not being delivered.
+    Explain(explain::ExplainArgs),
+}
+
+pub(crate) async fn run(command: QueueCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        QueueCommand::Create(args) => create::run(*args, before).await,
+        QueueCommand::Declare(args) => declare::run(args, before).await,
+        QueueCommand::Update(args) => update::run(*args, before).await,
+        QueueCommand::List(args) => list::run(args, before).await,
+        QueueCommand::Show(args) => show::run(args, before).await,
+        QueueCommand::Peek(args) => peek::run(args, before).await,
+        QueueCommand::DeadLetters(args) => dead_letters::run(args, before).await,
+        QueueCommand::Delete(args) => delete::run(args, before).await,
+        QueueCommand::Purge(args) => purge::run(args, before).await,
+        QueueCommand::Remove(args) => remove::run(args, before).await,
+        QueueCommand::Pause(args) => controls::pause(args, before).await,
+        QueueCommand::Resume(args) => controls::resume(args, before).await,
+        QueueCommand::Limit(args) => controls::limit(args, before).await,
+        QueueCommand::Explain(args) => explain::run(args, before).await,
+    }
+}

@@ -1,0 +1,76 @@
+//! `tanda queue purge`.
+
+use clap::Args;
+use tanda_api::queue::{Details, Purged};
+
+use crate::{
+    connect::{
+        http_client::{decode, queue_path},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    input::confirm::ConfirmArgs,
+    output::Output,
+    text::table::counted,
+};
+
+#[derive(Args, Debug)]
+pub(crate) struct PurgeArgs {
+    /// Queue or dead-letter queue name
+    name: String,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failure> {
+    let name = args.name;
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    let api = target.http()?;
+    let path = queue_path(vhost.as_deref(), &name);
+    let details: Details = decode(&api.read(&path).await?)?;
+    args.confirm
+        .ask(&format!("purge queue {name:?}"), &prompt(&name, &details))?;
+    let response = api.post_empty(&format!("{path}/purge")).await?;
+    let mut out = Output::new();
+    if target.json {
+        out.document(&response)?;
+    } else {
+        let Purged { purged } = decode(&response)?;
+        out.line(format_args!(
+            "removed {} from {name}",
+            counted(purged, "message")
+        ))?;
+    }
+    out.flush()
+}
+
+fn prompt(name: &str, details: &Details) -> String {
+    // A response without a depth also decodes to 0, so 0 does not mean that nothing is removed.
+    let messages = match details.counts.depth {
+        0 => "all waiting messages".to_owned(),
+        depth => counted(depth, "message"),
+    };
+    format!("Permanently remove {messages} from queue {name:?}?")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_prompt_gives_a_count_only_if_the_broker_reported_one() {
+        for (counts, messages) in [
+            (json!({"depth": 3}), "3 messages"),
+            (json!({}), "all waiting messages"),
+        ] {
+            let details = decode(&json!({ "counts": counts })).unwrap();
+            let expected = format!("Permanently remove {messages} from queue \"q\"?");
+            assert_eq!(prompt("q", &details), expected);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Sends a queue's settings over HTTP, or selects Fila where the HTTP API cannot take them.
+
+use hyper::{Method, StatusCode};
+use serde_json::{Value, json};
+
+use crate::{
+    args::settings::{Given, Setting},
+    connect::{
+        http_client::{HttpClient, queue_path, refusal},
+        target::Target,
+    },
+    failure::Failure,
+    text::note::note,
+};
+
+/// How a command reaches one queue. `T` is its request in Fila's form.
+pub(super) enum Route<T> {
+    Fila(T),
+    Http(Box<HttpRoute<T>>),
+}
+
+pub(super) struct HttpRoute<T> {
+    pub(super) api: HttpClient,
+    pub(super) queue_path: String,
+    /// The request for a broker without the route, or a setting that Fila has no field for.
+    fallback: Result<T, Setting>,
+    /// No flag asks for HTTP, so the address may be that of a proxy or another program.
+    is_optional: bool,
+}
+
+pub(super) enum Sent<T> {
+    /// The queue's settings after the request.
+    Applied(Value),
+    NameIsTaken,
+    /// Nothing has changed yet.
+    UseFila(T),
+}
+
+impl<T> Route<T> {
+    pub(super) async fn choose(
+        target: &mut Target,
+        name: &str,
+        fila: Result<T, Setting>,
+    ) -> Result<Self, Failure> {
+        let vhost = target.take_vhost();
+        let needs_login =
+            target.is_user() && (target.login.is_given() || target.key_or_token()?.is_none());
+        let is_optional = !target.has_url() && vhost.is_none() && !needs_login;
+        // HTTP might send the key without TLS, or prefer a user in the environment to it.
+        let keeps_fila = is_optional && (target.is_encrypted() || target.is_user());
+        let fallback = match fila {
+            Ok(request) if keeps_fila || target.http_if_available().await?.is_none() => {
+                return Ok(Self::Fila(request));
+            }
+            other => other,
+        };
+        let (api, queue_path) = (target.http()?, queue_path(vhost.as_deref(), name));
+        Ok(Self::Http(Box::new(HttpRoute {
+            api,
+            queue_path,
+            fallback,
+            is_optional,
+        })))
+    }
+
+    /// A transport error does not select Fila, since the request may have been applied.
+    pub(super) async fn send(self, method: Method, given: &Given) -> Result<Sent<T>, Failure> {
+        let route = match self {
+            Self::Fila(request) => return Ok(Sent::UseFila(request)),
+            Self::Http(route) => route,
+        };
+        // Only Fila accepts a first delay above the maximum, and scripts may rely on that.
+        let ms = |setting| given.get(&setting)?.as_u64();
+        if route.is_optional
+            && let Some(max) = ms(Setting::RetryMax)
+            && ms(Setting::RetryInitial) > Some(max)
+            && let Ok(request) = route.fallback
+        {
+            super::effective::warn_of_cap(max);
+            return Ok(Sent::UseFila(request));
+        }
+        let path = format!("{}/settings", route.queue_path);
+        let (status, body) = route.api.fetch(method, &path, Some(&json!(given))).await?;
+        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let code = body.pointer("/error/code").and_then(Value::as_str);
+        // With authentication off, only Fila ignores an unknown key.
+        if status == StatusCode::UNAUTHORIZED && route.is_optional {
+            return route
+                .fallback
+                .map(Sent::UseFila)
+                .map_err(|_setting| refusal(status, &body));
+        }
+        let advice = match (status, code) {
+            _ if status.is_success() && body.get("settings").is_some() => {
+                route.warn_of_missing_target(given, &body).await;
+                return Ok(Sent::Applied(body));
+            }
+            (_, Some("queue_exists")) => return Ok(Sent::NameIsTaken),
+            (_, Some("needs_finalize")) => "upgrade every node and run `tanda cluster finalize`",
+            (StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED, _)
+                if route.is_missing().await? =>
+            {
+                "upgrade it to 0.1.2 or later"
+            }
+            (_, None) if route.is_optional && !status.is_server_error() => {
+                "pass the address of its HTTP API with --url"
+            }
+            _ => return Err(refusal(status, &body)),
+        };
+        route.fallback.map(Sent::UseFila).map_err(|setting| {
+            Failure::Refused(format!(
+                "cannot set {} on this broker, and nothing was changed; {advice}",
+                setting.name()
+            ))
+        })
+    }
+}
+
+impl<T> HttpRoute<T> {
+    /// The broker accepts any name, because the target may be created later.
+    async fn warn_of_missing_target(&self, given: &Given, queue: &Value) {
+        let vhost = queue.get("vhost").and_then(Value::as_str);
+        if let Some(name) = given.get(&Setting::DeadLetterQueue).and_then(Value::as_str)
+            && matches!(self.api.exists(&queue_path(vhost, name)).await, Ok(false))
+        {
+            note(format_args!(
+                "warning: the dead-letter queue {name:?} does not exist; create it"
+            ));
+        }
+    }
+
+    /// Tells a missing route from a missing queue or virtual host.
+    async fn is_missing(&self) -> Result<bool, Failure> {
+        Ok(self.api.status("/api/tanda/queue-settings").await? == StatusCode::NOT_FOUND)
+    }
+}

@@ -1,0 +1,325 @@
+//! `tanda queue show`.
+
+use clap::Args;
+use serde_json::{Value, json};
+use tanda_api::controls::{Controls, Pause};
+use tanda_api::queue::{Config, Details, FairnessKey, Script, Stats};
+use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
+
+use super::{Effective, controls, declaration::Declaration, ledger};
+use crate::{
+    commands::{
+        health,
+        throttle::{limits, summaries, summary_json},
+    },
+    connect::{
+        http_client::{decode, queue_path},
+        target::{Target, TargetArgs},
+    },
+    failure::Failure,
+    output::{Output, printable},
+    text::{
+        key_parts,
+        table::{Table, counted, grouped},
+        timestamps,
+    },
+};
+
+/// Maximum number of fairness keys in the table; `--json` lists all.
+const KEYS_SHOWN: usize = 20;
+
+#[derive(Args, Debug)]
+pub(crate) struct ShowArgs {
+    /// Queue or dead-letter queue name
+    name: String,
+    /// Also print the queue's scripts
+    #[arg(long)]
+    show_scripts: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+    let name = args.name;
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    let path = queue_path(vhost.as_deref(), &name);
+    let api = target.http()?;
+    let mut response = api.read(&path).await?;
+    let details: Details = decode(&response)?;
+    let declaration = Declaration::read(&api, &details.vhost, &name).await?;
+    let settings = Effective::read(&api, &path).await?;
+    let controls = controls::read(&api, &path).await?;
+    let mut declared = declaration.rows();
+    // RabbitMQ's format reports the type fila as classic.
+    declared.retain(|it| settings.is_none() || !["type", "durable"].contains(&it.0));
+    let settings = settings.unwrap_or_else(|| Effective::of_config(&details.config));
+    let (mut keys, throttles) = if vhost.is_none() && !target.is_user() && !target.has_url() {
+        fila_stats(&target, &name).await?
+    } else {
+        let vhost = vhost.unwrap_or_else(|| details.vhost.clone());
+        let path = queue_path(Some(&vhost), &name);
+        let stats: Stats = decode(&api.read(&format!("{path}/stats")).await?)?;
+        (keys(&stats), summaries(&stats.throttles))
+    };
+    keys.sort_by(|a, b| b.pending.cmp(&a.pending).then_with(|| a.key.cmp(&b.key)));
+    let mut out = Output::new();
+    if target.json {
+        if let Some(fields) = response.as_object_mut() {
+            fields.extend(declaration.0);
+            fields.insert("settings".to_owned(), json!(settings.0.settings));
+            fields.insert("controls".to_owned(), controls.into());
+            let keys = keys.iter().map(key_json).collect();
+            fields.insert("fairness_keys".to_owned(), keys);
+            let throttles = throttles.iter().map(summary_json).collect();
+            fields.insert("throttles".to_owned(), throttles);
+        }
+        out.document(&response)?;
+        return out.flush();
+    }
+    for (label, value) in facts(&details).into_iter().chain(declared) {
+        out.line(format_args!("{label:<22}{value}"))?;
+    }
+    out.line("")?;
+    out.table(&settings.table())?;
+    if let Some(ledger) = &details.ledger {
+        out.line("")?;
+        out.table(&ledger::table(ledger))?;
+    }
+    if let Some(controls) = controls {
+        print_controls(&mut out, &decode(&controls)?)?;
+    }
+    if !throttles.is_empty() {
+        out.line("")?;
+        out.table(&throttles_table(&throttles))?;
+    }
+    if !keys.is_empty() {
+        print_keys(&mut out, &keys_table(&keys), keys.len())?;
+    }
+    if args.show_scripts {
+        for (hook, script) in hooks(&details.config) {
+            if let Some(Script { text, .. }) = script {
+                out.lines(&format!("\n--- {hook}\n{text}"))?;
+            }
+        }
+    }
+    out.flush()
+}
+
+fn print_controls(out: &mut Output, controls: &Controls) -> Result<(), Failure> {
+    let until = |it: Pause| {
+        format!(
+            "until {}",
+            it.ends_at_ms
+                .map_or_else(|| "resumed".to_owned(), timestamps::utc)
+        )
+    };
+    if controls.pause.is_some() || controls.messages_held > 0 {
+        let paused = controls.pause.map_or_else(|| "no".to_owned(), until);
+        out.line("")?;
+        out.line(format_args!("{:<22}{paused}", "queue paused"))?;
+        out.line(format_args!(
+            "{:<22}{}",
+            "ready but held",
+            grouped(controls.messages_held)
+        ))?;
+    }
+    let mut keys: Vec<_> = controls.fairness_keys.iter().collect();
+    keys.retain(|it| it.pause.is_some() || it.max_in_flight.or(it.weight).is_some());
+    keys.sort_by_key(|it| (it.pause.is_none(), it.limit.or(it.weight).is_none()));
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let mut table = Table::new(
+        &["FAIRNESS KEY", "PAUSED"],
+        &["IN FLIGHT", "LIMIT", "OWN WEIGHT"],
+    );
+    let number = |it: Option<u32>| it.map_or_else(|| "-".to_owned(), |it| grouped(it.into()));
+    for it in keys.iter().take(KEYS_SHOWN) {
+        let paused = it.pause.map_or_else(|| "no".to_owned(), until);
+        table.row([
+            key_name(&it.key),
+            paused,
+            grouped(it.in_flight),
+            number(it.max_in_flight),
+            number(it.weight),
+        ]);
+    }
+    print_keys(out, &table, keys.len())
+}
+
+/// Prints a table with the first of `count` fairness keys.
+fn print_keys(out: &mut Output, table: &Table, count: usize) -> Result<(), Failure> {
+    out.line("")?;
+    out.table(table)?;
+    if count > KEYS_SHOWN {
+        let more = counted((count - KEYS_SHOWN) as u64, "more fairness key");
+        out.line(format_args!("and {more}; --json lists all"))?;
+    }
+    Ok(())
+}
+
+fn key_name(key: &str) -> String {
+    match key {
+        "" => "(none)".to_owned(),
+        key => printable(key.as_bytes()),
+    }
+}
+
+/// Fetches the fairness keys and throttles over Fila.
+async fn fila_stats(
+    target: &Target,
+    name: &str,
+) -> Result<(Vec<FairnessKeyStats>, Vec<ThrottleSummary>), Failure> {
+    let admin = target.connect().await?.admin();
+    let stats = admin
+        .queue_stats(name)
+        .await
+        .map_err(|error| Failure::request(format!("read the counts of queue {name:?}"), &error))?;
+    Ok((stats.fairness_keys, stats.throttles))
+}
+
+/// Parses the fairness keys from an HTTP API response.
+fn keys(stats: &Stats) -> Vec<FairnessKeyStats> {
+    let key = |it: &FairnessKey| FairnessKeyStats {
+        key: it.key.clone(),
+        pending: it.pending,
+        deficit: it.deficit,
+        weight: it.weight,
+    };
+    stats.fairness_keys.iter().map(key).collect()
+}
+
+const fn hooks(config: &Config) -> [(&'static str, Option<&Script>); 2] {
+    [
+        ("on_enqueue", config.on_enqueue.as_ref()),
+        ("on_failure", config.on_failure.as_ref()),
+    ]
+}
+
+/// A script's size and SHA-256 prefix, for comparison with `sha256sum`.
+fn script(script: &Script) -> String {
+    let hash = script.sha256.get(..HASH_SHOWN).unwrap_or(&script.sha256);
+    format!("{}, sha256 {hash}", counted(script.bytes, "byte"))
+}
+
+const HASH_SHOWN: usize = 12;
+
+fn throttles_table(throttles: &[ThrottleSummary]) -> Table {
+    let mut table = Table::new(&["THROTTLE", "AT MOST", "FOR EACH"], &["DECLARED BY"]);
+    for throttle in throttles {
+        table.row([
+            printable(throttle.name.as_bytes()),
+            limits(throttle),
+            key_parts::shown(&throttle.key),
+            grouped(u64::from(throttle.declaring_subscribers)),
+        ]);
+    }
+    table
+}
+
+fn key_json(key: &FairnessKeyStats) -> Value {
+    json!({
+        "key": key.key,
+        "pending": key.pending,
+        "weight": key.weight,
+        "deficit": key.deficit,
+    })
+}
+
+fn keys_table(keys: &[FairnessKeyStats]) -> Table {
+    let mut table = Table::new(&["FAIRNESS KEY"], &["WAITING", "WEIGHT"]);
+    for key in keys.iter().take(KEYS_SHOWN) {
+        let name = key_name(&key.key);
+        table.row([name, grouped(key.pending), grouped(u64::from(key.weight))]);
+    }
+    table
+}
+
+/// The labelled fields to print, in order. Fields missing from the response are omitted.
+fn facts(details: &Details) -> Vec<(&'static str, String)> {
+    let Details { counts, config, .. } = details;
+    let count = |count: u64| Some(grouped(count));
+    // Hidden when zero, which they are for most queues.
+    let some = |count: u64| (count > 0).then(|| grouped(count));
+    let list = [
+        ("queue", Some(details.name.clone())),
+        ("id", Some(details.id.clone())),
+        ("dead-letter queue", details.dead_letter_queue.clone()),
+        ("dead letters of", details.parent.clone()),
+        ("waiting", count(counts.depth)),
+        ("  ready", count(counts.ready)),
+        ("  delayed", count(counts.delayed)),
+        ("  throttled", some(counts.throttled)),
+        ("  waiting for order", count(counts.behind + counts.stopped)),
+        ("    after parked", some(counts.stopped)),
+        ("  parked", some(counts.unclassified)),
+        (
+            "  oldest parked",
+            counts.oldest_unclassified_at_ms.map(timestamps::utc),
+        ),
+        ("in flight", count(counts.in_flight)),
+        ("bytes", count(counts.bytes)),
+        ("consumers", count(counts.active_consumers.into())),
+        ("remembered keys", count(counts.remembered_keys)),
+        ("on_enqueue", config.on_enqueue.as_ref().map(script)),
+        ("on_failure", config.on_failure.as_ref().map(script)),
+        ("broker low on", low_on(details)),
+    ];
+    let known = |(label, value): (&'static str, Option<String>)| Some((label, value?));
+    list.into_iter().filter_map(known).collect()
+}
+
+/// The active resource alarms, which block publishers.
+fn low_on(details: &Details) -> Option<String> {
+    let names = health::alarms(&details.alarms);
+    (!names.is_empty()).then(|| format!("{names}: AMQP and FireMQ publishers are blocked"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The rows that differ from those of an empty response.
+    fn changed_facts(details: &Details) -> Vec<(&'static str, String)> {
+        let defaults = facts(&Details::default());
+        let mut rows = facts(details);
+        rows.retain(|row| !defaults.contains(row));
+        rows
+    }
+
+    #[test]
+    fn scripts_are_shown_by_size_and_hash() {
+        let details = json!({
+            "counts": {"unclassified": 2, "throttled": 0, "oldest_unclassified_at_ms": 1},
+            "config": {
+                "on_enqueue": {"bytes": 1_234, "sha256": "0123456789abcdef", "text": "x = 1\n"},
+                "on_failure": null,
+            },
+            "alarms": ["memory", "disk"],
+        });
+        let details: Details = decode(&details).unwrap();
+        assert_eq!(
+            changed_facts(&details),
+            [
+                ("  parked", "2".to_owned()),
+                ("  oldest parked", "1970-01-01 00:00:00.001 UTC".to_owned()),
+                ("on_enqueue", "1,234 bytes, sha256 0123456789ab".to_owned()),
+                (
+                    "broker low on",
+                    "memory and disk: AMQP and FireMQ publishers are blocked".to_owned()
+                ),
+            ]
+        );
+        assert!(
+            facts(&details)
+                .iter()
+                .all(|(label, _)| !["  throttled", "on_failure"].contains(label))
+        );
+        let texts = hooks(&details.config).map(|(hook, it)| (hook, it.map(|it| &*it.text)));
+        assert_eq!(
+            texts,
+            [("on_enqueue", Some("x = 1\n")), ("on_failure", None)]
+        );
+    }
+}

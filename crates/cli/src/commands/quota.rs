@@ -1,0 +1,175 @@
+//! `tanda quota`: limits what a virtual host, a user or an API key may use.
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tanda_api::quota::Quota;
+
+use crate::{
+    connect::{
+        http_client::{HttpClient, decode, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::{
+        done,
+        listing::{Listing, Selection, cells},
+    },
+};
+
+const LIMITS: [&str; 5] = [
+    "max-connections",
+    "max-channels",
+    "max-queues",
+    "max-stored-bytes",
+    "max-publish-rate",
+];
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum QuotaCommand {
+    /// List all limits with their use.
+    List(ListArgs),
+    /// Show the use of a virtual host, user or API key, and its limits.
+    Show(SubjectArgs),
+    /// Set limits; those that are not given keep their value.
+    #[command(visible_alias = "set")]
+    Update(SetArgs),
+    /// Remove limits.
+    #[command(visible_alias = "clear")]
+    Delete(ClearArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct SubjectArgs {
+    /// What the quota applies to
+    #[arg(value_parser = ["vhost", "user", "key"])]
+    kind: String,
+    /// Name of the virtual host or user, or ID of the API key
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct SetArgs {
+    /// Open connections
+    #[arg(long, value_name = "N")]
+    max_connections: Option<u64>,
+    /// Open AMQP channels
+    #[arg(long, value_name = "N")]
+    max_channels: Option<u64>,
+    /// Queues in the virtual host, or created by the user or key
+    #[arg(long, value_name = "N")]
+    max_queues: Option<u64>,
+    /// Size of the messages in those queues, like 10GiB
+    #[arg(long, value_name = "SIZE", value_parser = tanda_text::parse_size)]
+    max_stored_bytes: Option<u64>,
+    /// Published messages per second, over all connections
+    #[arg(long, value_name = "N")]
+    max_publish_rate: Option<u64>,
+    #[command(flatten)]
+    subject: SubjectArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ClearArgs {
+    #[command(flatten)]
+    subject: SubjectArgs,
+    /// The limits to remove [default: all]
+    #[arg(value_name = "LIMIT", value_parser = LIMITS, help_heading = None)]
+    limits: Vec<String>,
+}
+
+/// A limit's name, and its new value or `None` to remove it.
+type Change = (String, Option<u64>);
+
+pub(crate) async fn run(command: QuotaCommand, before: TargetArgs) -> Result<(), Failure> {
+    let (subject, changes) = match command {
+        QuotaCommand::List(args) => return list(args, before).await,
+        QuotaCommand::Show(subject) => (subject, Vec::new()),
+        QuotaCommand::Update(args) => {
+            let changes = args.changes()?;
+            (args.subject, changes)
+        }
+        QuotaCommand::Delete(ClearArgs { subject, limits }) => {
+            let is_named = |name: &&str| limits.iter().any(|it| it.eq_ignore_ascii_case(name));
+            let names = LIMITS
+                .into_iter()
+                .filter(|it| limits.is_empty() || is_named(it));
+            (subject, names.map(|it| (it.to_owned(), None)).collect())
+        }
+    };
+    let target = subject.target.or(before);
+    let (api, kind) = (target.http()?, subject.kind.to_ascii_lowercase());
+    let name = segment(&subject.name);
+    change(&api, &format!("/api/{kind}-limits/{name}"), changes).await?;
+    let quota = api
+        .read(&format!("/api/tanda/quotas/{kind}/{name}"))
+        .await?;
+    if target.json {
+        return done(true, &quota, "");
+    }
+    listing(vec![quota], |_| true)?.print(&Selection::default(), false)
+}
+
+impl SetArgs {
+    fn changes(&self) -> Result<Vec<Change>, Failure> {
+        let values = [
+            self.max_connections,
+            self.max_channels,
+            self.max_queues,
+            self.max_stored_bytes,
+            self.max_publish_rate,
+        ];
+        if values.iter().all(Option::is_none) {
+            let text = format!("nothing to set: pass one of --{}", LIMITS.join(", --"));
+            return Err(Failure::Usage(text));
+        }
+        let given = LIMITS.into_iter().zip(values).filter(|it| it.1.is_some());
+        Ok(given
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect())
+    }
+}
+
+async fn change(api: &HttpClient, path: &str, changes: Vec<Change>) -> Result<(), Failure> {
+    for (limit, value) in changes {
+        let path = format!("{path}/{limit}");
+        match value {
+            Some(value) => api.put(&path, &json!({ "value": value })).await?,
+            None => api.delete(&path).await?,
+        };
+    }
+    Ok(())
+}
+
+async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let quotas = decode(&target.http()?.read("/api/tanda/quotas").await?)?;
+    listing(quotas, Option::is_some)?.print(&args.selection, target.json)
+}
+
+/// Has a row for each limit whose value `is_shown` accepts.
+fn listing(quotas: Vec<Value>, is_shown: fn(&Option<u64>) -> bool) -> Result<Listing, Failure> {
+    let mut listing = Listing::new(&["KIND", "NAME", "LIMIT"], &["VALUE", "USED", "REFUSALS"]);
+    for object in quotas {
+        let quota: Quota = decode(&object)?;
+        let rows = quota
+            .limits
+            .iter()
+            .filter(|it| is_shown(&it.limit))
+            .map(|it| {
+                let texts = [quota.kind.to_string(), quota.name.clone(), it.name.clone()];
+                cells(texts, [it.limit, it.used, Some(it.refusals)])
+            });
+        listing.add_rows(object, rows);
+    }
+    Ok(listing)
+}

@@ -1,0 +1,36 @@
+//! `tanda redrive --list`.
+
+use serde_json::Value;
+use tanda_api::redrive::Job;
+
+use crate::{
+    connect::http_client::decode,
+    failure::Failure,
+    output::{
+        done,
+        listing::{Listing, Selection, cells},
+    },
+    text::timestamps::utc,
+};
+
+pub(super) fn print(mut list: Value, selection: &Selection, is_json: bool) -> Result<(), Failure> {
+    let texts = &["ID", "NODE", "STATE", "STARTED"];
+    let mut listing = Listing::new(texts, &["TOTAL", "EXAMINED", "MOVED", "SKIPPED"]);
+    if let Some(redrives) = list.get_mut("redrives") {
+        for object in decode::<Vec<Value>>(redrives)? {
+            let it: Job = decode(&object)?;
+            let state = format!("{}{}", it.state, if it.dry_run { " (dry run)" } else { "" });
+            let texts = [it.id, it.node, state, utc(it.started_at_ms)];
+            listing.add(
+                object,
+                cells(texts, [it.total, it.examined, it.moved, it.skipped]),
+            );
+        }
+        *redrives = listing.json(selection)?;
+    }
+    if is_json {
+        done(true, &list, "")
+    } else {
+        listing.print(selection, false)
+    }
+}

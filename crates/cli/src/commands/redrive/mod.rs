@@ -1,0 +1,308 @@
+//! `tanda redrive`.
+
+mod fila;
+mod list;
+pub(crate) mod source;
+
+use clap::{Args, ValueEnum};
+use hyper::StatusCode;
+use serde_json::{Value, json};
+use tanda_api::redrive::{self, Job, Start, State};
+use tanda_client::admin::Reclassify;
+
+use self::source::{EXPIRED, Source, SourceFinder, Subset};
+use crate::{
+    commands::queue::peek::FilterArgs,
+    connect::{
+        http_client::{decode, queue_path},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::{Output, listing::Selection},
+    resources::jobs::Jobs,
+    text::{note::note, table::counted},
+};
+
+pub(crate) const DEAD_LETTER_SUFFIX: &str = ".dlq";
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Each message joins the back of the queue that dead-lettered it: the parent of a Fila dead-letter
+queue, or the queue in its x-death header. A message stays where it is if that queue is full or
+missing, or if you may not write to it. Ctrl-C cancels the redrive.
+
+--reclassify selects the Fila dead letters that run through the current on_enqueue script:
+  all     every message
+  parked  only messages that were parked; the others keep their classification
+  none    no message; those that were parked stay in the dead-letter queue")]
+pub(crate) struct RedriveArgs {
+    /// The queue whose dead letters move, or the dead-letter queue that holds them
+    #[arg(value_name = "QUEUE_OR_DLQ")]
+    queue: String,
+    /// Move at most this many messages [default: all that are in the dead-letter queue now]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+    /// Which messages to run through the queue's on_enqueue script again, if it has one
+    #[arg(long, value_enum, default_value_t = Mode::All, hide_possible_values = true,
+        value_name = "all|parked|none")]
+    reclassify: Mode,
+    #[command(flatten)]
+    job: JobArgs,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// The flags that need the HTTP API.
+#[derive(Args, Debug, Default, PartialEq, Eq)]
+struct JobArgs {
+    /// Move at most this many messages per second
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
+    /// Move the messages to this queue instead
+    #[arg(long, value_name = "QUEUE")]
+    to: Option<String>,
+    /// Count what would move, and move nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Take every message of the named queue itself, including live ones
+    #[arg(long)]
+    exact: bool,
+    /// Cancel the queue's running redrive
+    #[arg(long, conflicts_with_all = [
+        "count", "reclassify", "rate", "to", "dry_run",
+        "state", "fairness_key", "header", "contains", "reason", "origin",
+    ])]
+    cancel: bool,
+    /// List the queue's running and recently ended redrives, and start none
+    #[arg(long, conflicts_with_all = [
+        "cancel", "count", "reclassify", "rate", "to", "dry_run",
+        "state", "fairness_key", "header", "contains", "reason", "origin",
+    ])]
+    list: bool,
+    #[command(flatten)]
+    filter: FilterArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Mode {
+    All,
+    #[value(alias = "unclassified")]
+    Parked,
+    None,
+}
+
+impl Mode {
+    const fn to_client(self) -> Reclassify {
+        match self {
+            Self::All => Reclassify::All,
+            Self::Parked => Reclassify::UnclassifiedOnly,
+            Self::None => Reclassify::None,
+        }
+    }
+
+    const fn to_api(self) -> redrive::Reclassify {
+        match self {
+            Self::All => redrive::Reclassify::All,
+            Self::Parked => redrive::Reclassify::Unclassified,
+            Self::None => redrive::Reclassify::None,
+        }
+    }
+}
+
+pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Failure> {
+    if args.selection.is_given() && !args.job.list {
+        let text = "--filter, --sort, --reverse and --limit need --list; select the messages to \
+                    move with --count, --header or --contains";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let mut target = args.target.or(before);
+    let (flags, name) = (args.job, args.queue);
+    let dlq = match flags.names_source(&name) {
+        true => name.clone(),
+        false => format!("{name}{DEAD_LETTER_SUFFIX}"),
+    };
+    let api = target.http_if_available().await?;
+    let over_fila = async || {
+        let admin = target.connect().await?.admin();
+        let job = fila::redrive(&admin, &dlq, args.count, args.reclassify.to_client()).await;
+        let job = job.map_err(|error| Failure::request(format!("redrive {dlq:?}"), &error))?;
+        report(&job, None, target.json)
+    };
+    let needs_http = flags != JobArgs::default();
+    let (api, vhost) = match api {
+        Some(api) => api,
+        None if needs_http => {
+            let text = "these flags need the broker's HTTP API; pass its address with --url URL";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        None => return over_fila().await,
+    };
+    // Fila's redrive needs a key's admin grant instead of the grants to consume and produce.
+    let may_use_fila = !needs_http && (vhost.is_none() || target.has_url()) && !target.is_user();
+    let finder = SourceFinder {
+        api: &api,
+        vhost: vhost.as_deref(),
+        name: &name,
+    };
+    let source = match flags.source(&finder).await? {
+        Some(source) => source,
+        None if may_use_fila => return over_fila().await,
+        None => return Err(forbidden(&name)),
+    };
+    let redrives = Jobs::new(api, &queue_path(vhost.as_deref(), &source.queue), "redrive");
+    if flags.list {
+        return list::print(redrives.list().await?, &args.selection, target.json);
+    }
+    if flags.cancel {
+        let job = redrives.cancel_running(source.origin()).await?;
+        return report(&decode(&job)?, None, target.json);
+    }
+    let to = flags.to.clone();
+    let start = flags.into_start(&source, args.count, args.reclassify)?;
+    let job: Job = decode(&redrives.run(&start).await?)?;
+    let is_forbidden = skipped(&job, "destination_forbidden") > 0 && job.state == State::Done;
+    if is_forbidden
+        && job.moved == 0
+        && source.queue == dlq
+        && may_use_fila
+        && over_fila().await.is_ok()
+    {
+        return Ok(());
+    }
+    report(&job, to.as_deref(), target.json)?;
+    if source.subset == Subset::DeadLetters && job.matched == 0 && job.total > 0 {
+        note(format_args!(
+            "{name:?} has no matching dead letter; --exact also selects its live messages"
+        ));
+    }
+    redrives.check(job)
+}
+
+impl JobArgs {
+    /// Whether the messages are in the named queue itself.
+    fn names_source(&self, name: &str) -> bool {
+        self.exact
+            || name.ends_with(DEAD_LETTER_SUFFIX)
+            || self.filter.origin.as_ref().is_some_and(|it| it != name)
+    }
+
+    /// `None` if the user may not consume from the source.
+    async fn source(&self, finder: &SourceFinder<'_>) -> Result<Option<Source>, Failure> {
+        if self.names_source(finder.name) {
+            let may_consume = finder.probe(finder.name).await? != StatusCode::FORBIDDEN;
+            Ok(may_consume.then(|| finder.itself(Subset::All)))
+        } else if self.list || self.cancel {
+            finder.find_redriven().await.map(Some)
+        } else {
+            let Some(mut source) = finder.find().await? else {
+                return Ok(None);
+            };
+            if self.filter.reason.as_deref().is_none_or(|it| it == EXPIRED) {
+                finder.refuse_delayed_jobs(&source).await?;
+            }
+            if self.to.is_some()
+                && source.subset == Subset::DeadLetters
+                && finder.is_standalone().await?
+            {
+                source.subset = Subset::All;
+            }
+            Ok(Some(source))
+        }
+    }
+
+    fn into_start(self, source: &Source, count: Option<u64>, mode: Mode) -> Result<Start, Failure> {
+        if source.subset == Subset::Unchecked && self.to.is_some() {
+            return Err(Failure::Refused(format!(
+                "this broker cannot tell the dead letters in {:?} from live messages; complete \
+                 its upgrade to 0.1.3, or name the dead-letter queue and pass --exact",
+                source.queue
+            )));
+        }
+        let mut filter = self.filter.into_api();
+        filter.dead_letters = source.subset == Subset::DeadLetters;
+        filter.origin = filter.origin.or_else(|| source.origin().map(str::to_owned));
+        // The automatic dead-letter queue of another queue would return them to that one.
+        let parent = source.queue.strip_suffix(DEAD_LETTER_SUFFIX);
+        let origin = filter
+            .origin
+            .clone()
+            .filter(|it| parent.is_some_and(|parent| parent != it));
+        Ok(Start {
+            to: self.to.or(origin),
+            filter,
+            count,
+            rate: self.rate,
+            dry_run: self.dry_run,
+            reclassify: Some(mode.to_api()),
+        })
+    }
+}
+
+fn forbidden(name: &str) -> Failure {
+    Failure::Refused(format!(
+        "you may not consume the dead letters of {name:?}; ask for the permission, or pass --exact \
+         if that queue itself holds them"
+    ))
+}
+
+fn skipped(job: &Job, reason: &str) -> u64 {
+    let all = job.skipped_reasons.iter().filter(|it| it.reason == reason);
+    all.map(|it| it.count).sum()
+}
+
+fn report(job: &Job, to: Option<&str>, is_json: bool) -> Result<(), Failure> {
+    let mut out = Output::new();
+    if is_json {
+        out.document(&document(job))?;
+    } else {
+        let mut sentences = sentences(job, to).into_iter();
+        sentences.try_for_each(|sentence| out.line(sentence))?;
+    }
+    out.flush()
+}
+
+fn document(job: &Job) -> Value {
+    json!({
+        "dead_letter_queue": job.queue,
+        "redriven": job.moved,
+        "left_unclassified": skipped(job, "unclassified"),
+        "rejected_by_script": skipped(job, "script_failed"),
+        "state": job.state,
+        "dry_run": job.dry_run,
+        "destinations": job.destinations,
+        "skipped_reasons": job.skipped_reasons,
+    })
+}
+
+fn sentences(job: &Job, to: Option<&str>) -> Vec<String> {
+    let dlq = &job.queue;
+    let (moved, left) = match job.dry_run {
+        true => ("would move", "would leave"),
+        false => ("moved", "left"),
+    };
+    let back = if to.is_some() { "" } else { " back" };
+    let sentence = |count, queue: Option<&str>| {
+        let to = queue.map_or_else(String::new, |queue| format!("{back} to {queue}"));
+        format!("{moved} {} from {dlq}{to}", counted(count, "message"))
+    };
+    let named = job.destinations.iter();
+    let mut sentences: Vec<_> = named
+        .map(|it| sentence(it.count, Some(&it.queue)))
+        .collect();
+    let named: u64 = job.destinations.iter().map(|it| it.count).sum();
+    if sentences.is_empty() {
+        let queue = to
+            .or(job.origin.as_deref())
+            .or_else(|| dlq.strip_suffix(DEAD_LETTER_SUFFIX));
+        sentences.push(sentence(0, queue));
+    } else if job.moved > named {
+        sentences.push(sentence(job.moved - named, Some("other queues")));
+    }
+    sentences.extend(job.skipped_reasons.iter().map(|it| {
+        let messages = counted(it.count, "message");
+        format!("{left} {messages} in {dlq}: {}", it.message)
+    }));
+    sentences
+}

@@ -1,0 +1,140 @@
+//! `tanda send`.
+
+mod input;
+mod lines;
+mod pipeline;
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::Args;
+use tanda_client::{Client, ErrorCode, Message};
+
+use crate::{connect::target::TargetArgs, failure::Failure};
+
+pub(crate) use input::Input;
+pub(crate) use lines::LineArgs;
+use pipeline::{Pipeline, Receipts};
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Without a message or a file, each line of standard input is sent as one message, without its line \
+ending. An empty line is an empty message.
+Prints the ID of each message once the broker has it on disk.")]
+pub(crate) struct SendArgs {
+    /// Queue name
+    queue: String,
+    /// Messages to send; use '' for an empty one
+    #[arg(value_name = "MESSAGE")]
+    messages: Vec<String>,
+    /// Send each line of standard input; the default when no message or file is given
+    #[arg(long, conflicts_with_all = ["messages", "file"])]
+    lines: bool,
+    #[command(flatten)]
+    line_args: LineArgs,
+    /// Send the contents of a file as one message; may be repeated
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["skip_blank", "raw"])]
+    file: Vec<PathBuf>,
+    /// Add a header; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
+    header: Vec<(String, String)>,
+    /// Group that gets a fair share of deliveries, such as a tenant
+    #[arg(long, value_name = "KEY")]
+    fairness_key: Option<String>,
+    /// Share of the fairness key relative to other keys [broker's default: 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    weight: Option<u32>,
+    /// Delay delivery by this long
+    #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
+    delay: Option<Duration>,
+    /// Key that lets the queue recognize a resend as a duplicate; for a single message only
+    #[arg(long, value_name = "KEY")]
+    idempotency_key: Option<String>,
+    /// Do not print the IDs
+    #[arg(long, short)]
+    quiet: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(mut args: SendArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = std::mem::take(&mut args.target).or(before);
+    let given = args.messages.len() + args.file.len();
+    if args.idempotency_key.is_some() && given != 1 {
+        return Err(Failure::Usage(
+            "--idempotency-key requires a single message: the queue would treat all others as \
+             duplicates of the first"
+                .to_owned(),
+        ));
+    }
+    let template = args.template();
+    let input = Input::of(args.messages, args.file, args.line_args);
+    let receipts = match (args.quiet, target.json) {
+        (true, _) => Receipts::Silent,
+        (false, true) => Receipts::Json,
+        (false, false) => Receipts::Ids,
+    };
+    let client = target.connect().await?;
+    let pipeline = Pipeline::new(client.producer(), template, receipts);
+    let outcome = match pipeline.run(input).await {
+        Ok(0) => check_exists(&client, &args.queue).await,
+        outcome => outcome.map(drop),
+    };
+    client.close().await;
+    outcome
+}
+
+/// Reports an unknown queue even if the input was empty. A produce-only key cannot check this,
+/// which is not an error.
+async fn check_exists(client: &Client, queue: &str) -> Result<(), Failure> {
+    match client.admin().queue_stats(queue).await {
+        Err(error) if error.code() == Some(ErrorCode::QueueNotFound) => {
+            Err(Failure::request(format!("send to {queue:?}"), &error))
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+impl SendArgs {
+    fn template(&self) -> Message {
+        let mut message = Message::to(self.queue.as_str());
+        for (name, value) in &self.header {
+            message = message.header(name, value);
+        }
+        if let Some(key) = &self.fairness_key {
+            message = message.fairness_key(key.as_str());
+        }
+        if let Some(weight) = self.weight {
+            message = message.weight(weight);
+        }
+        if let Some(delay) = self.delay {
+            message = message.delay(delay);
+        }
+        if let Some(key) = &self.idempotency_key {
+            message = message.idempotency_key(key.as_str());
+        }
+        message
+    }
+}
+
+pub(crate) fn parse_header(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        Some(_) | None => Err("expected NAME=VALUE, like lang=en".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_has_a_name_and_a_value() {
+        assert_eq!(
+            parse_header("a=b=c"),
+            Ok(("a".to_owned(), "b=c".to_owned()))
+        );
+        assert_eq!(parse_header("a="), Ok(("a".to_owned(), String::new())));
+        assert!(parse_header("=b").is_err());
+        assert!(parse_header("a").is_err());
+    }
+}

@@ -1,0 +1,153 @@
+//! `tanda status`: the broker's alerts, and the queues that need attention.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use hyper::Method;
+use tanda_api::{
+    attention::{Attention, AttentionCounts, AttentionStatus},
+    health::{Health, Status},
+};
+use tanda_text::{counted, durations::rough, grouped, utc};
+
+use crate::{
+    commands::connection::name_missing_vhost,
+    connect::{
+        http_client::{decode, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::Output,
+};
+
+const EXIT_DEGRADED: u8 = 4;
+const EXIT_STUCK: u8 = 5;
+const EXIT_UNKNOWN: u8 = 6;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Without --vhost, the command covers every virtual host that you may see.
+
+Exit codes: 0 nothing needs attention; 4 queues are failing, slow or growing, or there is an alert;
+5 queues are stuck or unavailable, or `tanda health` fails; 6 the state is unknown; 1 the broker
+refused or is unreachable.")]
+pub(crate) struct StatusArgs {
+    /// Show at most this many queues
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(..=1000))]
+    limit: u16,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(args: StatusArgs, before: TargetArgs) -> Result<ExitCode, Failure> {
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    let filter = vhost.as_deref().map(|it| format!("&vhost={}", segment(it)));
+    let path = format!(
+        "/api/tanda/attention?limit={}{}",
+        args.limit,
+        filter.unwrap_or_default()
+    );
+    let api = target.http()?;
+    let document = api.call_recent(Method::GET, &path, None).await;
+    let mut document = document.map_err(|failure| name_missing_vhost(failure, vhost))?;
+    let health_document = api.read("/api/tanda/health").await?;
+    let (mut list, health): (Attention, Health) = (decode(&document)?, decode(&health_document)?);
+    if health.status != Status::Ok || !health.alerts.is_empty() {
+        list.status = AttentionStatus::Attention;
+    }
+    let mut out = Output::new();
+    let printed = if let Some(fields) = document.as_object_mut().filter(|_| target.json) {
+        fields.insert("status".to_owned(), list.status.to_string().into());
+        fields.insert("health".to_owned(), health_document);
+        out.document(&document)
+    } else {
+        print(&mut out, &list, &health)
+    };
+    match (
+        printed.and_then(|()| out.flush()),
+        exit_code(&list, &health),
+    ) {
+        // A closed pipe must not turn another code into success.
+        (Err(failure), 0) => Err(failure),
+        (_, code) => Ok(code.into()),
+    }
+}
+
+/// "3 queues need attention: 2 stuck, 1 failing", unless none does.
+pub(crate) fn summary(counts: &AttentionCounts) -> Option<String> {
+    let verb = match counts.total() {
+        0 => return None,
+        1 => "needs",
+        _ => "need",
+    };
+    let states = [
+        (counts.unavailable, "unavailable"),
+        (counts.stuck, "stuck"),
+        (counts.failing, "failing"),
+        (counts.slow, "slow"),
+        (counts.growing, "growing"),
+    ];
+    let states = states.into_iter().filter(|it| it.0 > 0);
+    let states: Vec<_> = states
+        .map(|(count, state)| format!("{} {state}", grouped(count)))
+        .collect();
+    Some(format!(
+        "{} {verb} attention: {}",
+        counted(counts.total(), "queue"),
+        states.join(", ")
+    ))
+}
+
+fn exit_code(list: &Attention, health: &Health) -> u8 {
+    if list.counts.unavailable + list.counts.stuck > 0 || health.status != Status::Ok {
+        return EXIT_STUCK;
+    }
+    match list.status {
+        AttentionStatus::Ok => 0,
+        AttentionStatus::Attention => EXIT_DEGRADED,
+        AttentionStatus::Unknown | AttentionStatus::Other(_) => EXIT_UNKNOWN,
+    }
+}
+
+fn print(out: &mut Output, list: &Attention, health: &Health) -> Result<(), Failure> {
+    let headline = summary(&list.counts);
+    let headline = headline.as_deref().unwrap_or(match list.status {
+        AttentionStatus::Ok => "Nothing needs attention",
+        AttentionStatus::Attention => "The broker needs attention",
+        AttentionStatus::Unknown | AttentionStatus::Other(_) => "The state is unknown",
+    });
+    out.line(format_args!("{headline}."))?;
+    for alert in &health.alerts {
+        out.line(format_args!("{} {}", alert.cause, alert.advice))?;
+    }
+    list.warnings.iter().try_for_each(|it| out.line(it))?;
+    for item in &list.items {
+        let (state, since_ms) = (&item.summary.state, item.summary.since_ms);
+        let age = rough(
+            list.sampled_at_ms
+                .unwrap_or_default()
+                .saturating_sub(since_ms),
+        );
+        let place = match item.vhost.as_str() {
+            "/" => String::new(),
+            vhost => format!(" in virtual host {vhost}"),
+        };
+        out.line("")?;
+        out.line(format_args!(
+            "{}{place}: {state} for {age}, since {}",
+            item.queue,
+            utc(since_ms)
+        ))?;
+        out.line(format_args!("  {}", item.cause))?;
+        out.line(format_args!("  {}", item.advice))?;
+    }
+    if list.omitted > 0 {
+        let omitted = counted(list.omitted, "queue");
+        out.line("")?;
+        out.line(format_args!(
+            "The list omits {omitted}; raise --limit, or select a --vhost."
+        ))?;
+    }
+    Ok(())
+}

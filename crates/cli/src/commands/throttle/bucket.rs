@@ -1,0 +1,75 @@
+//! `tanda throttle bucket`.
+
+use clap::Args;
+use tanda_client::admin::BucketId;
+
+use super::{bucket_json, bucket_name, counts, limit, next_capacity};
+use crate::{connect::target::TargetArgs, failure::Failure, output::Output, text::table::grouped};
+
+#[derive(Args, Debug)]
+#[command(
+    after_help = "A bucket with no deliveries in its current windows is shown as empty, \
+     even if it had some earlier."
+)]
+pub(crate) struct BucketArgs {
+    /// Throttle name, as `tanda throttle list` shows it
+    name: String,
+    /// Values of the throttle's key, one per part; none for a throttle without a key
+    #[arg(value_name = "VALUE")]
+    values: Vec<String>,
+    /// Show the bucket shared by messages that lack the key
+    #[arg(long, conflicts_with = "values")]
+    shared: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(super) async fn run(args: BucketArgs, before: TargetArgs) -> Result<(), Failure> {
+    let throttle = args.name;
+    let target = args.target.or(before);
+    let admin = target.connect().await?.admin();
+    let failed = |error| Failure::request(format!("read throttle {throttle:?}"), &error);
+    let summary = admin
+        .throttle_stats(&throttle, 0)
+        .await
+        .map_err(failed)?
+        .summary;
+    let parts = summary.key.parts.len();
+    if !args.shared && args.values.len() != parts {
+        return Err(Failure::Usage(format!(
+            "throttle {throttle:?} is keyed by {}, so a bucket is identified by {parts} \
+             values, not {}",
+            match parts {
+                0 => "nothing".to_owned(),
+                _ => crate::text::key_parts::shown(&summary.key),
+            },
+            args.values.len(),
+        )));
+    }
+    let id = if args.shared {
+        BucketId::Shared
+    } else {
+        BucketId::Values(args.values)
+    };
+    let bucket = admin
+        .throttle_bucket(&throttle, &id)
+        .await
+        .map_err(failed)?;
+    let mut out = Output::new();
+    if target.json {
+        out.document(&bucket_json(&bucket))?;
+        return out.flush();
+    }
+    out.line(format_args!("{:<22}{}", "bucket", bucket_name(&bucket.id)))?;
+    for (limit_of, count) in summary.limits.iter().zip(counts(&bucket, &summary)) {
+        let label = format!("at most {}", limit(limit_of));
+        out.line(format_args!("{label:<22}{count}"))?;
+    }
+    out.line(format_args!(
+        "{:<22}{}",
+        "throttled",
+        grouped(bucket.waiting)
+    ))?;
+    out.line(format_args!("{:<22}{}", "capacity", next_capacity(&bucket)))?;
+    out.flush()
+}

@@ -1,0 +1,73 @@
+//! `tanda throttle list`.
+
+use clap::Args;
+use serde_json::json;
+use tanda_api::throttle::ThrottleList;
+
+use super::{limits, summaries};
+use crate::{
+    args::verb::Object,
+    connect::{
+        http_client::{decode, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    output::listing::{Listing, Selection, cells},
+    text::key_parts,
+};
+
+const PATH: &str = "/api/tanda/throttles";
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut target = args.target.or(before);
+    let vhost = target.take_vhost();
+    let api = target.http()?;
+    let mut listing = Listing::new(
+        &["THROTTLE", "VHOST", "AT MOST", "FOR EACH"],
+        &["DECLARED BY"],
+    );
+    let mut next = Some(PATH.to_owned());
+    while let Some(path) = next {
+        let mut page: ThrottleList = decode(&api.read(&path).await?)?;
+        page.throttles
+            .retain(|it| vhost.is_none() || it.vhost.is_none() || it.vhost == vhost);
+        for it in page.throttles {
+            let (object, scope) = (json!(it), it.vhost.unwrap_or_else(|| "(all)".to_owned()));
+            let rows = summaries(&[it.throttle]).into_iter().map(|it| {
+                let texts = [
+                    it.name.clone(),
+                    scope.clone(),
+                    limits(&it),
+                    key_parts::shown(&it.key),
+                ];
+                cells(texts, [u64::from(it.declaring_subscribers)])
+            });
+            listing.add_rows(object, rows);
+        }
+        next = page
+            .next_cursor
+            .map(|it| format!("{PATH}?cursor={}", segment(&it)));
+    }
+    // An empty list must not hide a misspelled name.
+    if let Some(name) = vhost.as_deref().filter(|_| listing.is_empty())
+        && matches!(
+            api.exists(&format!("/api/vhosts/{}", segment(name))).await,
+            Ok(false)
+        )
+    {
+        return Err(Object {
+            noun: "vhost",
+            name,
+        }
+        .missing());
+    }
+    listing.print(&args.selection, target.json)
+}

@@ -1,0 +1,310 @@
+//! `tanda user`: manages users, who log in with a password or a certificate.
+
+mod password;
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tanda_api::{
+    Field,
+    user::{Authenticate, Authenticated, PutUser, Tags, User},
+};
+
+use password::PasswordArgs;
+
+use crate::{
+    args::verb::{Create, Object, Verb},
+    commands::health,
+    connect::{
+        http_client::{decode, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    input::confirm::ConfirmArgs,
+    output::{
+        done,
+        listing::{Listing, Selection},
+    },
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UserCommand {
+    /// Create a user; grant permissions with `tanda permission set`.
+    #[command(visible_alias = "add")]
+    #[command(after_help = "\
+The command prompts for the password, or reads it from standard input if that is not a terminal:
+  tanda user create anna --tag monitoring < anna.password")]
+    Create(Create<UserArgs>),
+    /// List the users.
+    List(ListArgs),
+    /// Show a user.
+    Show(ShowArgs),
+    /// Replace a user's tags or password; --tag '' removes all tags.
+    Update(UserArgs),
+    /// Delete a user and their permissions, and close their connections.
+    Delete(DeleteArgs),
+    /// Change a user's password and close their connections.
+    SetPassword(SetPasswordArgs),
+    /// Replace a user's tags.
+    SetTags(SetTagsArgs),
+    /// Check a user's password.
+    Authenticate(AuthenticateArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct UserArgs {
+    /// User name
+    name: String,
+    /// Comma-separated user tags: administrator, monitoring, management, policymaker or
+    /// impersonator
+    #[arg(long = "tag", value_name = "TAG")]
+    tags: Vec<String>,
+    /// Disable password login; the user can log in only with a certificate
+    #[arg(long, conflicts_with_all = ["password", "password_file"])]
+    no_password: bool,
+    #[command(flatten)]
+    password: PasswordArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct DeleteArgs {
+    /// User name
+    name: String,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ShowArgs {
+    /// User name
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct SetPasswordArgs {
+    /// User name
+    name: String,
+    #[command(flatten)]
+    password: PasswordArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct SetTagsArgs {
+    /// User name
+    name: String,
+    /// New tags; omit to remove all tags
+    tags: Vec<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct AuthenticateArgs {
+    /// User name
+    name: String,
+    #[command(flatten)]
+    password: PasswordArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(command: UserCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        UserCommand::Create(it) => create(it.verb(), it.args, before).await,
+        UserCommand::Show(args) => show(args, before).await,
+        UserCommand::Update(args) => update(args, before).await,
+        UserCommand::Delete(args) => delete(args, before).await,
+        UserCommand::List(args) => list(args, before).await,
+        UserCommand::SetPassword(args) => set_password(args, before).await,
+        UserCommand::SetTags(args) => set_tags(args, before).await,
+        UserCommand::Authenticate(args) => authenticate(args, before).await,
+    }
+}
+
+fn path(name: &str) -> String {
+    format!("/api/users/{}", segment(name))
+}
+
+fn split_tags(arguments: &[String]) -> Vec<String> {
+    let lists = arguments.iter().map(String::as_str);
+    let tags = lists.flat_map(tanda_text::split_list);
+    tags.map(tanda_server::config::normalize_tag)
+        .map(str::to_owned)
+        .collect()
+}
+
+fn with_tags(tags: &[String]) -> PutUser {
+    PutUser {
+        tags: Field::Valid(Tags::List(tags.to_vec())),
+        ..PutUser::default()
+    }
+}
+
+async fn create(verb: Verb, args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http()?;
+    let (name, tags) = (args.name, split_tags(&args.tags));
+    // Otherwise a typo could change another user's password.
+    let object = Object {
+        noun: "user",
+        name: &name,
+    };
+    if !verb
+        .proceeds(object, api.exists(&path(&name)), target.json)
+        .await?
+    {
+        return Ok(());
+    }
+    let mut user = with_tags(&tags);
+    if args.no_password {
+        user.password_hash = Field::Valid(String::new());
+    } else {
+        user.password = Field::Valid(args.password.load()?);
+    }
+    api.put(&path(&name), &user).await?;
+    // The user exists by now, so a failed health check does not fail the command.
+    if let Ok(response) = api.read("/api/tanda/health").await
+        && let Ok(health) = decode(&response)
+    {
+        health::note_warnings(&health);
+    }
+    let sentence = format!("created user {name}; grant permissions with `tanda permission set`");
+    done(target.json, &json!({"name": name, "tags": tags}), &sentence)
+}
+
+async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http()?;
+    let name = args.name;
+    args.confirm.ask(
+        &format!("delete user {name:?}"),
+        &format!("Delete user {name:?} and close their connections?"),
+    )?;
+    api.delete(&path(&name)).await?;
+    let sentence = format!("deleted user {name}");
+    done(
+        target.json,
+        &json!({"name": name, "deleted": true}),
+        &sentence,
+    )
+}
+
+async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let users = target.http()?.read("/api/users").await?;
+    listing(decode(&users)?)?.print(&args.selection, target.json)
+}
+
+async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let user = target.http()?.read(&path(&args.name)).await?;
+    listing(vec![user])?.show(&[], target.json)
+}
+
+fn listing(users: Vec<Value>) -> Result<Listing, Failure> {
+    let mut listing = Listing::new(&["USER", "PASSWORD", "TAGS"], &[]);
+    for mut object in users {
+        // The output often ends up in logs and tickets.
+        if let Some(user) = object.as_object_mut() {
+            user.retain(|key, _| {
+                !["password_hash", "hashing_algorithm", "limits"].contains(&&**key)
+            });
+        }
+        let user: User = decode(&object)?;
+        let has = if user.has_password { "yes" } else { "none" };
+        listing.add(object, [user.name, has.to_owned(), user.tags.join(", ")]);
+    }
+    Ok(listing)
+}
+
+async fn update(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
+    let mut user = match args.tags.as_slice() {
+        [] => PutUser::default(),
+        tags => with_tags(&split_tags(tags)),
+    };
+    if args.no_password {
+        user.password_hash = Field::Valid(String::new());
+    } else if args.password.is_given() {
+        user.password = Field::Valid(args.password.load()?);
+    } else if args.tags.is_empty() {
+        let text = "nothing to change: pass --tag, --password-file or --no-password; `tanda user \
+                    set-password` prompts for a password";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let (name, target) = (args.name, args.target.or(before));
+    let api = target.http()?;
+    api.read(&path(&name)).await?;
+    api.put(&path(&name), &user).await?;
+    done(
+        target.json,
+        &json!({"name": name, "updated": true}),
+        &format!("updated user {name}"),
+    )
+}
+
+async fn set_password(args: SetPasswordArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http()?;
+    let name = args.name;
+    api.read(&path(&name)).await?;
+    let user = PutUser {
+        password: Field::Valid(args.password.load()?),
+        ..PutUser::default()
+    };
+    api.put(&path(&name), &user).await?;
+    let sentence =
+        format!("changed the password of user {name}; their connections must log in again");
+    done(
+        target.json,
+        &json!({"name": name, "changed": "password"}),
+        &sentence,
+    )
+}
+
+async fn set_tags(args: SetTagsArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http()?;
+    let (name, tags) = (args.name, split_tags(&args.tags));
+    api.read(&path(&name)).await?;
+    api.put(&path(&name), &with_tags(&tags)).await?;
+    let shown = if tags.is_empty() {
+        "no tags".to_owned()
+    } else {
+        format!("the tags {}", tags.join(", "))
+    };
+    let sentence = format!("user {name} has {shown}");
+    done(target.json, &json!({"name": name, "tags": tags}), &sentence)
+}
+
+async fn authenticate(args: AuthenticateArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http()?;
+    let name = args.name;
+    let question = Authenticate {
+        password: Field::Valid(args.password.load()?),
+    };
+    let path = format!("/api/tanda/users/{}/authenticate", segment(&name));
+    let response: Authenticated = decode(&api.ask(&path, &question).await?)?;
+    if !response.ok {
+        return Err(Failure::Refused(format!(
+            "no user {name:?} with this password"
+        )));
+    }
+    let sentence = format!("the password of user {name} is correct");
+    done(target.json, &json!({"name": name, "ok": true}), &sentence)
+}

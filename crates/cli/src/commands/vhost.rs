@@ -1,0 +1,201 @@
+//! `tanda vhost`: manages virtual hosts.
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tanda_api::{
+    user::Tags,
+    vhost::{PutVhost, Vhost},
+};
+
+use crate::{
+    args::verb::{Create, Object, Verb},
+    connect::{
+        http_client::{decode, segment},
+        target::TargetArgs,
+    },
+    failure::Failure,
+    input::confirm::ConfirmArgs,
+    output::{
+        done,
+        listing::{Listing, Selection},
+    },
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum VhostCommand {
+    /// Create a virtual host.
+    Create(Create<AddArgs>),
+    /// List the virtual hosts with their metadata.
+    List(ListArgs),
+    /// Show a virtual host.
+    Show(ShowArgs),
+    /// Change a virtual host's metadata; options that are not given keep their value.
+    Update(AddArgs),
+    /// Delete a virtual host with all its queues, exchanges, messages and permissions.
+    Delete(DeleteArgs),
+    /// Create a virtual host, or update it if it exists.
+    Add(AddArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct AddArgs {
+    /// Virtual host name
+    name: String,
+    /// Free text that describes the virtual host
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// Comma-separated labels; '' removes all
+    #[arg(long)]
+    tags: Option<String>,
+    /// The type of a queue that is declared without x-queue-type; existing queues keep theirs
+    #[arg(long, value_name = "TYPE", value_parser = ["classic", "quorum"], ignore_case = true)]
+    default_queue_type: Option<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl AddArgs {
+    fn body(&self) -> PutVhost {
+        PutVhost {
+            description: self.description.clone(),
+            tags: self.tags.clone().map(Tags::CommaSeparated),
+            default_queue_type: self.default_queue_type.clone(),
+        }
+    }
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct DeleteArgs {
+    /// Virtual host name
+    name: String,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ShowArgs {
+    /// Virtual host name
+    name: String,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub(crate) async fn run(command: VhostCommand, before: TargetArgs) -> Result<(), Failure> {
+    match command {
+        VhostCommand::Add(args) => add(Verb::Set, args, before).await,
+        VhostCommand::Create(it) => add(it.verb(), it.args, before).await,
+        VhostCommand::Show(args) => show(args, before).await,
+        VhostCommand::Update(args) => update(args, before).await,
+        VhostCommand::Delete(args) => delete(args, before).await,
+        VhostCommand::List(args) => list(args, before).await,
+    }
+}
+
+const fn object(name: &str) -> Object<'_> {
+    Object {
+        noun: "vhost",
+        name,
+    }
+}
+
+fn path(name: &str) -> String {
+    format!("/api/vhosts/{}", segment(name))
+}
+
+async fn add(verb: Verb, args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
+    let body = args.body();
+    let target = args.target.or(before);
+    let name = args.name;
+    let (api, path) = (target.http()?, path(&name));
+    if !verb
+        .proceeds(object(&name), api.exists(&path), target.json)
+        .await?
+    {
+        return Ok(());
+    }
+    api.put(&path, &body).await?;
+    let sentence =
+        format!("virtual host {name} is ready; grant access with `tanda permission set --vhost`");
+    done(target.json, &json!({ "name": name }), &sentence)
+}
+
+async fn update(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
+    let body = args.body();
+    if json!(body) == json!({}) {
+        let text = "nothing to change: pass --description, --tags or --default-queue-type";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let target = args.target.or(before);
+    let (api, path) = (target.http()?, path(&args.name));
+    // The request below would create a virtual host whose name is misspelled.
+    api.read(&path).await?;
+    api.put(&path, &body).await?;
+    let sentence = format!("updated virtual host {}", args.name);
+    done(target.json, &api.read(&path).await?, &sentence)
+}
+
+async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let api = target.http()?;
+    let name = args.name;
+    args.confirm.ask(
+        &format!("delete virtual host {name:?}"),
+        &format!("Permanently delete virtual host {name:?} and everything in it?"),
+    )?;
+    api.delete(&path(&name)).await?;
+    let sentence = format!("deleted virtual host {name}");
+    done(
+        target.json,
+        &json!({"name": name, "deleted": true}),
+        &sentence,
+    )
+}
+
+async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let vhosts = target.http()?.read("/api/vhosts").await?;
+    listing(decode(&vhosts)?)?.print(&args.selection, target.json)
+}
+
+async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+    let target = args.target.or(before);
+    let vhost = target.http()?.read(&path(&args.name)).await?;
+    listing(vec![vhost])?.show(&[], target.json)
+}
+
+fn listing(vhosts: Vec<Value>) -> Result<Listing, Failure> {
+    let mut listing = Listing::new(&["VHOST", "DEFAULT QUEUE TYPE", "TAGS", "DESCRIPTION"], &[]);
+    for object in vhosts {
+        let it: Vhost = decode(&object)?;
+        listing.add(
+            object,
+            [
+                it.name,
+                it.default_queue_type,
+                it.tags.join(", "),
+                it.description,
+            ],
+        );
+    }
+    Ok(listing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_virtual_host_is_one_segment() {
+        assert_eq!(path("/"), "/api/vhosts/%2F");
+    }
+}

@@ -1,0 +1,117 @@
+//! Carries Fila, FireMQ or Amaquet over a connection to the HTTP API.
+
+use std::io;
+
+use hyper::{Request, StatusCode, header, upgrade::Upgraded};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tanda_api::upgrade::{PATH, Protocol};
+use tanda_client::Dial;
+use tokio::time::timeout;
+
+use super::{HttpClient, TransportError, error_body, refusal, segment};
+use crate::{
+    connect::{login::Credentials, token_file::TokenFile},
+    failure::Failure,
+};
+
+type Stream = TokioIo<Upgraded>;
+
+/// The transport of a messaging client. The HTTP request carries the login and the virtual host.
+pub(crate) struct UpgradeDial {
+    api: HttpClient,
+    protocol: Protocol,
+    path: String,
+    /// Opened in advance, so that a refusal keeps its message and exit code.
+    first: Option<Stream>,
+}
+
+/// The status, if a response arrived, and what to report.
+struct UpgradeError(Option<StatusCode>, Failure);
+
+impl UpgradeDial {
+    pub(crate) async fn open(
+        api: HttpClient,
+        protocol: Protocol,
+        vhost: Option<&str>,
+    ) -> Result<Self, Failure> {
+        api.check_broker().await?;
+        let query = vhost.map(|it| format!("?vhost={}", segment(it)));
+        let path = format!("{PATH}{}", query.unwrap_or_default());
+        let first = upgrade(&api, protocol, &path).await.map_err(|it| it.1)?;
+        Ok(Self {
+            api,
+            protocol,
+            path,
+            first: Some(first),
+        })
+    }
+
+    /// The file from which the messaging client must renew the login, if that is a token.
+    pub(crate) const fn token_file(&self) -> Option<&TokenFile> {
+        match &self.api.credentials {
+            Some(Credentials::Token(file)) => Some(file),
+            Some(_) | None => None,
+        }
+    }
+}
+
+impl Dial for UpgradeDial {
+    type Stream = Stream;
+
+    async fn dial(&mut self) -> io::Result<Stream> {
+        if let Some(stream) = self.first.take() {
+            return Ok(stream);
+        }
+        let upgraded = upgrade(&self.api, self.protocol, &self.path).await;
+        upgraded.map_err(|UpgradeError(status, failure)| {
+            let kind = match status {
+                // The client stops reconnecting, unless it can get another token.
+                Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) => {
+                    io::ErrorKind::PermissionDenied
+                }
+                Some(_) | None => io::ErrorKind::Other,
+            };
+            io::Error::new(kind, failure.to_string())
+        })
+    }
+}
+
+async fn upgrade(api: &HttpClient, protocol: Protocol, path: &str) -> Result<Stream, UpgradeError> {
+    let unreachable = |cause| UpgradeError(None, api.unreachable(&cause));
+    let attempt = async {
+        let request = Request::get(path)
+            .header(header::CONNECTION, "upgrade")
+            .header(header::UPGRADE, protocol.token());
+        let (response, _task) = api.begin(request, None).await.map_err(unreachable)?;
+        let status = response.status();
+        if status != StatusCode::SWITCHING_PROTOCOLS {
+            let body = error_body(response.into_body()).await;
+            let failure = explain(api, protocol, status, &body);
+            return Err(UpgradeError(Some(status), failure));
+        }
+        let upgraded = hyper::upgrade::on(response).await.map(TokioIo::new);
+        upgraded.map_err(|error| unreachable(TransportError::http(error)))
+    };
+    let outcome = timeout(api.timeout, attempt).await;
+    outcome.unwrap_or_else(|_elapsed| Err(unreachable(TransportError::TimedOut(api.timeout))))
+}
+
+fn explain(api: &HttpClient, protocol: Protocol, status: StatusCode, body: &Value) -> Failure {
+    let (address, token) = (&api.address.authority, protocol.token());
+    let flag = match protocol {
+        Protocol::Fila => "addr",
+        Protocol::FireMq | Protocol::Amaquet => token,
+    };
+    let advice = match body.pointer("/error/code").and_then(Value::as_str) {
+        Some("not_found") => "the broker is too old for that, so upgrade it",
+        Some("upgrade_required") | None => {
+            "let the proxy there pass the Upgrade and Connection headers, use a TCP tunnel"
+        }
+        Some(_) => return refusal(status, body),
+    };
+    Failure::Refused(format!(
+        "this command switches its HTTP connection to {token}, but {address} returned {status}; \
+         {advice} or pass the {token} listener's address with --{flag}"
+    ))
+}

@@ -1,0 +1,341 @@
+//! Which broker a command uses, how it logs in, and the output format.
+//!
+//! Every connection passes a [`Guard`] first.
+
+mod addresses;
+mod args;
+mod guard;
+mod legacy;
+mod listener;
+
+use std::{
+    env, fmt,
+    sync::{Arc, OnceLock},
+};
+
+use tanda_api::{session::Session, upgrade};
+use tanda_client::{Client, ConnectError, ReconnectPolicy, Tls};
+use tanda_text::{Endpoint, redact_url};
+
+use crate::{
+    connect::{
+        credentials::{HOW_TO_GIVE, KeyArgs},
+        encryption::Encryption,
+        http_client::{HttpAddress, HttpClient, UpgradeDial, decode},
+        login::{Credentials, FireLogin, LoginArgs},
+    },
+    failure::Failure,
+    text::note::note,
+};
+pub(crate) use addresses::Protocol;
+use addresses::{Address, Addresses, Source};
+pub(crate) use args::TargetArgs;
+pub(crate) use guard::Guard;
+
+/// Resolved connection settings.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    addresses: Arc<Addresses>,
+    vhost: Option<String>,
+    /// Whether the command puts the virtual host into its HTTP requests.
+    is_vhost_taken: bool,
+    /// The logins at the URL and at the HTTP address. Each is read once, because it may come from a
+    /// prompt or a pipe.
+    logins: Arc<[OnceLock<Option<Credentials>>; 2]>,
+    key: KeyArgs,
+    pub(crate) login: LoginArgs,
+    encryption: Encryption,
+    pub(crate) json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WhenLost {
+    Fail,
+    Reconnect,
+}
+
+/// Reads a non-empty environment variable, trimming the CR that a CRLF environment file leaves.
+pub(crate) fn variable(name: &str) -> Option<String> {
+    let text = env::var(name).ok()?;
+    let text = text.trim_end_matches(['\r', '\n']);
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+impl Target {
+    /// The value of `--vhost`. [`Self::http`] rejects the flag unless the command has called this.
+    pub(crate) fn take_vhost(&mut self) -> Option<String> {
+        self.is_vhost_taken = true;
+        self.vhost.clone()
+    }
+
+    /// Like [`Self::take_vhost`]. The default is `/`, or with a URL that of the login.
+    pub(crate) async fn take_vhost_or_default(&mut self) -> Result<String, Failure> {
+        if let Some(vhost) = self.take_vhost() {
+            return Ok(vhost);
+        }
+        let mut account = None;
+        if self.addresses.of(Protocol::Http).is_url() {
+            account = decode::<Session>(&self.http()?.read("/api/tanda/session").await?)?.account;
+        }
+        let vhost = account.map_or_else(|| "/".to_owned(), |it| it.grants_vhost);
+        Ok(self.vhost.insert(vhost).clone())
+    }
+
+    /// Whether Fila would run over HTTP, so that a plain HTTP request is the better choice.
+    pub(crate) fn has_url(&self) -> bool {
+        self.upgrades(Protocol::Fila)
+    }
+
+    /// Whether the command logs in as a user, which Fila's listener does not support.
+    pub(crate) fn is_user(&self) -> bool {
+        let in_url =
+            Endpoint::parse(&self.address(Protocol::Http)).is_ok_and(|url| url.userinfo.is_some());
+        self.login.is_given() || (!self.key.is_given() && (in_url || self.login.has_user()))
+    }
+
+    /// Validates the address of a Fila or Amaquet listener, which takes no user or virtual host.
+    pub(crate) fn address_for(&self, protocol: &str, text: &str) -> Result<String, Failure> {
+        let name = protocol.to_ascii_lowercase();
+        if self.vhost.is_some() {
+            return Err(Failure::Usage(format!(
+                "--vhost cannot be used: the {protocol} listener serves only the API key's virtual \
+                 host, or that of the broker's option {name}.vhost; connect with --url instead"
+            )));
+        }
+        if self.login.is_given() {
+            return Err(Failure::Usage(format!(
+                "a user and password cannot be used: the {protocol} listener accepts only API \
+                 keys; connect with --url instead, or pass a key with {HOW_TO_GIVE}"
+            )));
+        }
+        let invalid = |problem: &str| {
+            let text = redact_url(text);
+            Failure::Usage(format!(
+                "cannot use the {protocol} address {text:?}: {problem}"
+            ))
+        };
+        let endpoint = Endpoint::parse(text).map_err(|error| invalid(&error.to_string()))?;
+        let scheme = endpoint.scheme.as_deref().unwrap_or("tcp");
+        let is_known = scheme == "tcp" || scheme == name;
+        if !is_known || endpoint.userinfo.is_some() || !endpoint.path.is_empty() {
+            return Err(invalid(&format!(
+                "expected HOST:PORT or {name}://HOST:PORT"
+            )));
+        }
+        match endpoint.port {
+            Some(_) => Ok(endpoint.connect_address()),
+            None => Err(invalid("the port is missing")),
+        }
+    }
+
+    /// Connects over Fila, without reconnecting.
+    pub(crate) async fn connect(&self) -> Result<Client, Failure> {
+        self.connect_for(WhenLost::Fail).await
+    }
+
+    /// Connects over Fila. The initial connection is not retried.
+    pub(crate) async fn connect_for(&self, when_lost: WhenLost) -> Result<Client, Failure> {
+        let policy = match when_lost {
+            WhenLost::Fail => ReconnectPolicy::never(),
+            WhenLost::Reconnect => ReconnectPolicy::default(),
+        };
+        if self.upgrades(Protocol::Fila) {
+            let dial = self.upgrade(upgrade::Protocol::Fila).await?;
+            let mut builder = Client::builder().reconnect(policy);
+            if let Some(file) = dial.token_file() {
+                builder = builder.token(file.callback());
+            }
+            let connected = builder.connect_through(dial).await;
+            return connected.map_err(|error| self.handshake_failure(Protocol::Fila, error));
+        }
+        let nodes = self.address(Protocol::Fila);
+        let nodes = nodes
+            .split(',')
+            .map(|it| self.address_for("Fila", it.trim()));
+        let addr = nodes.collect::<Result<Vec<_>, _>>()?.join(",");
+        let mut builder = Client::builder().address(&addr).reconnect(policy);
+        let key = self.key.load()?;
+        let has_key = key.is_some();
+        builder = match key {
+            Some(Credentials::Key(key)) => builder.api_key(key.reveal()),
+            Some(Credentials::Token(file)) => builder.token(file.callback()),
+            Some(Credentials::User { .. }) | None => builder,
+        };
+        if self.encryption.is_enabled() {
+            builder = builder.tls(self.encryption.load()?);
+        }
+        Guard::new(self, Protocol::Fila, None).check().await?;
+        builder.connect().await.map_err(|source| {
+            let is_login = matches!(source, ConnectError::Token(_) | ConnectError::Rejected(_));
+            if is_login && self.key.has_token() {
+                return self.handshake_failure(Protocol::Fila, source);
+            }
+            Failure::Connect {
+                addr,
+                has_key,
+                source,
+            }
+        })
+    }
+
+    /// Whether `protocol` runs over an upgraded HTTP connection.
+    pub(crate) fn upgrades(&self, protocol: Protocol) -> bool {
+        self.address_of(protocol).protocol != protocol
+    }
+
+    /// Opens the transport of a protocol that [`Self::upgrades`].
+    pub(crate) async fn upgrade(&self, to: upgrade::Protocol) -> Result<UpgradeDial, Failure> {
+        let api = self.logged_in(match to {
+            upgrade::Protocol::Fila => Protocol::Fila,
+            upgrade::Protocol::FireMq => Protocol::FireMq,
+            upgrade::Protocol::Amaquet => Protocol::Amaquet,
+        })?;
+        UpgradeDial::open(api, to, self.vhost.as_deref()).await
+    }
+
+    /// A protocol's own handshake failed, after an upgrade or with a token.
+    pub(crate) fn handshake_failure(
+        &self,
+        protocol: Protocol,
+        error: impl fmt::Display,
+    ) -> Failure {
+        let address = self.shown_address(protocol);
+        Failure::Refused(format!("cannot connect to {address}: {error}"))
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.encryption.is_enabled()
+    }
+
+    pub(crate) fn key_or_token(&self) -> Result<Option<Credentials>, Failure> {
+        self.key.load()
+    }
+
+    pub(crate) fn tls(&self) -> Result<Tls, Failure> {
+        self.encryption.load()
+    }
+
+    /// Chooses the FireMQ credentials, given the URL's `user:password`. May prompt for a password.
+    pub(crate) fn firemq_login(&self, userinfo: Option<&str>) -> Result<FireLogin, Failure> {
+        let (key, login) = (&self.key, &self.login);
+        if userinfo.is_some() && key.is_given() && !login.is_given() {
+            let what = if key.has_token() { "token" } else { "API key" };
+            note(format_args!(
+                "warning: the {what} is not used, because the FireMQ URL has a login"
+            ));
+            let credentials = login.credentials(&KeyArgs::default(), userinfo);
+            return credentials.map(FireLogin::Given);
+        }
+        if userinfo.is_some()
+            || key.is_given()
+            || login.is_given()
+            || key.has_token()
+            || login.has_user()
+        {
+            return login.credentials(key, userinfo).map(FireLogin::Given);
+        }
+        Ok(FireLogin::GuestThenKey)
+    }
+
+    /// Builds an HTTP API client. May prompt for a password.
+    pub(crate) fn http(&self) -> Result<HttpClient, Failure> {
+        self.check_vhost_is_taken()?;
+        self.logged_in(Protocol::Http)
+    }
+
+    /// The HTTP API and the value of `--vhost`, for a command that can also use Fila. `None` if it
+    /// must use Fila, because only that address is known or the HTTP API does not respond.
+    pub(crate) async fn http_if_available(
+        &mut self,
+    ) -> Result<Option<(HttpClient, Option<String>)>, Failure> {
+        let needs_http = self.has_url() || self.vhost.is_some() || self.login.is_given();
+        if self.addresses.prefer_fila() && !needs_http {
+            return Ok(None);
+        }
+        let vhost = self.take_vhost();
+        let api = self.http()?;
+        let is_available = needs_http || api.status("/api/tanda/health").await.is_ok();
+        Ok(is_available.then_some((api, vhost)))
+    }
+
+    /// Builds an HTTP API client that leaves the credentials of the environment unused.
+    pub(crate) fn http_without_credentials(&self) -> Result<HttpClient, Failure> {
+        if self.key.is_given() || self.login.is_given() {
+            let text = "this request takes no credentials; remove the login or the API key";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        self.check_vhost_is_taken()?;
+        self.http_with(Protocol::Http, |_userinfo| Ok(None))
+    }
+
+    fn check_vhost_is_taken(&self) -> Result<(), Failure> {
+        if self.vhost.is_some() && !self.is_vhost_taken {
+            let text = "--vhost cannot be used: this command applies to the whole broker";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// A client for the HTTP address that serves `protocol`.
+    fn logged_in(&self, protocol: Protocol) -> Result<HttpClient, Failure> {
+        let ([at_url, at_http], is_url) = (&*self.logins, self.address_of(protocol).is_url());
+        let known = if is_url { at_url } else { at_http };
+        self.http_with(protocol, |userinfo| {
+            if let Some(credentials) = known.get() {
+                return Ok(credentials.clone());
+            }
+            let credentials = match is_url {
+                true => self.login.url_credentials(&self.key, userinfo)?,
+                false => self.login.credentials(&self.key, userinfo)?,
+            };
+            Ok(known.get_or_init(|| credentials).clone())
+        })
+    }
+
+    fn http_with(
+        &self,
+        protocol: Protocol,
+        credentials: impl FnOnce(Option<&str>) -> Result<Option<Credentials>, Failure>,
+    ) -> Result<HttpClient, Failure> {
+        let given = self.address_of(protocol);
+        let (address, userinfo) = HttpAddress::parse(&given.text).map_err(Failure::Usage)?;
+        let tls = match address.is_encrypted {
+            true => Some(self.encryption.load()?),
+            false if given.is_url() && self.encryption.is_required() => {
+                return Err(Failure::Usage(format!(
+                    "a flag or TANDA_TLS asks for TLS, but {given} is not encrypted; use https:// \
+                     and the broker's HTTPS port"
+                )));
+            }
+            false => None,
+        };
+        let credentials = credentials(userinfo)?;
+        let guard = Guard::new(self, protocol, credentials.clone());
+        Ok(HttpClient::new(address, credentials, tls, Some(guard)))
+    }
+
+    /// The address without its login.
+    pub(crate) fn shown_address(&self, protocol: Protocol) -> String {
+        redact_url(&self.address(protocol)).into_owned()
+    }
+
+    /// The address as given. Connect to it only after a [`Guard`] has checked it.
+    pub(crate) fn address(&self, protocol: Protocol) -> String {
+        self.address_of(protocol).text
+    }
+
+    fn address_of(&self, protocol: Protocol) -> Address {
+        let own = self.addresses.of(protocol);
+        // These listeners would refuse the flags, and the user has named no listener.
+        let needs_http = matches!(protocol, Protocol::Fila | Protocol::Amaquet)
+            && (self.vhost.is_some() || self.login.is_given())
+            && own.source == Source::Default
+            && self.addresses.above(&own).is_empty()
+            && !self.is_encrypted();
+        if needs_http {
+            self.addresses.of(Protocol::Http)
+        } else {
+            own
+        }
+    }
+}

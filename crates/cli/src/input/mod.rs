@@ -1,0 +1,5 @@
+//! What a command reads from the user while it runs.
+
+pub(crate) mod confirm;
+pub(crate) mod password;
+pub(crate) mod signals;

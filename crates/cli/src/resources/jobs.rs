@@ -1,0 +1,105 @@
+//! Runs redrives and removals, which are jobs of the HTTP API.
+
+use std::time::Duration;
+
+use hyper::Method;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tanda_api::redrive::{Job, State};
+use tokio::time::sleep;
+
+use crate::{
+    connect::http_client::{HttpClient, decode, segment},
+    failure::Failure,
+    input::signals::StopSignals,
+    output::progress::Progress,
+};
+
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
+
+/// One queue's jobs of one kind. Every kind has the fields of [`Job`] that this type reads.
+pub(crate) struct Jobs {
+    api: HttpClient,
+    /// `redrive` or `removal`.
+    noun: &'static str,
+    path: String,
+}
+
+impl Jobs {
+    pub(crate) fn new(api: HttpClient, queue_path: &str, noun: &'static str) -> Self {
+        let path = format!("{queue_path}/{noun}s");
+        Self { api, noun, path }
+    }
+
+    /// Runs a job to its end. A stop signal cancels it.
+    pub(crate) async fn run(&self, start: &impl Serialize) -> Result<Value, Failure> {
+        self.run_until(start, StopSignals::listen()?.arrived())
+            .await
+    }
+
+    /// Runs a job to its end, or cancels it when `stop` completes.
+    pub(crate) async fn run_until(
+        &self,
+        start: &impl Serialize,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Value, Failure> {
+        let mut stop = std::pin::pin!(stop);
+        let mut response = self
+            .api
+            .call_recent(Method::POST, &self.path, Some(&json!(start)))
+            .await?;
+        let mut progress = Progress::new("examined");
+        let mut interval = POLL_INTERVAL_MIN;
+        loop {
+            let job: Job = decode(&response)?;
+            if job.state != State::Running {
+                return Ok(response);
+            }
+            progress.at(job.examined, Some(job.total));
+            tokio::select! {
+                () = &mut stop => return self.api.delete(&self.path_of(&job)).await,
+                () = sleep(interval) => interval = POLL_INTERVAL_MAX.min(2 * interval),
+            }
+            response = self.api.read(&self.path_of(&job)).await?;
+        }
+    }
+
+    /// Fails unless an ended job did all of its work.
+    pub(crate) fn check(&self, job: Job) -> Result<(), Failure> {
+        let noun = self.noun;
+        match job.error {
+            Some(error) => Err(Failure::Refused(format!("the {noun} stopped: {error}"))),
+            None if job.state == State::Done => Ok(()),
+            None => Err(Failure::Refused(format!("the {noun} was {}", job.state))),
+        }
+    }
+
+    /// Cancels the running job that is no dry run. With `origin`, the job must have that filter.
+    pub(crate) async fn cancel_running(&self, origin: Option<&str>) -> Result<Value, Failure> {
+        let noun = self.noun;
+        let (list, missing) = self.api.read_partial(&self.path).await?;
+        let mut jobs: Vec<Job> = decode(list.get(format!("{noun}s")).unwrap_or(&Value::Null))?;
+        jobs.retain(|it| origin.is_none() || it.origin.as_deref() == origin);
+        let mut running = jobs.iter().filter(|it| it.state == State::Running);
+        match (running.find(|it| !it.dry_run), missing) {
+            (Some(job), _) => self.api.delete(&self.path_of(job)).await,
+            (None, Some(missing)) => Err(Failure::Refused(format!(
+                "a {noun} may be running on another node, and {missing}; send the command to that \
+                 node, or try again later"
+            ))),
+            (None, None) => Err(Failure::NotFound(format!(
+                "the queue has no running {noun}"
+            ))),
+        }
+    }
+
+    /// The running and recently ended jobs.
+    pub(crate) async fn list(&self) -> Result<Value, Failure> {
+        self.api.read_and_warn(&self.path).await
+    }
+
+    fn path_of(&self, job: &Job) -> String {
+        format!("{}/{}", self.path, segment(&job.id))
+    }
+}

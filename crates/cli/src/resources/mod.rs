@@ -1,0 +1,3 @@
+//! Requests and formats for the broker's objects that several commands share.
+
+pub(crate) mod jobs;
