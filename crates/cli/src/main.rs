@@ -205,8 +205,10 @@ fn main() -> ExitCode {
             return block_on(status::run(args, cli.target)).unwrap_or_else(|it| it.report());
         }
         Command::Health(args) => block_on(health::run(args, cli.target)),
-        Command::Completions(args) => completions::run(&args),
-        Command::ManPages { directory } => man_pages::run(&directory),
+        Command::Completions(args) => completions::run(&args, command_line::definition::<Cli>()),
+        Command::ManPages { directory } => {
+            man_pages::run(&directory, command_line::definition::<Cli>())
+        }
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -2,4 +2,5 @@
 
 pub(crate) mod config_args;
 pub(crate) mod settings;
+pub(crate) mod throttle;
 pub(crate) mod verb;

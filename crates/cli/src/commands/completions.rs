@@ -3,7 +3,7 @@
 use clap::Args;
 use clap_complete::Shell;
 
-use crate::{Cli, command_line, failure::Failure, output::Output};
+use crate::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -17,10 +17,9 @@ pub(crate) struct CompletionsArgs {
     shell: Shell,
 }
 
-pub(crate) fn run(args: &CompletionsArgs) -> Result<(), Failure> {
+pub(crate) fn run(args: &CompletionsArgs, mut command: clap::Command) -> Result<(), Failure> {
     // The generator panics if a write fails, as it does on a closed pipe.
     let mut script = Vec::new();
-    let mut command = command_line::definition::<Cli>();
     clap_complete::generate(args.shell, &mut command, "tanda", &mut script);
     let mut out = Output::new();
     out.payload(script.trim_ascii_end())?;

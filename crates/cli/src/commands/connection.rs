@@ -15,6 +15,7 @@ use crate::{
         Output, done,
         listing::{Cell, Listing, Selection, cells},
     },
+    resources::lists::name_missing_vhost,
     text::{
         table::{Table, counted, grouped},
         timestamps::{now_ms, utc},
@@ -104,16 +105,6 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         listing.add(object, cells(texts, [Cell::from(it.channels as u64), age]));
     }
     listing.print(&args.selection, target.json)
-}
-
-/// RabbitMQ's error format does not say which object is missing.
-pub(crate) fn name_missing_vhost(failure: Failure, vhost: Option<String>) -> Failure {
-    match (failure, vhost) {
-        (Failure::NotFound(_), Some(name)) => Failure::NotFound(format!(
-            "there is no virtual host named {name:?}; `tanda vhost list` lists them"
-        )),
-        (failure, _) => failure,
-    }
 }
 
 async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {

@@ -5,13 +5,13 @@ use serde_json::Value;
 use tanda_api::connection::Consumer;
 
 use crate::{
-    commands::connection::name_missing_vhost,
     connect::{
         http_client::{decode, segment},
         target::TargetArgs,
     },
     failure::Failure,
     output::listing::{Cell, Listing, Selection, cells},
+    resources::lists::name_missing_vhost,
     text::table::grouped,
 };
 

@@ -4,7 +4,6 @@ use std::{
     fs,
     io::{self, Read},
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use clap::{Args, Subcommand};
@@ -12,20 +11,18 @@ use serde_json::Value;
 use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
 
 use crate::{
-    commands::policy,
     connect::{
         http_client::{decode, segment},
         target::{Target, TargetArgs},
     },
     failure::Failure,
     output::Output,
-    text::{note::note, table::grouped},
+    resources::{
+        definitions::{DRY_RUN_PATH, IMPORT_TIMEOUT, PATH, counted_entries},
+        losses,
+    },
+    text::note::note,
 };
-
-pub(crate) const PATH: &str = "/api/definitions";
-pub(crate) const DRY_RUN_PATH: &str = "/api/tanda/definitions/dry-run";
-/// The broker syncs its log for each entry, and stops the import when the client disconnects.
-pub(crate) const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DefinitionsCommand {
@@ -87,7 +84,7 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
             out.line(counted_entries(&list, count))?;
         }
         if let Some(losses) = report.losses {
-            policy::losses::print(
+            losses::print(
                 &mut out,
                 &PolicyDryRun {
                     losses,
@@ -111,15 +108,6 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
         "some entries were refused; correct them and import the document again"
     };
     Err(Failure::Refused(text.to_owned()))
-}
-
-/// Such as "1 policy", for the list `policies`.
-pub(crate) fn counted_entries(list: &str, count: u64) -> String {
-    let mut name = list.replace('_', " ");
-    if count == 1 {
-        name = name.trim_end_matches('s').replace("policie", "policy");
-    }
-    format!("{} {name}", grouped(count))
 }
 
 fn read(path: &Path) -> Result<Value, Failure> {

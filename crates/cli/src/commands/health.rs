@@ -6,6 +6,7 @@ use clap::Args;
 use hyper::StatusCode;
 use serde_json::json;
 use tanda_api::health::{Health, Status};
+use tanda_text::durations;
 use tokio::time::sleep;
 
 use crate::{
@@ -15,9 +16,9 @@ use crate::{
     },
     failure::Failure,
     output::Output,
+    resources::health::{alarms, note_warnings, summary},
     text::note::note,
 };
-use tanda_text::durations;
 
 /// A node may stop only during one second of its turn.
 const STOP_POLL: Duration = Duration::from_millis(250);
@@ -38,18 +39,6 @@ pub(crate) struct HealthArgs {
     target: TargetArgs,
 }
 
-/// The resources with an active alarm.
-pub(crate) fn alarms(names: &[String]) -> String {
-    names.join(" and ")
-}
-
-/// Prints the warnings of a health response on standard error.
-pub(crate) fn note_warnings(health: &Health) {
-    for warning in &health.warnings {
-        note(format_args!("warning: {warning}"));
-    }
-}
-
 pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
     if args.probe {
@@ -66,10 +55,7 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
         out.document(&answer)?;
     } else {
         let uptime = durations::rough(health.uptime_ms);
-        let queues = health
-            .attention
-            .as_ref()
-            .and_then(crate::commands::status::summary);
+        let queues = health.attention.as_ref().and_then(summary);
         let queues = queues
             .map(|it| format!("  but {it}; see `tanda status`"))
             .unwrap_or_default();

@@ -12,7 +12,6 @@ use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permis
 
 use crate::{
     args::verb::{Create, Object},
-    commands::acl::{self, Grants, grants, parse_grants},
     connect::{
         http_client::{decode, segment},
         target::{Target, TargetArgs},
@@ -21,12 +20,10 @@ use crate::{
     output::{
         Output,
         listing::{Listing, Selection},
-        printable,
     },
-    text::{note::note, timestamps},
+    resources::grants::{self, Grants, KEYS_PATH, grants, parse_grants},
+    text::{note::note, printable, timestamps},
 };
-
-pub(crate) const KEYS_PATH: &str = "/api/tanda/keys";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
@@ -113,7 +110,7 @@ pub(crate) async fn run(command: KeyCommand, before: TargetArgs) -> Result<(), F
         }
         KeyCommand::Show(args) => show(args, before).await,
         KeyCommand::Update(UpdateArgs { grant, key, .. }) => {
-            acl::set(key.id, grant.concat(), key.target.or(before)).await
+            grants::set(key.id, grant.concat(), key.target.or(before)).await
         }
         KeyCommand::List(args) => list(args, before).await,
         KeyCommand::Delete(args) => revoke(args, before).await,

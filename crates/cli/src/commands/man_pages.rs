@@ -2,11 +2,11 @@
 
 use std::{fs, path::Path};
 
-use crate::{Cli, command_line, failure::Failure};
+use crate::failure::Failure;
 
 /// Writes one page for each command, such as `tanda-queue-create.1`.
-pub(crate) fn run(directory: &Path) -> Result<(), Failure> {
+pub(crate) fn run(directory: &Path, command: clap::Command) -> Result<(), Failure> {
     fs::create_dir_all(directory)
-        .and_then(|()| clap_mangen::generate_to(command_line::definition::<Cli>(), directory))
+        .and_then(|()| clap_mangen::generate_to(command, directory))
         .map_err(|source| Failure::io(format!("write to {}", directory.display()), source))
 }

@@ -6,13 +6,13 @@ use tanda_api::message::{MessageDetails, MessageHistory};
 use tanda_client::MessageId;
 
 use crate::{
-    commands::queue::peek,
     connect::{
         http_client::{decode, queue_path, segment},
         target::TargetArgs,
     },
     failure::Failure,
     output::Output,
+    resources::messages,
     text::{
         table::{Table, counted},
         timestamps::utc,
@@ -129,7 +129,7 @@ fn describe(details: &MessageDetails) -> Vec<String> {
     let MessageDetails { id, queue, .. } = details;
     let mut lines = vec![format!("{id}  no longer in {queue}")];
     if let Some(message) = &details.message {
-        lines = peek::lines(message);
+        lines = messages::lines(message);
         lines.insert(1, format!("  {:<13} {queue}", "queue"));
     }
     lines.push(String::new());

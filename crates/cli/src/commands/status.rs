@@ -5,19 +5,19 @@ use std::process::ExitCode;
 use clap::Args;
 use hyper::Method;
 use tanda_api::{
-    attention::{Attention, AttentionCounts, AttentionStatus},
+    attention::{Attention, AttentionStatus},
     health::{Health, Status},
 };
-use tanda_text::{counted, durations::rough, grouped, utc};
+use tanda_text::{counted, durations::rough, utc};
 
 use crate::{
-    commands::connection::name_missing_vhost,
     connect::{
         http_client::{decode, segment},
         target::TargetArgs,
     },
     failure::Failure,
     output::Output,
+    resources::{health::summary, lists::name_missing_vhost},
 };
 
 const EXIT_DEGRADED: u8 = 4;
@@ -72,31 +72,6 @@ pub(crate) async fn run(args: StatusArgs, before: TargetArgs) -> Result<ExitCode
         (Err(failure), 0) => Err(failure),
         (_, code) => Ok(code.into()),
     }
-}
-
-/// "3 queues need attention: 2 stuck, 1 failing", unless none does.
-pub(crate) fn summary(counts: &AttentionCounts) -> Option<String> {
-    let verb = match counts.total() {
-        0 => return None,
-        1 => "needs",
-        _ => "need",
-    };
-    let states = [
-        (counts.unavailable, "unavailable"),
-        (counts.stuck, "stuck"),
-        (counts.failing, "failing"),
-        (counts.slow, "slow"),
-        (counts.growing, "growing"),
-    ];
-    let states = states.into_iter().filter(|it| it.0 > 0);
-    let states: Vec<_> = states
-        .map(|(count, state)| format!("{} {state}", grouped(count)))
-        .collect();
-    Some(format!(
-        "{} {verb} attention: {}",
-        counted(counts.total(), "queue"),
-        states.join(", ")
-    ))
 }
 
 fn exit_code(list: &Attention, health: &Health) -> u8 {

@@ -16,7 +16,6 @@ use tanda_text::parse_duration;
 use tokio::time::sleep;
 
 use crate::{
-    commands::exchange::list_path,
     connect::{
         http_client::{HttpClient, decode, queue_path},
         target::TargetArgs,
@@ -24,6 +23,7 @@ use crate::{
     failure::Failure,
     input::signals::StopSignals,
     output::Output,
+    resources::lists::list_path,
     text::{
         table::{Table, counted, grouped},
         timestamps,

@@ -18,9 +18,6 @@ const TOKEN_FILE_ENV: &str = "TANDA_TOKEN_FILE";
 
 const API_KEY: &str = "API key";
 
-/// How to pass a key, for error messages.
-pub(crate) const HOW_TO_GIVE: &str = "--api-key-file FILE, or TANDA_API_KEY in the environment";
-
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyArgs {
     /// File whose only line is the API key [env: TANDA_API_KEY_FILE]

@@ -5,7 +5,7 @@ use std::fmt;
 use tanda_client::{ConnectError, ErrorCode, TlsProblem};
 
 use super::IS_IT_RUNNING;
-use crate::connect::credentials::HOW_TO_GIVE;
+use crate::failure::HOW_TO_GIVE;
 
 pub(super) fn explain(
     f: &mut fmt::Formatter<'_>,

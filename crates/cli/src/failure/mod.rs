@@ -4,7 +4,7 @@ use std::{fmt, io, process::ExitCode};
 
 use tanda_client::{ConnectError, ErrorCode, RequestError, SubscriptionError};
 
-use crate::{output::printable, text::note::note};
+use crate::text::{note::note, printable};
 
 mod connect;
 mod hints;
@@ -40,6 +40,9 @@ const LEADER_ADDR: &str = "leader_addr";
 
 /// The most common cause of a connection failure.
 pub(crate) const IS_IT_RUNNING: &str = "is `tanda serve` running?";
+
+/// How to pass a key, for error messages.
+pub(crate) const HOW_TO_GIVE: &str = "--api-key-file FILE, or TANDA_API_KEY in the environment";
 
 impl Failure {
     pub(crate) fn io(action: impl Into<String>, source: io::Error) -> Self {

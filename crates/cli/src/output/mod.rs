@@ -103,16 +103,12 @@ pub(crate) fn done(is_json: bool, document: &Value, sentence: &str) -> Result<()
     out.flush()
 }
 
-/// Bytes as one line of text: control characters escaped, invalid UTF-8 replaced.
-pub(crate) fn printable(bytes: &[u8]) -> String {
-    escape_controls(&String::from_utf8_lossy(bytes)).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::text::printable;
 
     type Recorder = Output<Vec<u8>>;
 

@@ -1,3 +1,13 @@
 //! Requests and formats for the broker's objects that several commands share.
 
+pub(crate) mod data_dir;
+pub(crate) mod dead_letters;
+pub(crate) mod definitions;
+pub(crate) mod effective_settings;
+pub(crate) mod grants;
+pub(crate) mod health;
 pub(crate) mod jobs;
+pub(crate) mod lists;
+pub(crate) mod losses;
+pub(crate) mod messages;
+pub(crate) mod throttles;

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tanda_api::queue::{self, KeyKind};
 use tanda_client::{KeyPart, PropertyKey};
 
-use crate::output::printable;
+use crate::text::printable;
 
 /// What a key is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

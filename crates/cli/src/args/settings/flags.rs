@@ -12,7 +12,7 @@ use tanda_client::Throttle;
 use tanda_model::settings::{DefaultValue, QueueType};
 
 use super::{Given, Setting, ValueType, value};
-use crate::{commands::consume::parse_throttle, failure::Failure};
+use crate::{args::throttle::parse_throttle, failure::Failure};
 
 /// Other flags for the same settings.
 const ALIASES: [(Setting, &str); 5] = [

@@ -9,7 +9,7 @@ use serde_json::Value;
 pub(crate) use tanda_model::settings::{Setting, ValueType};
 
 pub(crate) use flags::{NewQueue, PolicyKeys, QueueChange, SettingFlags, parse_name};
-pub(crate) use value::{parse_ms, shown};
+pub(crate) use value::shown;
 
 /// Values as the HTTP API takes them. Null restores the default.
 pub(crate) type Given = BTreeMap<Setting, Value>;

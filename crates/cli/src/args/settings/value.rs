@@ -7,7 +7,7 @@ use tanda_model::settings::{DefaultValue, QueueType};
 use tanda_text::{counted, durations, grouped, parse_bool, parse_size};
 
 use super::{Setting, ValueType};
-use crate::{commands::queue::peek::plain, text::key_parts};
+use crate::text::{key_parts, parse_ms, plain};
 
 /// As in Fila's requests, zero selects a default from the broker's configuration.
 pub(super) fn of_queue(setting: Setting, text: &str) -> Result<Value, String> {
@@ -97,12 +97,6 @@ pub(super) fn of_throttle(throttle: &Throttle, fairness_header: Option<&str>) ->
         "key": key.collect::<Value>(),
         "when_key_missing": if is_unthrottled { "unthrottled" } else { "shared" },
     })
-}
-
-/// Parses a duration into milliseconds.
-pub(crate) fn parse_ms(text: &str) -> Result<u64, String> {
-    let duration = tanda_text::parse_duration(text).map_err(|error| error.to_string())?;
-    Ok(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Formats a value for people. Throttles and scripts are only summarized.

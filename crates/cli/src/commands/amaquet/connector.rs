@@ -11,11 +11,10 @@ use tanda_client::{
 
 use crate::{
     connect::{
-        credentials::HOW_TO_GIVE,
         login::Credentials,
         target::{Guard, Protocol, Target, TargetArgs, variable},
     },
-    failure::{Failure, IS_IT_RUNNING},
+    failure::{Failure, HOW_TO_GIVE, IS_IT_RUNNING},
 };
 
 const NODE_KEY_ENV: &str = "TANDA_AMAQUET_NODE_KEY";

@@ -14,7 +14,11 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
 use super::{arguments, connector::Connector, editor, history, page, request, words};
-use crate::{failure::Failure, input::signals::StopSignals, output::printable, text::note::note};
+use crate::{
+    failure::Failure,
+    input::signals::StopSignals,
+    text::{note::note, printable},
+};
 use editor::{Terminal, Typed};
 
 const PROMPT: &str = "amaquet> ";

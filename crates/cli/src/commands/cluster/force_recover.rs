@@ -5,10 +5,10 @@ use serde_json::json;
 use tanda_server::{ForceRefused, Survivor, force_recover};
 
 use crate::{
-    commands::repair::{DataDirArgs, absent_json, absent_text},
     failure::Failure,
     input::confirm::ConfirmArgs,
     output::{Output, done},
+    resources::data_dir::{DataDirArgs, absent_json, absent_text},
 };
 
 #[derive(Args, Debug)]

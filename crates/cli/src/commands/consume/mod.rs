@@ -5,9 +5,6 @@ mod intake;
 mod job;
 mod peek;
 mod print;
-mod throttle;
-
-pub(crate) use throttle::parse as parse_throttle;
 
 use std::time::Duration;
 
@@ -15,6 +12,7 @@ use clap::Args;
 use tanda_client::{Client, ErrorCode, Subscription, Throttle};
 
 use crate::{
+    args::throttle::parse_throttle,
     connect::{
         http_client::queue_path,
         target::{Target, TargetArgs, WhenLost},
@@ -86,7 +84,7 @@ pub(crate) struct ConsumeArgs {
     )]
     prefetch: Option<u32>,
     #[arg(
-        long, value_name = "THROTTLE", value_parser = throttle::parse,
+        long, value_name = "THROTTLE", value_parser = parse_throttle,
         help = "Limit the delivery rate for all consumers of the queue while this one runs: \
              NAME=N/WINDOW[,N/WINDOW...][;key=PARTS][;missing=shared|unthrottled]; may be \
              repeated",

@@ -7,11 +7,11 @@ use tokio::time::{Instant, sleep};
 
 use super::print::{Form, Shown};
 use crate::{
-    commands::queue::peek::{plain, read_page},
     connect::http_client::HttpClient,
     failure::Failure,
     output::Output,
-    text::{note::note, table::counted, timestamps::now_ms},
+    resources::messages::read_page,
+    text::{note::note, plain, table::counted, timestamps::now_ms},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

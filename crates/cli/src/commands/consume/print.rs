@@ -6,8 +6,8 @@ use tanda_client::{Consumer, Delivery, RequestError};
 use super::intake::{Intake, requeue};
 use crate::{
     failure::{Failure, explain},
-    output::{Output, printable},
-    text::{note::note, table::counted},
+    output::Output,
+    text::{note::note, printable, table::counted},
 };
 
 /// Number of messages printed and acknowledged together.

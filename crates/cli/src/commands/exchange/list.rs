@@ -12,6 +12,7 @@ use crate::{
     },
     failure::Failure,
     output::listing::{Listing, Selection},
+    resources::lists::{flags, list_path},
 };
 
 #[derive(Args, Debug)]
@@ -38,20 +39,6 @@ pub(crate) struct BindingsArgs {
     selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
-}
-
-/// The management API path that lists `kind` in one virtual host or in all.
-pub(crate) fn list_path(kind: &str, vhost: Option<&str>) -> String {
-    let vhost = vhost.map_or_else(String::new, |vhost| format!("/{}", segment(vhost)));
-    format!("/api/{kind}{vhost}")
-}
-
-/// The durability and lifetime flags of an exchange or queue, as words.
-pub(crate) fn flags(durable: bool, auto_delete: bool, restriction: Option<&str>) -> String {
-    let mut words = vec![if durable { "durable" } else { "transient" }];
-    words.extend(auto_delete.then_some("auto-delete"));
-    words.extend(restriction);
-    words.join(", ")
 }
 
 pub(super) async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {

@@ -9,12 +9,11 @@ use tanda_client::fire::{
 
 use super::{Connection, ConnectionArgs, refused};
 use crate::{
-    commands::send::{Input, LineArgs},
     connect::target::TargetArgs,
     failure::Failure,
-    input::signals::StopSignals,
-    output::{Output, printable},
-    text::table::counted,
+    input::{lines::LineArgs, messages::Input, signals::StopSignals},
+    output::Output,
+    text::{printable, table::counted},
 };
 
 const PREFETCH: u32 = 100;
@@ -38,7 +37,7 @@ pub(crate) struct SendArgs {
     #[arg(long = "routing-key", value_name = "KEY", default_value = "")]
     key: String,
     /// Add a header; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = crate::commands::send::parse_header)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = crate::input::messages::parse_header)]
     header: Vec<(String, String)>,
     /// Do not fail if a message is unroutable
     #[arg(long, visible_alias = "maybe")]

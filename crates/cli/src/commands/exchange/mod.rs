@@ -6,8 +6,6 @@ mod list;
 mod messages;
 mod topology;
 
-pub(crate) use list::{flags, list_path};
-
 use clap::Subcommand;
 use tanda_client::fire::{ReplyCode, RequestError};
 

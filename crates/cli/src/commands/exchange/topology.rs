@@ -94,7 +94,7 @@ pub(crate) struct BindArgs {
     #[arg(long)]
     to_exchange: bool,
     /// Binding argument, such as a header for a headers exchange; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = crate::commands::send::parse_header)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = crate::input::messages::parse_header)]
     argument: Vec<(String, String)>,
     #[command(flatten)]
     connection: ConnectionArgs,

@@ -1,7 +1,6 @@
 //! `tanda policy`: manages policies and operator policies.
 
 mod definition;
-pub(crate) mod losses;
 mod report;
 mod write;
 
@@ -23,6 +22,7 @@ use crate::{
         Output, done,
         listing::{Cell, Listing, Selection, cells},
     },
+    resources::losses,
 };
 use write::{SetArgs, UpdateArgs};
 

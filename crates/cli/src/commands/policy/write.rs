@@ -4,19 +4,19 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_api::policy::{Policy, PolicyStatus};
 
-use super::{Remote, ScopeArgs, collection, definition::DefinitionArgs, losses, report};
+use super::{Remote, ScopeArgs, collection, definition::DefinitionArgs, report};
 use crate::{
     args::{
         settings::{Given, Setting, parse_name},
         verb::{Object, Verb},
     },
-    commands::queue::Effective,
     connect::{
         http_client::{decode, queue_path, segment},
         target::TargetArgs,
     },
     failure::Failure,
     input::confirm::ConfirmArgs,
+    resources::{effective_settings::Effective, losses},
     text::note::note,
 };
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::{Map, Value, json};
 use tanda_api::{controls::Controls, queue::Details};
+use tanda_text::durations;
 
 use crate::{
     connect::{
@@ -15,7 +16,6 @@ use crate::{
     output::done,
     text::{note::note, table::counted},
 };
-use tanda_text::durations;
 
 /// A queue, or one of its fairness keys.
 #[derive(Args, Debug)]

@@ -7,7 +7,7 @@ use tanda_api::settings::Settings;
 use tanda_client::{ErrorCode, admin::QueueSettings};
 
 use super::{
-    Effective, fila_settings,
+    fila_settings,
     route::{Route, Sent},
 };
 use crate::{
@@ -21,6 +21,7 @@ use crate::{
     },
     failure::Failure,
     output::done,
+    resources::effective_settings::Effective,
 };
 
 #[derive(Args, Debug)]

@@ -6,16 +6,13 @@ use serde_json::json;
 use tanda_api::dead_letters::DeadLetterGroups;
 
 use crate::{
-    commands::redrive::{
-        DEAD_LETTER_SUFFIX,
-        source::{Source, SourceFinder, Subset},
-    },
     connect::{
         http_client::{HttpClient, decode, queue_path, segment},
         target::TargetArgs,
     },
     failure::Failure,
     output::Output,
+    resources::dead_letters::{DEAD_LETTER_SUFFIX, Source, SourceFinder, Subset},
     text::table::{Table, counted, grouped},
 };
 

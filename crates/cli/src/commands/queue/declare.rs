@@ -3,15 +3,16 @@
 use clap::Args;
 use serde_json::{Map, Value, json};
 
-use super::Effective;
 use crate::{
-    args::settings::{Given, Setting, ValueType, parse_ms},
+    args::settings::{Given, Setting, ValueType},
     connect::{
         http_client::{queue_path, segment},
         target::TargetArgs,
     },
     failure::Failure,
     output::done,
+    resources::effective_settings::Effective,
+    text::parse_ms,
 };
 
 const TYPES: [&str; 3] = ["classic", "quorum", "fila"];

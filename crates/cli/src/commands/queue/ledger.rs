@@ -2,9 +2,9 @@
 
 use tanda_api::ledger::Ledger;
 
-use crate::{
-    output::printable,
-    text::table::{Table, grouped},
+use crate::text::{
+    printable,
+    table::{Table, grouped},
 };
 
 /// The indented rows add up to the arrivals.

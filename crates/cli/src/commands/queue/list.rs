@@ -13,13 +13,13 @@ use tanda_api::{
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    commands::exchange::{flags, list_path},
     connect::{
         http_client::decode,
         target::{Target, TargetArgs},
     },
     failure::Failure,
     output::listing::{Listing, Selection, cells},
+    resources::lists::{flags, list_path},
     text::{note::note, table::counted},
 };
 

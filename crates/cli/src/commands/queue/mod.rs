@@ -6,12 +6,11 @@ mod dead_letters;
 mod declaration;
 mod declare;
 mod delete;
-mod effective;
 mod explain;
 mod fila_settings;
 mod ledger;
 mod list;
-pub(crate) mod peek;
+mod peek;
 mod purge;
 mod remove;
 mod route;
@@ -21,7 +20,6 @@ mod update;
 use clap::Subcommand;
 
 use crate::{args::verb::Create, connect::target::TargetArgs, failure::Failure};
-pub(crate) use effective::Effective;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {

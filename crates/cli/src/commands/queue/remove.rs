@@ -6,7 +6,6 @@ use clap::{Args, builder::NonEmptyStringValueParser};
 use serde_json::Value;
 use tanda_api::removal::{Removal, StartRemoval};
 
-use super::peek::FilterArgs;
 use crate::{
     connect::{
         http_client::{decode, queue_path},
@@ -15,7 +14,7 @@ use crate::{
     failure::Failure,
     input::confirm::ConfirmArgs,
     output::Output,
-    resources::jobs::Jobs,
+    resources::{jobs::Jobs, messages::FilterArgs},
     text::table::counted,
 };
 

@@ -76,7 +76,7 @@ impl<T> Route<T> {
             && ms(Setting::RetryInitial) > Some(max)
             && let Ok(request) = route.fallback
         {
-            super::effective::warn_of_cap(max);
+            crate::resources::effective_settings::warn_of_cap(max);
             return Ok(Sent::UseFila(request));
         }
         let path = format!("{}/settings", route.queue_path);

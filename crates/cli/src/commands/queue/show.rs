@@ -6,20 +6,21 @@ use tanda_api::controls::{Controls, Pause};
 use tanda_api::queue::{Config, Details, FairnessKey, Script, Stats};
 use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
-use super::{Effective, controls, declaration::Declaration, ledger};
+use super::{controls, declaration::Declaration, ledger};
 use crate::{
-    commands::{
-        health,
-        throttle::{limits, summaries, summary_json},
-    },
     connect::{
         http_client::{decode, queue_path},
         target::{Target, TargetArgs},
     },
     failure::Failure,
-    output::{Output, printable},
+    output::Output,
+    resources::{
+        effective_settings::Effective,
+        health,
+        throttles::{limits, summaries, summary_json},
+    },
     text::{
-        key_parts,
+        key_parts, printable,
         table::{Table, counted, grouped},
         timestamps,
     },

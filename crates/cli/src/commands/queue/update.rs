@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tanda_api::queue::Details;
 
 use super::{
-    Effective, fila_settings,
+    fila_settings,
     route::{HttpRoute, Route, Sent},
 };
 use crate::{
@@ -14,7 +14,6 @@ use crate::{
         settings::{Given, QueueChange, Setting, SettingFlags, parse_name},
         verb::Object,
     },
-    commands::policy::losses::{self, Precheck},
     connect::{
         http_client::{decode, queue_path},
         target::{Target, TargetArgs},
@@ -22,6 +21,10 @@ use crate::{
     failure::Failure,
     input::confirm::ConfirmArgs,
     output::done,
+    resources::{
+        effective_settings::Effective,
+        losses::{self, Precheck},
+    },
 };
 
 #[derive(Args, Debug)]

@@ -2,7 +2,6 @@
 
 mod fila;
 mod list;
-pub(crate) mod source;
 
 use clap::{Args, ValueEnum};
 use hyper::StatusCode;
@@ -10,20 +9,20 @@ use serde_json::{Value, json};
 use tanda_api::redrive::{self, Job, Start, State};
 use tanda_client::admin::Reclassify;
 
-use self::source::{EXPIRED, Source, SourceFinder, Subset};
 use crate::{
-    commands::queue::peek::FilterArgs,
     connect::{
         http_client::{decode, queue_path},
         target::TargetArgs,
     },
     failure::Failure,
     output::{Output, listing::Selection},
-    resources::jobs::Jobs,
+    resources::{
+        dead_letters::{DEAD_LETTER_SUFFIX, EXPIRED, Source, SourceFinder, Subset},
+        jobs::Jobs,
+        messages::FilterArgs,
+    },
     text::{note::note, table::counted},
 };
-
-pub(crate) const DEAD_LETTER_SUFFIX: &str = ".dlq";
 
 #[derive(Args, Debug)]
 #[command(after_help = "\

@@ -4,19 +4,11 @@ mod salvage;
 mod show;
 mod verify;
 
-use std::{env, path::PathBuf, process::ExitCode};
+use std::process::ExitCode;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use serde_json::{Value, json};
-use tanda_server::{
-    Inspection, RepairError,
-    salvage::{AbsentQueue, Fault},
-};
-
-use crate::{connect::credentials::UnusedKeyArgs, failure::Failure};
-
-const DATA_DIR_ENV: &str = "TANDA_DATA_DIR";
-const DATA_DIR_DEFAULT: &str = "tanda-data";
+use tanda_server::salvage::Fault;
 
 /// Works on the data directory of a stopped broker and never modifies it.
 #[derive(Subcommand, Debug)]
@@ -27,43 +19,6 @@ pub(crate) enum RepairCommand {
     Verify(verify::VerifyArgs),
     /// Copy all readable data into a new data directory.
     Salvage(salvage::SalvageArgs),
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct DataDirArgs {
-    /// The data directory [env: TANDA_DATA_DIR] [default: tanda-data]
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
-    #[command(flatten)]
-    _key: UnusedKeyArgs,
-}
-
-impl DataDirArgs {
-    pub(crate) fn path(&self) -> PathBuf {
-        let set = || env::var_os(DATA_DIR_ENV).filter(|it| !it.is_empty());
-        let path = self.data_dir.clone().or_else(|| set().map(PathBuf::from));
-        path.unwrap_or_else(|| PathBuf::from(DATA_DIR_DEFAULT))
-    }
-
-    pub(crate) fn open(&self) -> Result<Inspection, Failure> {
-        Inspection::open(&self.path()).map_err(|error| failure(&error))
-    }
-}
-
-fn failure(error: &RepairError) -> Failure {
-    Failure::Refused(error.to_string())
-}
-
-/// Names a queue whose messages are missing.
-pub(crate) fn absent_text(queue: &AbsentQueue) -> String {
-    let AbsentQueue { vhost, name, group } = queue;
-    format!("queue {name} in virtual host {vhost} (group {group})")
-}
-
-pub(crate) fn absent_json(queues: &[AbsentQueue]) -> Value {
-    let describe =
-        |it: &AbsentQueue| json!({ "vhost": it.vhost, "name": it.name, "group": it.group.0 });
-    queues.iter().map(describe).collect()
 }
 
 fn fault_json(fault: &Fault) -> Value {

@@ -4,13 +4,11 @@ use std::{path::PathBuf, process::ExitCode};
 
 use clap::Args;
 
-use super::{
-    DataDirArgs, failure,
-    verify::{losses, other_groups},
-};
+use super::verify::{losses, other_groups};
 use crate::{
     failure::Failure,
     output::Output,
+    resources::data_dir::{DataDirArgs, failure},
     text::table::{counted, grouped},
 };
 

@@ -9,10 +9,11 @@ use tanda_server::{
     salvage::{FileReport, Survey, record_kind},
 };
 
-use super::{DataDirArgs, failure, fault_json};
+use super::fault_json;
 use crate::{
     failure::Failure,
     output::Output,
+    resources::data_dir::{DataDirArgs, failure},
     text::table::{Table, counted, grouped},
 };
 

@@ -6,10 +6,11 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_server::{Verdict, salvage::Salvaged};
 
-use super::{DataDirArgs, absent_json, absent_text, failure, fault_json};
+use super::fault_json;
 use crate::{
     failure::Failure,
     output::Output,
+    resources::data_dir::{DataDirArgs, absent_json, absent_text, failure},
     text::table::{counted, grouped},
 };
 

@@ -1,7 +1,5 @@
 //! `tanda send`.
 
-mod input;
-mod lines;
 mod pipeline;
 
 use std::{path::PathBuf, time::Duration};
@@ -9,10 +7,15 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use tanda_client::{Client, ErrorCode, Message};
 
-use crate::{connect::target::TargetArgs, failure::Failure};
+use crate::{
+    connect::target::TargetArgs,
+    failure::Failure,
+    input::{
+        lines::LineArgs,
+        messages::{Input, parse_header},
+    },
+};
 
-pub(crate) use input::Input;
-pub(crate) use lines::LineArgs;
 use pipeline::{Pipeline, Receipts};
 
 #[derive(Args, Debug)]
@@ -113,28 +116,5 @@ impl SendArgs {
             message = message.idempotency_key(key.as_str());
         }
         message
-    }
-}
-
-pub(crate) fn parse_header(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        Some(_) | None => Err("expected NAME=VALUE, like lang=en".to_owned()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_header_has_a_name_and_a_value() {
-        assert_eq!(
-            parse_header("a=b=c"),
-            Ok(("a".to_owned(), "b=c".to_owned()))
-        );
-        assert_eq!(parse_header("a="), Ok(("a".to_owned(), String::new())));
-        assert!(parse_header("=b").is_err());
-        assert!(parse_header("a").is_err());
     }
 }

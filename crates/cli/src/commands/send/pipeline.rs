@@ -5,9 +5,9 @@ use std::{collections::VecDeque, io};
 use serde_json::json;
 use tanda_client::{BatchConfirm, Message, Producer, Receipt, RequestError};
 
-use super::input::{Batch, Input};
 use crate::{
     failure::{Failure, explain},
+    input::messages::{Batch, Input},
     output::{Output, progress::Progress},
     text::{note::note, table::counted},
 };

@@ -3,8 +3,11 @@
 use clap::Args;
 use tanda_client::admin::BucketId;
 
-use super::{bucket_json, bucket_name, counts, limit, next_capacity};
-use crate::{connect::target::TargetArgs, failure::Failure, output::Output, text::table::grouped};
+use super::{bucket_json, bucket_name, counts, next_capacity};
+use crate::{
+    connect::target::TargetArgs, failure::Failure, output::Output, resources::throttles::limit,
+    text::table::grouped,
+};
 
 #[derive(Args, Debug)]
 #[command(

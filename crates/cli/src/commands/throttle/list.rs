@@ -4,7 +4,6 @@ use clap::Args;
 use serde_json::json;
 use tanda_api::throttle::ThrottleList;
 
-use super::{limits, summaries};
 use crate::{
     args::verb::Object,
     connect::{
@@ -13,6 +12,7 @@ use crate::{
     },
     failure::Failure,
     output::listing::{Listing, Selection, cells},
+    resources::throttles::{limits, summaries},
     text::key_parts,
 };
 

@@ -6,16 +6,14 @@ mod show;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
-use tanda_api::queue::{self, MissingThrottleKey, Throttle};
-use tanda_client::admin::{BucketId, BucketStats, ThrottleLimit, ThrottleSummary};
+use tanda_client::admin::{BucketId, BucketStats, ThrottleSummary};
+use tanda_text::durations;
 
 use crate::{
     connect::target::TargetArgs,
     failure::Failure,
-    output::printable,
-    text::{key_parts, table::grouped, timestamps},
+    text::{printable, table::grouped, timestamps},
 };
-use tanda_text::durations;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ThrottleCommand {
@@ -34,55 +32,6 @@ pub(crate) async fn run(command: ThrottleCommand, before: TargetArgs) -> Result<
         ThrottleCommand::Show(args) => show::run(args, before).await,
         ThrottleCommand::Bucket(args) => bucket::run(args, before).await,
     }
-}
-
-/// "100 in 1s".
-pub(crate) fn limit(limit: &ThrottleLimit) -> String {
-    let window = durations::exact(limit.window_ms);
-    format!("{} in {window}", grouped(limit.max_deliveries))
-}
-
-/// "100 in 1s, 1,000 in 1m".
-pub(crate) fn limits(summary: &ThrottleSummary) -> String {
-    let limits: Vec<String> = summary.limits.iter().map(limit).collect();
-    limits.join(", ")
-}
-
-pub(crate) fn summary_json(summary: &ThrottleSummary) -> Value {
-    let missing = if summary.unthrottled_without_key {
-        "unthrottled"
-    } else {
-        "shared"
-    };
-    let limits = summary
-        .limits
-        .iter()
-        .map(|limit| json!({"max_deliveries": limit.max_deliveries, "window_ms": limit.window_ms}));
-    json!({
-        "name": summary.name,
-        "limits": limits.collect::<Value>(),
-        "key": key_parts::json(&summary.key),
-        "missing": missing,
-        "declaring_subscribers": summary.declaring_subscribers,
-    })
-}
-
-/// Parses the throttles from an HTTP API response about a queue.
-pub(crate) fn summaries(throttles: &[Throttle]) -> Vec<ThrottleSummary> {
-    let limit = |it: &queue::ThrottleLimit| ThrottleLimit {
-        max_deliveries: it.max_deliveries,
-        window_ms: it.window_ms,
-    };
-    let summary = |it: &Throttle| {
-        Some(ThrottleSummary {
-            name: it.name.clone(),
-            limits: it.limits.iter().map(limit).collect(),
-            key: key_parts::throttle_key_of(&it.key)?,
-            unthrottled_without_key: it.missing == MissingThrottleKey::Unthrottled,
-            declaring_subscribers: it.declaring_subscribers,
-        })
-    };
-    throttles.iter().filter_map(summary).collect()
 }
 
 /// The values of a bucket, one per part of the key.

@@ -3,19 +3,20 @@
 use clap::Args;
 use serde_json::{Value, json};
 use tanda_client::admin::{BucketStats, ThrottleStats};
+use tanda_text::durations;
 
-use super::{bucket_json, bucket_name, counts, limits, room, summary_json};
+use super::{bucket_json, bucket_name, counts, room};
 use crate::{
     connect::target::TargetArgs,
     failure::Failure,
-    output::{Output, printable},
+    output::Output,
+    resources::throttles::{limits, summary_json},
     text::{
-        key_parts,
+        key_parts, printable,
         table::{Table, grouped},
         timestamps,
     },
 };
-use tanda_text::durations;
 
 #[derive(Args, Debug)]
 pub(crate) struct ShowArgs {

@@ -13,7 +13,6 @@ use password::PasswordArgs;
 
 use crate::{
     args::verb::{Create, Object, Verb},
-    commands::health,
     connect::{
         http_client::{decode, segment},
         target::TargetArgs,
@@ -24,6 +23,7 @@ use crate::{
         done,
         listing::{Listing, Selection},
     },
+    resources::health,
 };
 
 #[derive(Debug, Subcommand)]

@@ -34,8 +34,8 @@ use tokio::{
 };
 
 use crate::{
-    connect::{credentials::HOW_TO_GIVE, login::Credentials, target::Guard},
-    failure::{Failure, IS_IT_RUNNING},
+    connect::{login::Credentials, target::Guard},
+    failure::{Failure, HOW_TO_GIVE, IS_IT_RUNNING},
     text::note::note,
 };
 pub(crate) use address::HttpAddress;

@@ -19,12 +19,12 @@ use tanda_text::{Endpoint, redact_url};
 
 use crate::{
     connect::{
-        credentials::{HOW_TO_GIVE, KeyArgs},
+        credentials::KeyArgs,
         encryption::Encryption,
         http_client::{HttpAddress, HttpClient, UpgradeDial, decode},
         login::{Credentials, FireLogin, LoginArgs},
     },
-    failure::Failure,
+    failure::{Failure, HOW_TO_GIVE},
     text::note::note,
 };
 pub(crate) use addresses::Protocol;

@@ -5,6 +5,7 @@ mod selection;
 use std::{collections::BTreeSet, iter};
 
 use serde_json::Value;
+use tanda_text::durations;
 
 use crate::{
     failure::Failure,
@@ -12,7 +13,6 @@ use crate::{
     text::table::{Table, grouped},
 };
 pub(crate) use selection::Selection;
-use tanda_text::durations;
 
 /// Objects, each as JSON and as rows of a table.
 pub(crate) struct Listing {

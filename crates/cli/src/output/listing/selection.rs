@@ -82,7 +82,7 @@ impl<'a> Filter<'a> {
         let (column, text) = (column(listing, name)?, text.trim());
         let (number, expected) = match listing.headings().nth(column) {
             Some("AGE" | "OLDEST") => (
-                crate::args::settings::parse_ms(text).ok().map(i128::from),
+                crate::text::parse_ms(text).ok().map(i128::from),
                 "a duration, like 5min",
             ),
             _ => (text.replace(',', "").parse().ok(), "a whole number"),

@@ -24,9 +24,9 @@ use super::{
     source::Source,
 };
 use crate::{
-    commands::definitions::{DRY_RUN_PATH, IMPORT_TIMEOUT, PATH},
     connect::http_client::{HttpClient, decode},
     failure::Failure,
+    resources::definitions::{DRY_RUN_PATH, IMPORT_TIMEOUT, PATH},
     text::note::note,
 };
 

@@ -7,15 +7,13 @@ use serde_json::Value;
 use tanda_api::definitions::ImportReport;
 
 use crate::{
-    commands::{
-        definitions::counted_entries,
-        migrate::{
-            api::{Api, text},
-            source::Source,
-        },
+    commands::migrate::{
+        api::{Api, text},
+        source::Source,
     },
     failure::Failure,
     output::Output,
+    resources::definitions::counted_entries,
 };
 
 /// The names that one finding lists.

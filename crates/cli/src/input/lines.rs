@@ -10,7 +10,7 @@ use clap::Args;
 use tanda_text::Utf8Reader;
 use tokio::sync::mpsc;
 
-use super::input::{BATCH_MESSAGES, Batch};
+use super::messages::{BATCH_MESSAGES, Batch};
 use crate::{failure::Failure, text::note::note};
 
 /// A batch ends once it reaches this many bytes.

@@ -10,15 +10,15 @@ use tanda_api::{
     redrive::{List, State},
 };
 
-use super::DEAD_LETTER_SUFFIX;
 use crate::{
     connect::http_client::{HttpClient, decode, queue_path, refusal, segment},
     failure::Failure,
     text::note::note,
 };
 
+pub(crate) const DEAD_LETTER_SUFFIX: &str = ".dlq";
 /// The reason with which a delay queue passes on its jobs.
-pub(super) const EXPIRED: &str = "expired";
+pub(crate) const EXPIRED: &str = "expired";
 
 /// Some messages of one queue.
 pub(crate) struct Source {
@@ -56,7 +56,7 @@ struct Candidates {
 }
 
 impl Source {
-    pub(super) fn origin(&self) -> Option<&str> {
+    pub(crate) fn origin(&self) -> Option<&str> {
         match &self.subset {
             Subset::Origin(queue) => Some(queue),
             Subset::All | Subset::DeadLetters | Subset::Unchecked => None,
@@ -138,7 +138,7 @@ impl SourceFinder<'_> {
 
     /// Whether the named queue has no consumers, no dead-letter target and no dead letters, so that
     /// its name can only stand for the messages that a program has published to it.
-    pub(super) async fn is_standalone(&self) -> Result<bool, Failure> {
+    pub(crate) async fn is_standalone(&self) -> Result<bool, Failure> {
         let targets = self.targets(self.name).await?;
         if targets.is_none_or(|it| it.has_consumers || !it.queues.is_empty()) {
             return Ok(false);
@@ -157,7 +157,7 @@ impl SourceFinder<'_> {
     }
 
     /// Refuses expired messages in a queue that has consumers or dead-letters back to their origin.
-    pub(super) async fn refuse_delayed_jobs(&self, source: &Source) -> Result<(), Failure> {
+    pub(crate) async fn refuse_delayed_jobs(&self, source: &Source) -> Result<(), Failure> {
         let queue = &source.queue;
         if *queue == self.paired() {
             return Ok(());
@@ -186,7 +186,7 @@ impl SourceFinder<'_> {
     }
 
     /// The source of the named queue's running redrive, or else of its latest one.
-    pub(super) async fn find_redriven(&self) -> Result<Source, Failure> {
+    pub(crate) async fn find_redriven(&self) -> Result<Source, Failure> {
         let queues = self.candidates().await?.queues;
         let mut sources: Vec<_> = queues.into_iter().map(|it| self.letters_in(it)).collect();
         if self.probe(self.name).await?.is_success() {
@@ -211,7 +211,7 @@ impl SourceFinder<'_> {
         Ok(best.map_or_else(|| self.itself(Subset::All), |it| it.1))
     }
 
-    pub(super) async fn probe(&self, queue: &str) -> Result<StatusCode, Failure> {
+    pub(crate) async fn probe(&self, queue: &str) -> Result<StatusCode, Failure> {
         self.api.status(&self.first_message(queue)).await
     }
 

@@ -14,7 +14,7 @@ const FORM: &str = "expected a value like api=100/1s, or with all parts \
 ///
 /// # Errors
 /// If the syntax is invalid or the broker would reject the throttle.
-pub(crate) fn parse(text: &str) -> Result<Throttle, String> {
+pub(crate) fn parse_throttle(text: &str) -> Result<Throttle, String> {
     let mut parts = text.split(';');
     let first = parts.next().unwrap_or_default();
     let (name, limits) = first
@@ -80,11 +80,13 @@ mod tests {
     fn all_parts_are_read() {
         let seconds = Duration::from_secs;
         assert_eq!(
-            parse("api=100/1s"),
+            parse_throttle("api=100/1s"),
             Ok(Throttle::new("api").at_most(100).per(seconds(1)))
         );
         assert_eq!(
-            parse("a b=100/s,1000/1m30s;missing=unthrottled;key=header:x-tenant,fairness-key"),
+            parse_throttle(
+                "a b=100/s,1000/1m30s;missing=unthrottled;key=header:x-tenant,fairness-key"
+            ),
             Ok(Throttle::new("a b")
                 .at_most(100)
                 .per(seconds(1))
@@ -94,7 +96,7 @@ mod tests {
                 .when_missing(WhenThrottleKeyMissing::Unthrottled))
         );
         assert_eq!(
-            parse("a=1/1ms;key=attribute:plan;missing=shared"),
+            parse_throttle("a=1/1ms;key=attribute:plan;missing=shared"),
             Ok(Throttle::new("a")
                 .at_most(1)
                 .per(Duration::from_millis(1))
@@ -130,7 +132,7 @@ mod tests {
             ("api=1/0s", "at least a millisecond"),
             ("api=100/1s,60/1m", "never reached"),
         ] {
-            let error = parse(text).unwrap_err();
+            let error = parse_throttle(text).unwrap_err();
             assert!(error.contains(said), "{text}: {error}");
         }
     }

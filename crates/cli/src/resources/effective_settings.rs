@@ -5,6 +5,7 @@ use tanda_api::{
     queue::{Config, KeyKind, KeyPart},
     settings::{EffectiveSetting, SettingSource, Settings},
 };
+use tanda_text::durations;
 
 use crate::{
     args::settings::{Given, Setting, shown},
@@ -15,9 +16,8 @@ use crate::{
         table::{Table, counted},
     },
 };
-use tanda_text::durations;
 
-pub(crate) struct Effective(pub(super) Settings);
+pub(crate) struct Effective(pub(crate) Settings);
 
 impl Effective {
     /// `None` if the queue is missing, or the broker is of release 0.1.1.
@@ -29,7 +29,7 @@ impl Effective {
     }
 
     /// What release 0.1.1 reports, which has no sources.
-    pub(super) fn of_config(it: &Config) -> Self {
+    pub(crate) fn of_config(it: &Config) -> Self {
         let attempts = Some(it.retry.max_attempts).filter(|it| *it < u32::MAX);
         let values = [
             (Setting::VisibilityTimeout, json!(it.visibility_timeout_ms)),
@@ -69,7 +69,7 @@ impl Effective {
     }
 
     /// The settings that have a value or a pending change, in the order of the manual.
-    pub(super) fn table(&self) -> Table {
+    pub(crate) fn table(&self) -> Table {
         let mut all: Vec<_> = self.0.settings.iter().collect();
         all.retain(|(_, it)| it.pending || !it.value.is_null());
         all.sort_by_key(|it| Setting::from_name(it.0));
@@ -195,7 +195,7 @@ impl Effective {
     }
 }
 
-pub(super) fn warn_of_cap(max_ms: u64) {
+pub(crate) fn warn_of_cap(max_ms: u64) {
     note(format_args!(
         "warning: --retry-max is below --retry-initial, and limits an exponential backoff to {}",
         durations::exact(max_ms)

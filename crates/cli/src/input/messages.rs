@@ -5,11 +5,11 @@ use std::{fs, path::PathBuf, vec::IntoIter};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::LineArgs;
+use super::lines::LineArgs;
 use crate::failure::Failure;
 
 /// Maximum number of messages in a batch.
-pub(super) const BATCH_MESSAGES: usize = 500;
+pub(crate) const BATCH_MESSAGES: usize = 500;
 
 pub(crate) type Batch = Vec<Bytes>;
 
@@ -47,5 +47,28 @@ impl Input {
                 Some(content.map(|content| vec![Bytes::from(content)]))
             }
         }
+    }
+}
+
+pub(crate) fn parse_header(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        Some(_) | None => Err("expected NAME=VALUE, like lang=en".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_has_a_name_and_a_value() {
+        assert_eq!(
+            parse_header("a=b=c"),
+            Ok(("a".to_owned(), "b=c".to_owned()))
+        );
+        assert_eq!(parse_header("a="), Ok(("a".to_owned(), String::new())));
+        assert!(parse_header("=b").is_err());
+        assert!(parse_header("a").is_err());
     }
 }
