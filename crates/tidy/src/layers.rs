@@ -69,6 +69,7 @@ pub const LAYERS: &[Layer] = &[
         ],
     ),
     outer("tanda-script", &[]),
+    outer("tanda-http", &[]),
     outer("tanda-text", &[]),
     outer("tanda-api", &[]),
     outer(
@@ -83,6 +84,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-wire",
             "tanda-script",
             "tanda-text",
+            "tanda-http",
             "tanda-api",
         ],
     ),
@@ -117,13 +119,14 @@ pub const LAYERS: &[Layer] = &[
             "tanda-api",
         ],
     ),
-    outer("tanda-client", &["tanda-wire"]),
+    outer("tanda-client", &["tanda-wire", "tanda-http"]),
     outer(
         "tanda-cli",
         &[
             "tanda-wire",
             "tanda-model",
             "tanda-text",
+            "tanda-http",
             "tanda-api",
             "tanda-server",
             "tanda-client",

@@ -1,17 +1,13 @@
 //! JSON requests over HTTP/1.1.
 
-use std::error::Error;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tanda_http::{Connection, Stream, percent_encode};
 use tokio::time::timeout;
 
 use super::ManagementError;
@@ -20,12 +16,6 @@ use crate::driver::dial::{Dial, TcpDial, TlsDial};
 use crate::token::{Token, TokenCache};
 
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
-/// All but the unreserved characters of RFC 3986.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 
 #[derive(Debug)]
 pub(super) struct Http {
@@ -64,7 +54,7 @@ impl Http {
         if let Some(token) = &token {
             request = request.header(AUTHORIZATION, format!("Bearer {}", token.reveal()));
         }
-        let body = body.map_or_else(Full::default, |it| it.to_string().into());
+        let body = body.map_or_else(Bytes::new, |it| it.to_string().into());
         let request = request.body(body).map_err(|error| {
             ManagementError::InvalidArgument(format!("cannot create the request: {error}"))
         })?;
@@ -101,22 +91,22 @@ impl Http {
         })
     }
 
-    async fn send(
-        &self,
-        request: Request<Full<Bytes>>,
-    ) -> Result<(StatusCode, Bytes), ManagementError> {
+    async fn send(&self, request: Request<Bytes>) -> Result<(StatusCode, Bytes), ManagementError> {
         let (is_change, mut is_connected) = (request.method() != Method::GET, false);
-        let tcp = TcpDial {
+        let mut tcp = TcpDial {
             address: self.address.clone(),
         };
         let response = async {
-            match self.tls.clone() {
-                None => exchange(tcp, request, &mut is_connected).await,
-                Some(tls) => exchange(TlsDial { tcp, tls }, request, &mut is_connected).await,
-            }
+            let stream: Box<dyn Stream> = match self.tls.clone() {
+                None => Box::new(tcp.dial().await?),
+                Some(tls) => Box::new(TlsDial { tcp, tls }.dial().await?),
+            };
+            is_connected = true;
+            let mut connection = Connection::open(stream).await?;
+            connection.fetch(request, RESPONSE_BYTES_MAX).await
         };
         let cause = match timeout(self.timeout, response).await {
-            Ok(Ok(response)) => return Ok(response),
+            Ok(Ok(response)) => return Ok((response.status(), response.into_body())),
             Ok(Err(error)) => error.to_string(),
             Err(_elapsed) => format!("timed out after {:?}", self.timeout),
         };
@@ -127,30 +117,6 @@ impl Http {
     }
 }
 
-async fn exchange(
-    mut dial: impl Dial,
-    request: Request<Full<Bytes>>,
-    is_connected: &mut bool,
-) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
-    let stream = TokioIo::new(dial.dial().await?);
-    *is_connected = true;
-    let (mut sender, connection) = http1::handshake(stream).await?;
-    let response = async {
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await?;
-        Ok((head.status, body.to_bytes()))
-    };
-    // A connection that ends is dropped, which passes any failure on to the response.
-    let drive = async {
-        drop(connection.await);
-        std::future::pending().await
-    };
-    tokio::select! {
-        response = response => response,
-        never = drive => never,
-    }
-}
-
 /// Percent-encodes one segment of a path.
 pub(super) fn segment(what: &str, name: &str) -> Result<String, ManagementError> {
     // A server or proxy would resolve these to another object's path.
@@ -158,5 +124,5 @@ pub(super) fn segment(what: &str, name: &str) -> Result<String, ManagementError>
         let problem = format!("the {what} {name:?} cannot be part of a URL: use another");
         return Err(ManagementError::InvalidArgument(problem));
     }
-    Ok(utf8_percent_encode(name, ESCAPED).to_string())
+    Ok(percent_encode(name))
 }

@@ -9,9 +9,9 @@ use hyper::{
     Method, Request, Uri,
     header::{self, HeaderValue},
 };
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
+use tanda_http::percent_encode;
 use tokio::sync::Semaphore;
 
 use super::{
@@ -24,11 +24,6 @@ use crate::{config::Config, random, secret_file, users::KeyedSemaphore};
 const EXCHANGES_MAX: usize = 16;
 /// Keeps one address from taking them all.
 const EXCHANGES_PER_ADDRESS_MAX: usize = 2;
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 
 /// The secret that ties an authorization code to the browser that asked for it.
 pub struct CodeVerifier(pub String);
@@ -175,7 +170,7 @@ fn basic_auth(client_id: &str, path: &Path) -> Result<HeaderValue, String> {
             "{file} is empty: remove the option for a public client"
         ));
     }
-    let pair = [client_id, secret.trim()].map(escape).join(":");
+    let pair = [client_id, secret.trim()].map(percent_encode).join(":");
     let value = HeaderValue::try_from(format!("Basic {}", BASE64.encode(pair.as_bytes())));
     let mut value = value.map_err(|error| format!("{file}: {error}"))?;
     value.set_sensitive(true);
@@ -185,12 +180,8 @@ fn basic_auth(client_id: &str, path: &Path) -> Result<HeaderValue, String> {
 fn form<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let fields = fields
         .into_iter()
-        .map(|(name, value)| [name, value].map(escape).join("="));
+        .map(|(name, value)| [name, value].map(percent_encode).join("="));
     fields.collect::<Vec<_>>().join("&")
-}
-
-fn escape(text: &str) -> String {
-    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 fn hash(text: &str) -> String {

@@ -1,27 +1,20 @@
 //! Sends requests to the identity provider, with limits on time and size, and without redirects.
 
-use std::{error::Error, fs, net::IpAddr, path::Path, sync::Arc, time::Duration};
+use std::{fs, net::IpAddr, path::Path, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Limited};
-use hyper::{Request, Response, Uri, client::conn::http1, header, http::request::Builder};
-use hyper_util::rt::TokioIo;
+use hyper::{Request, Response, Uri, header, http::request::Builder};
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, ServerName, pem::PemObject},
 };
 use serde::de::DeserializeOwned;
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-    time::timeout,
-};
+use tanda_http::{Connection, Stream};
+use tokio::{net::TcpStream, time::timeout};
 use tokio_rustls::TlsConnector;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const BODY_BYTES_MAX: usize = 1 << 20;
-
-type Failure = Box<dyn Error + Send + Sync>;
 
 /// Parses a URL whose traffic others cannot change: HTTPS, or HTTP to this machine.
 pub(crate) fn parse_url(text: &str) -> Option<Uri> {
@@ -90,40 +83,23 @@ impl HttpClient {
                 .header(header::HOST, url.authority().map_or("", |it| it.as_str()))
                 .header(header::ACCEPT, "application/json")
                 .header(header::USER_AGENT, "tanda")
-                .body(body)?;
+                .body(body.into())?;
             let default_port = if is_https(url) { 443 } else { 80 };
             let socket =
                 TcpStream::connect((host(url), url.port_u16().unwrap_or(default_port))).await?;
-            if !is_https(url) {
-                return exchange(Box::new(socket), request).await;
-            }
-            let name = ServerName::try_from(host(url).to_owned())?;
-            let stream = TlsConnector::from(Arc::clone(&self.0))
-                .connect(name, socket)
-                .await?;
-            exchange(Box::new(stream), request).await
+            let stream: Box<dyn Stream> = if is_https(url) {
+                let name = ServerName::try_from(host(url).to_owned())?;
+                let connector = TlsConnector::from(Arc::clone(&self.0));
+                Box::new(connector.connect(name, socket).await?)
+            } else {
+                Box::new(socket)
+            };
+            let mut connection = Connection::open(stream).await?;
+            connection.fetch(request, BODY_BYTES_MAX).await
         });
         match timeout(TIMEOUT, response).await {
             Ok(response) => response.map_err(|error| format!("{url}: {error}")),
             Err(_) => Err(format!("{url}: no response within {TIMEOUT:?}")),
         }
     }
-}
-
-/// One type for TCP and TLS, so that hyper's client is compiled once.
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
-
-async fn exchange(
-    stream: Box<dyn Stream>,
-    request: Request<String>,
-) -> Result<Response<Bytes>, Failure> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // Dropping the set closes the connection, also after a timeout.
-    let mut task = tokio::task::JoinSet::new();
-    task.spawn(connection);
-    let (head, body) = sender.send_request(request).await?.into_parts();
-    let body = Limited::new(body, BODY_BYTES_MAX).collect().await?;
-    Ok(Response::from_parts(head, body.to_bytes()))
 }

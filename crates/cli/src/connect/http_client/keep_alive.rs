@@ -3,15 +3,14 @@
 use std::cell::RefCell;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Method, Request, StatusCode};
-use tokio::time::timeout;
+use tanda_http::{Connection, Error};
 
-use super::{HttpClient, RESPONSE_BYTES_MAX, Sender, TransportError};
+use super::{HttpClient, RESPONSE_BYTES_MAX};
 
 pub(crate) struct KeepAlive {
     client: HttpClient,
-    idle: RefCell<Vec<Sender>>,
+    idle: RefCell<Vec<Connection>>,
 }
 
 impl KeepAlive {
@@ -32,40 +31,25 @@ impl KeepAlive {
         path: &str,
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), String> {
-        let limit = self.client.timeout;
-        let sent = timeout(limit, self.exchange(method, path, body)).await;
-        let sent = sent.unwrap_or(Err(TransportError::TimedOut(limit)));
+        let exchange = async {
+            let request = Request::builder().method(method).uri(path);
+            let request = self.client.with_headers(request)?.body(body)?;
+            let mut connection = self.connection().await?;
+            let response = connection.fetch(request, RESPONSE_BYTES_MAX).await?;
+            self.idle.borrow_mut().push(connection);
+            Ok((response.status(), response.into_body()))
+        };
+        let sent = self.client.in_time(exchange).await;
         sent.map_err(|error| error.to_string())
     }
 
-    async fn exchange(
-        &self,
-        method: Method,
-        path: &str,
-        body: Bytes,
-    ) -> Result<(StatusCode, Bytes), TransportError> {
-        let request = self
-            .client
-            .with_headers(Request::builder().method(method).uri(path))?;
-        let request = request
-            .body(Full::new(body))
-            .map_err(TransportError::http)?;
-        let mut sender = self.sender().await?;
-        let response = sender.send_request(request).await;
-        let (head, body) = response.map_err(TransportError::http)?.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-        let body = body.map_err(TransportError::http)?.to_bytes();
-        self.idle.borrow_mut().push(sender);
-        Ok((head.status, body))
-    }
-
-    async fn sender(&self) -> Result<Sender, TransportError> {
+    async fn connection(&self) -> Result<Connection, Error> {
         let next_idle = || self.idle.borrow_mut().pop();
-        while let Some(mut sender) = next_idle() {
-            if sender.ready().await.is_ok() {
-                return Ok(sender);
+        while let Some(mut connection) = next_idle() {
+            if connection.ready().await {
+                return Ok(connection);
             }
         }
-        Ok(self.client.connect().await?.0)
+        self.client.connect().await
     }
 }

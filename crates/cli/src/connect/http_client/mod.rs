@@ -1,37 +1,28 @@
 //! Client for the broker's HTTP API.
 //!
-//! Each request has its own connection, timeout and size limit. It uses hyper, which the server
-//! already links.
+//! Each request has its own connection, timeout and size limit.
 
 mod address;
 mod keep_alive;
 mod upgrade;
 
 use std::{fmt, io, sync::Arc, time::Duration};
-use tanda_api::RabbitError;
 
 use bytes::Bytes;
 use data_encoding::BASE64;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::BodyExt;
 use hyper::{
     Method, Request, Response, StatusCode,
     body::Incoming,
-    client::conn::http1,
     header::{self, HeaderValue},
     http::request,
 };
-use hyper_util::rt::TokioIo;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use tanda_api::{ErrorResponse, definitions::ImportReport, partial};
+use tanda_api::{ErrorResponse, RabbitError, definitions::ImportReport, partial};
 use tanda_client::Tls;
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-    task::JoinHandle,
-    time::timeout,
-};
+use tanda_http::{Connection, Error, Stream, read_body};
+use tokio::{net::TcpStream, time::timeout};
 
 use crate::{
     connect::{login::Credentials, target::Guard},
@@ -40,6 +31,7 @@ use crate::{
 };
 pub(crate) use address::HttpAddress;
 pub(crate) use keep_alive::KeepAlive;
+pub(crate) use tanda_http::percent_encode as segment;
 pub(crate) use upgrade::UpgradeDial;
 
 /// Covers connecting and the response. The server's own timeout is 10 s.
@@ -169,11 +161,8 @@ impl HttpClient {
         take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), Failure> {
         self.check_broker().await?;
-        let begun = timeout(self.timeout, self.begin(Request::get(path), None));
-        let (response, connection) = begun
-            .await
-            .unwrap_or(Err(TransportError::TimedOut(self.timeout)))
-            .map_err(|cause| self.unreachable(&cause))?;
+        let begun = self.in_time(self.begin(Request::get(path))).await;
+        let (response, _connection) = begun.map_err(|cause| self.unreachable(cause))?;
         let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
             return Err(refusal(head.status, &error_body(body).await));
@@ -194,12 +183,10 @@ impl HttpClient {
                         take(piece).map_err(|error| Failure::io("write the file", error))?;
                     }
                 }
-                Some(Err(error)) => return Err(self.unreachable(&TransportError::http(error))),
-                None => break,
+                Some(Err(error)) => return Err(self.unreachable(error)),
+                None => return Ok(()),
             }
         }
-        connection.abort();
-        Ok(())
     }
 
     async fn call(
@@ -255,84 +242,59 @@ impl HttpClient {
             ));
         }
         self.check_broker().await?;
-        timeout(self.timeout, self.exchange(method, path, request_body))
-            .await
-            .unwrap_or(Err(TransportError::TimedOut(self.timeout)))
-            .map_err(|cause| self.unreachable(&cause))
+        let exchange = async {
+            let mut connection = self.connect().await?;
+            let mut request = self.with_headers(Request::builder().method(method).uri(path))?;
+            if request_body.is_some() {
+                request = request.header(header::CONTENT_TYPE, "application/json");
+            }
+            let request =
+                request.body(request_body.map_or_else(Bytes::new, |it| it.to_string().into()))?;
+            connection.fetch(request, RESPONSE_BYTES_MAX).await
+        };
+        let response = self.in_time(exchange).await;
+        response.map_err(|cause| self.unreachable(cause))
     }
 
-    async fn exchange(
-        &self,
-        method: Method,
-        path: &str,
-        request_body: Option<&Value>,
-    ) -> Result<Response<Bytes>, TransportError> {
-        let request = Request::builder().method(method).uri(path);
-        let (response, connection) = self.begin(request, request_body).await?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX);
-        let body = body
-            .collect()
-            .await
-            .map_err(TransportError::http)?
-            .to_bytes();
-        connection.abort();
-        Ok(Response::from_parts(head, body))
-    }
-
-    /// Sends a request. Returns the response head and the task that drives the connection while the
-    /// body is read.
+    /// Sends a request. Returns the response head, and the connection to keep while the body is
+    /// read.
     async fn begin(
         &self,
         request: request::Builder,
-        request_body: Option<&Value>,
-    ) -> Result<(Response<Incoming>, JoinHandle<hyper::Result<()>>), TransportError> {
-        let (mut sender, connection) = self.connect().await?;
-        let mut request = self.with_headers(request)?;
-        let body = request_body.map_or_else(Bytes::new, |request_body| {
-            Bytes::from(request_body.to_string())
-        });
-        if request_body.is_some() {
-            request = request.header(header::CONTENT_TYPE, "application/json");
-        }
-        let request = request
-            .body(Full::new(body))
-            .map_err(TransportError::http)?;
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(TransportError::http)?;
-        Ok((response, connection))
+    ) -> Result<(Response<Incoming>, Connection), Error> {
+        let mut connection = self.connect().await?;
+        let request = self.with_headers(request)?.body(Bytes::new())?;
+        Ok((connection.send(request).await?, connection))
     }
 
-    async fn connect(&self) -> Result<(Sender, JoinHandle<hyper::Result<()>>), TransportError> {
-        let stream = TcpStream::connect(&self.address.authority)
-            .await
-            .map_err(TransportError::Connect)?;
-        stream.set_nodelay(true).map_err(TransportError::Connect)?;
-        match &self.tls {
-            None => start_http(stream).await,
-            Some(tls) => {
-                let stream = tls.encrypt(self.address.host(), stream).await;
-                start_http(stream.map_err(TransportError::Connect)?).await
-            }
-        }
+    async fn connect(&self) -> Result<Connection, Error> {
+        let socket = TcpStream::connect(&self.address.authority).await?;
+        socket.set_nodelay(true)?;
+        let stream: Box<dyn Stream> = match &self.tls {
+            None => Box::new(socket),
+            Some(tls) => Box::new(Box::pin(tls.encrypt(self.address.host(), socket)).await?),
+        };
+        Connection::open(stream).await
     }
 
-    fn with_headers(&self, request: request::Builder) -> Result<request::Builder, TransportError> {
+    async fn in_time<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let outcome = timeout(self.timeout, work).await;
+        outcome.map_err(|_elapsed| format!("no response within {} s", self.timeout.as_secs()))?
+    }
+
+    fn with_headers(&self, request: request::Builder) -> Result<request::Builder, Error> {
         let mut request = request
             .header(header::HOST, &self.address.authority)
             .header(tanda_api::NATIVE_HEADER, "1");
         if let Some(credentials) = &self.credentials {
-            let value = HeaderValue::from_bytes(&authorization(credentials));
-            let mut value = value.map_err(TransportError::http)?;
+            let mut value = HeaderValue::from_bytes(&authorization(credentials))?;
             value.set_sensitive(true);
             request = request.header(header::AUTHORIZATION, value);
         }
         Ok(request)
     }
 
-    fn unreachable(&self, cause: &TransportError) -> Failure {
+    fn unreachable(&self, cause: impl fmt::Display) -> Failure {
         Failure::Refused(format!(
             "cannot reach the HTTP API at {}: {cause}; {IS_IT_RUNNING} --url URL (or \
              TANDA_URL) sets another address",
@@ -363,24 +325,10 @@ fn authorization(credentials: &Credentials) -> Vec<u8> {
     }
 }
 
-type Sender = http1::SendRequest<Full<Bytes>>;
-
-/// Performs the HTTP handshake and spawns the connection task.
-async fn start_http<S>(stream: S) -> Result<(Sender, JoinHandle<hyper::Result<()>>), TransportError>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let (sender, connection) = http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(TransportError::http)?;
-    Ok((sender, tokio::spawn(connection.with_upgrades())))
-}
-
 /// Null unless the body is JSON.
 async fn error_body(body: Incoming) -> Value {
-    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-    let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-    serde_json::from_slice(&body).unwrap_or_default()
+    let body = read_body(body, RESPONSE_BYTES_MAX).await;
+    serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_default()
 }
 
 /// Converts an error body of either format to a failure.
@@ -416,22 +364,6 @@ pub(crate) fn refusal(status: StatusCode, value: &Value) -> Failure {
     }
 }
 
-#[derive(Debug, thiserror::Error)]
-enum TransportError {
-    #[error("{0}")]
-    Connect(io::Error),
-    #[error("{0}")]
-    Http(String),
-    #[error("no response within {} s", .0.as_secs())]
-    TimedOut(Duration),
-}
-
-impl TransportError {
-    fn http(error: impl fmt::Display) -> Self {
-        Self::Http(error.to_string())
-    }
-}
-
 /// The API path of a queue in `vhost`, or in the virtual host that Fila serves.
 pub(crate) fn queue_path(vhost: Option<&str>, name: &str) -> String {
     let name = segment(name);
@@ -439,16 +371,6 @@ pub(crate) fn queue_path(vhost: Option<&str>, name: &str) -> String {
         Some(vhost) => format!("/api/tanda/vhosts/{vhost}/queues/{name}"),
         None => format!("/api/tanda/queues/{name}"),
     }
-}
-
-/// Percent-encodes a name as one path segment (RFC 3986, section 2).
-pub(crate) fn segment(name: &str) -> String {
-    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
-        .remove(b'-')
-        .remove(b'_')
-        .remove(b'.')
-        .remove(b'~');
-    utf8_percent_encode(name, RESERVED).to_string()
 }
 
 #[cfg(test)]

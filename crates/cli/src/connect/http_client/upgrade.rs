@@ -7,9 +7,8 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tanda_api::upgrade::{PATH, Protocol};
 use tanda_client::Dial;
-use tokio::time::timeout;
 
-use super::{HttpClient, TransportError, error_body, refusal, segment};
+use super::{HttpClient, error_body, refusal, segment};
 use crate::{
     connect::{login::Credentials, token_file::TokenFile},
     failure::Failure,
@@ -26,8 +25,11 @@ pub(crate) struct UpgradeDial {
     first: Option<Stream>,
 }
 
-/// The status, if a response arrived, and what to report.
-struct UpgradeError(Option<StatusCode>, Failure);
+struct UpgradeError {
+    /// `None` if no response arrived.
+    status: Option<StatusCode>,
+    failure: Failure,
+}
 
 impl UpgradeDial {
     pub(crate) async fn open(
@@ -38,12 +40,12 @@ impl UpgradeDial {
         api.check_broker().await?;
         let query = vhost.map(|it| format!("?vhost={}", segment(it)));
         let path = format!("{PATH}{}", query.unwrap_or_default());
-        let first = upgrade(&api, protocol, &path).await.map_err(|it| it.1)?;
+        let first = upgrade(&api, protocol, &path).await;
         Ok(Self {
             api,
             protocol,
             path,
-            first: Some(first),
+            first: Some(first.map_err(|error| error.failure)?),
         })
     }
 
@@ -64,7 +66,7 @@ impl Dial for UpgradeDial {
             return Ok(stream);
         }
         let upgraded = upgrade(&self.api, self.protocol, &self.path).await;
-        upgraded.map_err(|UpgradeError(status, failure)| {
+        upgraded.map_err(|UpgradeError { status, failure }| {
             let kind = match status {
                 // The client stops reconnecting, unless it can get another token.
                 Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) => {
@@ -78,23 +80,24 @@ impl Dial for UpgradeDial {
 }
 
 async fn upgrade(api: &HttpClient, protocol: Protocol, path: &str) -> Result<Stream, UpgradeError> {
-    let unreachable = |cause| UpgradeError(None, api.unreachable(&cause));
     let attempt = async {
         let request = Request::get(path)
             .header(header::CONNECTION, "upgrade")
             .header(header::UPGRADE, protocol.token());
-        let (response, _task) = api.begin(request, None).await.map_err(unreachable)?;
+        let (response, _connection) = api.begin(request).await?;
         let status = response.status();
         if status != StatusCode::SWITCHING_PROTOCOLS {
             let body = error_body(response.into_body()).await;
             let failure = explain(api, protocol, status, &body);
-            return Err(UpgradeError(Some(status), failure));
+            let status = Some(status);
+            return Ok(Err(UpgradeError { status, failure }));
         }
-        let upgraded = hyper::upgrade::on(response).await.map(TokioIo::new);
-        upgraded.map_err(|error| unreachable(TransportError::http(error)))
+        Ok(Ok(TokioIo::new(hyper::upgrade::on(response).await?)))
     };
-    let outcome = timeout(api.timeout, attempt).await;
-    outcome.unwrap_or_else(|_elapsed| Err(unreachable(TransportError::TimedOut(api.timeout))))
+    api.in_time(attempt).await.map_err(|cause| UpgradeError {
+        status: None,
+        failure: api.unreachable(cause),
+    })?
 }
 
 fn explain(api: &HttpClient, protocol: Protocol, status: StatusCode, body: &Value) -> Failure {
