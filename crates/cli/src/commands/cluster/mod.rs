@@ -11,6 +11,7 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
+use hyper::Method;
 use serde_json::json;
 use tanda_api::cluster::{Cluster, Placement, RebalancingMode, SetRebalancing};
 use tokio::time::{sleep, timeout};
@@ -226,10 +227,9 @@ async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
     )?;
     // Each request waits some seconds for the node's replicas to move.
     let mut is_announced = false;
-    while let Err(failure) = api.delete(&format!("{PATH}/nodes/{node}")).await {
-        if !failure.to_string().contains(tanda_server::RETIRING) {
-            return Err(failure);
-        }
+    let path = format!("{PATH}/nodes/{node}");
+    let request = || api.call_unless("retiring", Method::DELETE, &path, None);
+    while request().await?.is_none() {
         if !std::mem::replace(&mut is_announced, true) {
             eprintln!(
                 "waiting until the replicas of node {node} are copied to other nodes, and every \

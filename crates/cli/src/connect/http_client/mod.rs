@@ -133,15 +133,29 @@ impl HttpClient {
         path: &str,
         request_body: Option<&Value>,
     ) -> Result<Value, Failure> {
+        let answer = self.call_unless("not_found", method, path, request_body);
+        let text = "this broker does not support the command; upgrade it to 0.1.2 or later";
+        answer
+            .await?
+            .ok_or_else(|| Failure::Refused(text.to_owned()))
+    }
+
+    /// `None` if the broker refuses the request with this error code.
+    pub(crate) async fn call_unless(
+        &self,
+        code: &str,
+        method: Method,
+        path: &str,
+        request_body: Option<&Value>,
+    ) -> Result<Option<Value>, Failure> {
         let response = self.response(method, path, request_body).await?;
-        if response.status() == StatusCode::NOT_FOUND
+        if response.status().is_client_error()
             && let Ok(ErrorResponse { error, .. }) = serde_json::from_slice(response.body())
-            && error.is_some_and(|it| it.code == "not_found")
+            && error.is_some_and(|it| it.code == code)
         {
-            let text = "this broker does not support the command; upgrade it to 0.1.2 or later";
-            return Err(Failure::Refused(text.to_owned()));
+            return Ok(None);
         }
-        self.parse(path, &response)
+        self.parse(path, &response).map(Some)
     }
 
     /// Whether a resource exists at `path`.
