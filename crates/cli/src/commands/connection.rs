@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use tanda_api::connection::{Channel, Connection};
 
 use crate::{
+    args::list::ListArgs,
     connect::{
         http_client::{HttpClient, decode, segment},
         target::TargetArgs,
@@ -13,7 +14,7 @@ use crate::{
     input::confirm::ConfirmArgs,
     output::{
         Output, done,
-        listing::{Cell, Listing, Selection, cells},
+        listing::{Cell, Listing, cells},
     },
     resources::lists::name_missing_vhost,
     text::{
@@ -31,14 +32,6 @@ pub(crate) enum ConnectionCommand {
     /// Close a connection, or all connections of a user.
     #[command(visible_alias = "close")]
     Delete(CloseArgs),
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]

@@ -11,7 +11,10 @@ use tanda_api::{
 use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permission};
 
 use crate::{
-    args::verb::{Create, Object},
+    args::{
+        list::ListArgs,
+        verb::{Create, Object},
+    },
     connect::{
         http_client::{decode, segment},
         target::{Target, TargetArgs},
@@ -67,14 +70,6 @@ struct NewKeyArgs {
     /// Expire the key after this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     expires_in: Option<Duration>,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]

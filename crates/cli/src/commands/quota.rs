@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use tanda_api::quota::Quota;
 
 use crate::{
+    args::list::ListArgs,
     connect::{
         http_client::{HttpClient, decode, segment},
         target::TargetArgs,
@@ -36,14 +37,6 @@ pub(crate) enum QuotaCommand {
     /// Remove limits.
     #[command(visible_alias = "clear")]
     Delete(ClearArgs),
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]

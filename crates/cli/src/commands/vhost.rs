@@ -8,17 +8,17 @@ use tanda_api::{
 };
 
 use crate::{
-    args::verb::{Create, Object, Verb},
+    args::{
+        list::ListArgs,
+        verb::{Create, Object, Verb},
+    },
     connect::{
         http_client::{decode, segment},
         target::TargetArgs,
     },
     failure::Failure,
     input::confirm::ConfirmArgs,
-    output::{
-        done,
-        listing::{Listing, Selection},
-    },
+    output::{done, listing::Listing},
 };
 
 #[derive(Debug, Subcommand)]
@@ -78,14 +78,6 @@ pub(crate) struct DeleteArgs {
 pub(crate) struct ShowArgs {
     /// Virtual host name
     name: String,
-    #[command(flatten)]
-    target: TargetArgs,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use tanda_api::topology::{Binding, DestinationType, Exchange};
 
 use crate::{
-    args::verb::Object,
+    args::{list::ListArgs, verb::Object},
     connect::{
         http_client::{decode, segment},
         target::TargetArgs,
@@ -19,14 +19,6 @@ use crate::{
 pub(crate) struct ShowArgs {
     /// Exchange name
     name: String,
-    #[command(flatten)]
-    target: TargetArgs,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }

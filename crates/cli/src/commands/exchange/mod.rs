@@ -10,7 +10,10 @@ use clap::Subcommand;
 use tanda_client::fire::{ReplyCode, RequestError};
 
 use crate::{
-    args::verb::{Create, Verb},
+    args::{
+        list::ListArgs,
+        verb::{Create, Verb},
+    },
     connect::target::TargetArgs,
     failure::Failure,
 };
@@ -21,7 +24,7 @@ pub(crate) enum ExchangeCommand {
     /// Create an exchange.
     Create(Create<topology::DeclareArgs>),
     /// List exchanges.
-    List(list::ListArgs),
+    List(ListArgs),
     /// Show an exchange.
     Show(list::ShowArgs),
     /// List bindings.

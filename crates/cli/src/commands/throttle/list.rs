@@ -1,30 +1,21 @@
 //! `tanda throttle list`.
 
-use clap::Args;
 use serde_json::json;
 use tanda_api::throttle::ThrottleList;
 
 use crate::{
-    args::verb::Object,
+    args::{list::ListArgs, verb::Object},
     connect::{
         http_client::{decode, segment},
         target::TargetArgs,
     },
     failure::Failure,
-    output::listing::{Listing, Selection, cells},
+    output::listing::{Listing, cells},
     resources::throttles::{limits, summaries},
     text::key_parts,
 };
 
 const PATH: &str = "/api/tanda/throttles";
-
-#[derive(Args, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
-}
 
 pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);

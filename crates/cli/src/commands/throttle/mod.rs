@@ -10,6 +10,7 @@ use tanda_client::admin::{BucketId, BucketStats, ThrottleSummary};
 use tanda_text::durations;
 
 use crate::{
+    args::list::ListArgs,
     connect::target::TargetArgs,
     failure::Failure,
     text::{printable, table::grouped, timestamps},
@@ -18,7 +19,7 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum ThrottleCommand {
     /// List the throttles of consumers, queues and policies.
-    List(list::ListArgs),
+    List(ListArgs),
     /// Show a throttle and the buckets with the most throttled messages.
     #[command(visible_alias = "stats")]
     Show(show::ShowArgs),

@@ -12,17 +12,17 @@ use tanda_api::{
 use password::PasswordArgs;
 
 use crate::{
-    args::verb::{Create, Object, Verb},
+    args::{
+        list::ListArgs,
+        verb::{Create, Object, Verb},
+    },
     connect::{
         http_client::{decode, segment},
         target::TargetArgs,
     },
     failure::Failure,
     input::confirm::ConfirmArgs,
-    output::{
-        done,
-        listing::{Listing, Selection},
-    },
+    output::{done, listing::Listing},
     resources::health,
 };
 
@@ -81,14 +81,6 @@ pub(crate) struct DeleteArgs {
 pub(crate) struct ShowArgs {
     /// User name
     name: String,
-    #[command(flatten)]
-    target: TargetArgs,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    selection: Selection,
     #[command(flatten)]
     target: TargetArgs,
 }
