@@ -82,20 +82,26 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut listing = Listing::new(texts, &["CHANNELS", "AGE"]);
     let now_ms = now_ms();
     for object in decode::<Vec<Value>>(&connections)? {
-        let it: Connection = decode(&object)?;
-        let product = it.client_properties.get("product").and_then(Value::as_str);
-        let client = it.user_provided_name.as_deref().or(product);
+        let connection: Connection = decode(&object)?;
+        let product = connection
+            .client_properties
+            .get("product")
+            .and_then(Value::as_str);
+        let client = connection.user_provided_name.as_deref().or(product);
         let texts = [
-            it.name,
-            it.node,
-            it.protocol,
-            it.user,
-            it.vhost,
-            it.state.to_string(),
+            connection.name,
+            connection.node,
+            connection.protocol,
+            connection.user,
+            connection.vhost,
+            connection.state.to_string(),
             client.unwrap_or("-").chars().take(40).collect(),
         ];
-        let age = Cell::age(now_ms.saturating_sub(it.connected_at));
-        listing.add(object, cells(texts, [Cell::from(it.channels as u64), age]));
+        let age = Cell::age(now_ms.saturating_sub(connection.connected_at));
+        listing.add(
+            object,
+            cells(texts, [Cell::from(connection.channels as u64), age]),
+        );
     }
     listing.print(&args.selection, target.json)
 }
@@ -122,26 +128,37 @@ async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
     out.flush()
 }
 
-fn details(it: &Connection) -> Vec<(&'static str, String)> {
+fn details(connection: &Connection) -> Vec<(&'static str, String)> {
     let bytes = |total, rate: f64| format!("{}, {rate:.0} per second", counted(total, "byte"));
-    let tls = it.ssl_protocol.as_deref().unwrap_or("off");
+    let tls = connection.ssl_protocol.as_deref().unwrap_or("off");
     let mut lines = vec![
-        ("name", it.name.clone()),
-        ("node", it.node.clone()),
-        ("protocol", it.protocol.clone()),
-        ("state", it.state.to_string()),
-        ("user", it.user.clone()),
-        ("vhost", it.vhost.clone()),
+        ("name", connection.name.clone()),
+        ("node", connection.node.clone()),
+        ("protocol", connection.protocol.clone()),
+        ("state", connection.state.to_string()),
+        ("user", connection.user.clone()),
+        ("vhost", connection.vhost.clone()),
         ("tls", tls.to_owned()),
-        ("connected", utc(it.connected_at)),
-        ("received", bytes(it.recv_oct, it.recv_oct_details.rate)),
-        ("sent", bytes(it.send_oct, it.send_oct_details.rate)),
+        ("connected", utc(connection.connected_at)),
+        (
+            "received",
+            bytes(connection.recv_oct, connection.recv_oct_details.rate),
+        ),
+        (
+            "sent",
+            bytes(connection.send_oct, connection.send_oct_details.rate),
+        ),
     ];
-    lines.extend(it.proxy_address.clone().map(|proxy| ("proxy", proxy)));
-    if it.timeout > 0 {
-        lines.push(("heartbeat", format!("{} s", it.timeout)));
+    lines.extend(
+        connection
+            .proxy_address
+            .clone()
+            .map(|proxy| ("proxy", proxy)),
+    );
+    if connection.timeout > 0 {
+        lines.push(("heartbeat", format!("{} s", connection.timeout)));
     }
-    let properties = it.client_properties.iter();
+    let properties = connection.client_properties.iter();
     let scalars = properties.filter(|(_, value)| !value.is_object());
     lines.extend(scalars.map(|(key, value)| ("client", format!("{key} = {value}"))));
     lines
@@ -157,21 +174,21 @@ fn channel_table(channels: &[Channel]) -> Table {
         "DELIVERED",
     ];
     let mut table = Table::new(&["CHANNEL", "MODE"], &numbers);
-    for it in channels {
-        let mode = match (it.confirm, it.transactional) {
+    for channel in channels {
+        let mode = match (channel.confirm, channel.transactional) {
             (true, _) => "confirm",
             (false, true) => "transaction",
             (false, false) => "-",
         };
         let numbers = [
-            it.consumer_count as u64,
-            it.prefetch_count.into(),
-            it.messages_unacknowledged as u64,
-            it.messages_unconfirmed,
-            it.message_stats.publish.unwrap_or(0),
-            it.message_stats.deliver_get.unwrap_or(0),
+            channel.consumer_count as u64,
+            channel.prefetch_count.into(),
+            channel.messages_unacknowledged as u64,
+            channel.messages_unconfirmed,
+            channel.message_stats.publish.unwrap_or(0),
+            channel.message_stats.deliver_get.unwrap_or(0),
         ];
-        let texts = [it.number.to_string(), mode.to_owned()];
+        let texts = [channel.number.to_string(), mode.to_owned()];
         table.row(texts.into_iter().chain(numbers.map(grouped)));
     }
     table

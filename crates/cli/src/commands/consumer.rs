@@ -53,25 +53,27 @@ fn listing(consumers: Vec<Value>) -> Result<Listing, Failure> {
     let texts = &["QUEUE", "VHOST", "TAG", "CONNECTION", "NODE", "STATE"];
     let mut listing = Listing::new(texts, &["PREFETCH", "IN FLIGHT", "OLDEST"]);
     for object in consumers {
-        let it: Consumer = decode(&object)?;
-        let prefetch = Some(u64::from(it.prefetch_count)).filter(|count| *count > 0);
-        let at_least = if it.unacknowledged_is_partial {
+        let consumer: Consumer = decode(&object)?;
+        let prefetch = Some(u64::from(consumer.prefetch_count)).filter(|count| *count > 0);
+        let at_least = if consumer.unacknowledged_is_partial {
             "+"
         } else {
             ""
         };
-        let in_flight = it.messages_unacknowledged;
+        let in_flight = consumer.messages_unacknowledged;
         let in_flight = Cell::number(in_flight, grouped(in_flight.into()) + at_least);
-        let oldest = it.oldest_unacknowledged.map(|it| Cell::age(it.age_ms));
-        let connection = Some(it.channel_details.connection_name).filter(|it| !it.is_empty());
-        let node = Some(it.channel_details.node).filter(|it| !it.is_empty());
+        let oldest = consumer
+            .oldest_unacknowledged
+            .map(|it| Cell::age(it.age_ms));
+        let connection = Some(consumer.channel_details.connection_name).filter(|it| !it.is_empty());
+        let node = Some(consumer.channel_details.node).filter(|it| !it.is_empty());
         let texts = [
-            it.queue.name,
-            it.queue.vhost,
-            it.consumer_tag,
+            consumer.queue.name,
+            consumer.queue.vhost,
+            consumer.consumer_tag,
             connection.unwrap_or_else(|| "(on another node)".to_owned()),
             node.unwrap_or_else(|| "-".to_owned()),
-            it.state.to_string().replace('_', " "),
+            consumer.state.to_string().replace('_', " "),
         ];
         let numbers = [prefetch.into(), in_flight].into_iter().chain(oldest);
         listing.add(object, cells(texts, numbers));

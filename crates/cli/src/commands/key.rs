@@ -294,10 +294,10 @@ async fn read_keys(target: &mut Target, detailed: Option<&str>) -> Result<Vec<Ap
     Ok(keys)
 }
 
-fn api_grant(it: &Permission) -> Grant {
+fn api_grant(permission: &Permission) -> Grant {
     Grant {
-        kind: it.kind.name().to_owned(),
-        pattern: it.pattern.clone(),
+        kind: permission.kind.name().to_owned(),
+        pattern: permission.pattern.clone(),
     }
 }
 

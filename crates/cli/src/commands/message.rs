@@ -152,25 +152,25 @@ fn timeline(history: &MessageHistory) -> Vec<String> {
         ));
     }
     let mut table = Table::new(&["TIME", "EVENT", "ATTEMPT", "CONSUMER", "ERROR"], &[]);
-    for it in &history.events {
-        let reason = it
+    for entry in &history.events {
+        let reason = entry
             .reason
             .as_ref()
             .map(|it| format!(" ({it})"))
             .unwrap_or_default();
-        let consumer = match (&it.consumer, &it.connection) {
+        let consumer = match (&entry.consumer, &entry.connection) {
             (Some(tag), Some(connection)) => format!("{tag} ({connection})"),
             (Some(name), None) | (None, Some(name)) => name.clone(),
             (None, None) => "-".to_owned(),
         };
         let (event, error) = (
-            format!("{}{reason}", it.event),
-            it.error.clone().unwrap_or_default(),
+            format!("{}{reason}", entry.event),
+            entry.error.clone().unwrap_or_default(),
         );
         table.row([
-            utc(it.at_ms),
+            utc(entry.at_ms),
             event,
-            it.attempt.to_string(),
+            entry.attempt.to_string(),
             consumer,
             error,
         ]);

@@ -125,7 +125,10 @@ impl SetArgs {
             let text = format!("nothing to set: pass one of --{}", LIMITS.join(", --"));
             return Err(Failure::Usage(text));
         }
-        let given = LIMITS.into_iter().zip(values).filter(|it| it.1.is_some());
+        let given = LIMITS
+            .into_iter()
+            .zip(values)
+            .filter(|(_, value)| value.is_some());
         Ok(given
             .map(|(name, value)| (name.to_owned(), value))
             .collect())

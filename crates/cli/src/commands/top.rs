@@ -260,7 +260,7 @@ impl Sample {
         let mut headings = HEADINGS.to_vec();
         if queues
             .iter()
-            .any(|it| it.1.and_then(QueueSample::pause).is_some())
+            .any(|(_, sample)| sample.and_then(QueueSample::pause).is_some())
         {
             headings.push("PAUSED");
         }

@@ -168,14 +168,14 @@ async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
 fn listing(vhosts: Vec<Value>) -> Result<Listing, Failure> {
     let mut listing = Listing::new(&["VHOST", "DEFAULT QUEUE TYPE", "TAGS", "DESCRIPTION"], &[]);
     for object in vhosts {
-        let it: Vhost = decode(&object)?;
+        let vhost: Vhost = decode(&object)?;
         listing.add(
             object,
             [
-                it.name,
-                it.default_queue_type,
-                it.tags.join(", "),
-                it.description,
+                vhost.name,
+                vhost.default_queue_type,
+                vhost.tags.join(", "),
+                vhost.description,
             ],
         );
     }

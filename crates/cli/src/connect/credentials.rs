@@ -104,7 +104,7 @@ impl KeyArgs {
 /// A command may log in over HTTP and then over Fila, but a pipe can be read only once.
 pub(crate) fn read_once(path: &Path, what: &str) -> Result<Secret, Failure> {
     static PIPED: std::sync::OnceLock<(PathBuf, Secret)> = std::sync::OnceLock::new();
-    if let Some((_, key)) = PIPED.get().filter(|it| it.0 == path) {
+    if let Some((_, key)) = PIPED.get().filter(|(piped, _)| *piped == path) {
         return Ok(key.clone());
     }
     // A token's file can be missing for a moment, which must not mark it as a pipe.

@@ -207,8 +207,8 @@ impl SourceFinder<'_> {
                 .map(|it| (it.state == State::Running && !it.dry_run, it.started_at_ms));
             ranked.push((ranks.max(), source));
         }
-        let best = ranked.into_iter().max_by_key(|it| it.0);
-        Ok(best.map_or_else(|| self.itself(Subset::All), |it| it.1))
+        let best = ranked.into_iter().max_by_key(|(rank, _)| *rank);
+        Ok(best.map_or_else(|| self.itself(Subset::All), |(_, source)| source))
     }
 
     pub(crate) async fn probe(&self, queue: &str) -> Result<StatusCode, Failure> {

@@ -29,28 +29,34 @@ impl Effective {
     }
 
     /// What release 0.1.1 reports, which has no sources.
-    pub(crate) fn of_config(it: &Config) -> Self {
-        let attempts = Some(it.retry.max_attempts).filter(|it| *it < u32::MAX);
+    pub(crate) fn of_config(config: &Config) -> Self {
+        let attempts = Some(config.retry.max_attempts).filter(|it| *it < u32::MAX);
         let values = [
-            (Setting::VisibilityTimeout, json!(it.visibility_timeout_ms)),
-            (Setting::Durability, json!(it.delivery_durability)),
-            (Setting::ReclaimGrace, json!(it.reclaim_grace_ms)),
+            (
+                Setting::VisibilityTimeout,
+                json!(config.visibility_timeout_ms),
+            ),
+            (Setting::Durability, json!(config.delivery_durability)),
+            (Setting::ReclaimGrace, json!(config.reclaim_grace_ms)),
             (Setting::MaxAttempts, json!(attempts)),
-            (Setting::RetryBackoff, json!(it.retry.backoff)),
-            (Setting::RetryInitial, json!(it.retry.initial_ms)),
-            (Setting::RetryMax, json!(it.retry.max_ms)),
-            (Setting::Ordering, json!(it.ordering.by)),
+            (Setting::RetryBackoff, json!(config.retry.backoff)),
+            (Setting::RetryInitial, json!(config.retry.initial_ms)),
+            (Setting::RetryMax, json!(config.retry.max_ms)),
+            (Setting::Ordering, json!(config.ordering.by)),
             (
                 Setting::OrderingKey,
-                json!(it.ordering.key.as_deref().map(key)),
+                json!(config.ordering.key.as_deref().map(key)),
             ),
-            (Setting::MissingOrderingKey, json!(it.ordering.missing)),
-            (Setting::DedupKey, json!(it.dedup_key.as_deref().map(key))),
-            (Setting::DedupWindow, json!(it.dedup_window_ms)),
-            (Setting::ScriptFailure, json!(it.script_failure)),
+            (Setting::MissingOrderingKey, json!(config.ordering.missing)),
+            (
+                Setting::DedupKey,
+                json!(config.dedup_key.as_deref().map(key)),
+            ),
+            (Setting::DedupWindow, json!(config.dedup_window_ms)),
+            (Setting::ScriptFailure, json!(config.script_failure)),
             (
                 Setting::ParkDeadLetterAfter,
-                json!(it.park_dead_letter_after),
+                json!(config.park_dead_letter_after),
             ),
         ];
         let settings = values.map(|(setting, value)| {
@@ -72,7 +78,7 @@ impl Effective {
     pub(crate) fn table(&self) -> Table {
         let mut all: Vec<_> = self.0.settings.iter().collect();
         all.retain(|(_, it)| it.pending || !it.value.is_null());
-        all.sort_by_key(|it| Setting::from_name(it.0));
+        all.sort_by_key(|(name, _)| Setting::from_name(name));
         let mut table = Table::new(&["SETTING", "VALUE", "SOURCE"], &[]);
         for (name, it) in all {
             let setting = Setting::from_name(name);

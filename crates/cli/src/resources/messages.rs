@@ -110,17 +110,17 @@ pub(crate) async fn read_page(
     decode(&api.read(&format!("{path}&limit={limit}{cursor}")).await?)
 }
 
-pub(crate) fn lines(it: &Message) -> Vec<String> {
-    let state = it.state.to_string();
+pub(crate) fn lines(message: &Message) -> Vec<String> {
+    let state = message.state.to_string();
     let state = STATES
         .iter()
         .find(|(_, api)| *api == state)
         .map_or(&*state, |&(shown, _)| shown);
-    let mut title = format!("{}  {state}  {}", it.id, utc(it.enqueued_at_ms));
-    if it.attempts > 0 {
+    let mut title = format!("{}  {state}  {}", message.id, utc(message.enqueued_at_ms));
+    if message.attempts > 0 {
         title.push_str(&format!(
             "  {}",
-            counted(it.attempts.into(), "failed attempt")
+            counted(message.attempts.into(), "failed attempt")
         ));
     }
     let mut lines = vec![title];
@@ -129,26 +129,29 @@ pub(crate) fn lines(it: &Message) -> Vec<String> {
             lines.push(format!("  {name:<13} {value}"));
         }
     };
-    field("due", &it.due_at_ms.map(utc).unwrap_or_default());
-    field("fairness key", &it.fairness_key);
-    field("exchange", &it.exchange);
-    field("routing key", &it.routing_key);
-    if let Some(dead) = &it.dead_letter {
+    field("due", &message.due_at_ms.map(utc).unwrap_or_default());
+    field("fairness key", &message.fairness_key);
+    field("exchange", &message.exchange);
+    field("routing key", &message.routing_key);
+    if let Some(dead) = &message.dead_letter {
         field("dead letter", &format!("{} in {}", dead.reason, dead.queue));
         field("last error", dead.error.as_deref().unwrap_or_default());
     }
-    for (kind, map) in [("property", &it.properties), ("header", &it.headers)] {
+    for (kind, map) in [
+        ("property", &message.properties),
+        ("header", &message.headers),
+    ] {
         for (name, value) in map {
             field(kind, &format!("{name}={}", plain(value)));
         }
     }
-    match it.payload_encoding {
-        _ if it.unreadable => field("payload", "(unreadable; see `tanda health`)"),
-        Encoding::String => field("payload", &it.payload),
-        Encoding::Base64 | Encoding::Other(_) => field("base64", &it.payload),
+    match message.payload_encoding {
+        _ if message.unreadable => field("payload", "(unreadable; see `tanda health`)"),
+        Encoding::String => field("payload", &message.payload),
+        Encoding::Base64 | Encoding::Other(_) => field("base64", &message.payload),
     }
-    if it.truncated {
-        let bytes = grouped(it.payload_bytes);
+    if message.truncated {
+        let bytes = grouped(message.payload_bytes);
         field(
             "truncated",
             &format!("--payload-bytes shows more of its {bytes} bytes"),

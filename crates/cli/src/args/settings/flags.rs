@@ -86,7 +86,11 @@ impl<S: Scope> SettingFlags<S> {
         let arg = Arg::new(spec.name)
             .long(long)
             .aliases((long != spec.name).then_some(spec.name))
-            .visible_aliases(ALIASES.iter().filter(|it| it.0 == setting).map(|it| it.1))
+            .visible_aliases(
+                ALIASES
+                    .iter()
+                    .filter_map(|&(owner, alias)| (owner == setting).then_some(alias)),
+            )
             .help_heading(spec.group)
             .help(Self::help(setting))
             .value_parser(move |text: &str| match is_policy {
@@ -192,7 +196,9 @@ impl<S: Scope> FromArgMatches for SettingFlags<S> {
 pub(crate) fn parse_name(text: &str) -> Result<Setting, String> {
     let name = text.trim().to_lowercase().replace('_', "-");
     let name = name.strip_prefix("x-").unwrap_or(&name);
-    let alias = ALIASES.iter().find(|it| it.1 == name).map(|it| it.0);
+    let alias = ALIASES
+        .iter()
+        .find_map(|&(setting, alias)| (alias == name).then_some(setting));
     let found = Setting::from_name(name).or_else(|| Setting::from_name(&format!("{name}-ms")));
     found.or(alias).ok_or_else(|| {
         let names = Setting::ALL.iter().map(|it| it.name());

@@ -58,7 +58,7 @@ pub(super) fn run(args: &ForceRecoverArgs, json: bool) -> Result<(), Failure> {
         force_recover(&path).map_err(refused)?;
         format!("removed {others}; start node {id}, and then the others on empty data directories")
     };
-    let removed: Vec<_> = removed.iter().map(|it| it.0).collect();
+    let removed: Vec<_> = removed.iter().map(|node| node.0).collect();
     let groups = survivor.groups.iter().map(|(group, newest)| {
         let (term, index) = newest.unzip();
         json!({ "group": group.0, "term": term, "index": index })

@@ -100,7 +100,10 @@ fn row(node: &Member) -> [String; 9] {
         (node.reachable && node.memory_alarm, "memory alarm"),
         (node.draining, "drained"),
     ];
-    let states: Vec<_> = states.iter().filter(|it| it.0).map(|it| it.1).collect();
+    let states: Vec<_> = states
+        .iter()
+        .filter_map(|&(applies, state)| applies.then_some(state))
+        .collect();
     let state = if states.is_empty() {
         "up".to_owned()
     } else {

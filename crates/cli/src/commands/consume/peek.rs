@@ -62,25 +62,25 @@ impl Peek<'_> {
     }
 
     /// The message as a Fila consumer would receive it.
-    fn shown(&self, it: Message) -> Result<Shown, Failure> {
-        let payload = tanda_wire::base64::decode(&it.payload).ok();
-        let payload = payload.filter(|_| !it.unreadable).ok_or_else(|| {
-            let id = &it.id;
+    fn shown(&self, message: Message) -> Result<Shown, Failure> {
+        let payload = tanda_wire::base64::decode(&message.payload).ok();
+        let payload = payload.filter(|_| !message.unreadable).ok_or_else(|| {
+            let id = &message.id;
             Failure::Refused(format!("cannot read the message {id}; see `tanda health`"))
         })?;
-        let properties = it.properties.iter();
+        let properties = message.properties.iter();
         let properties = properties.map(|(name, value)| (format!("amqp.{name}"), plain(value)));
-        let headers = it.headers.iter();
+        let headers = message.headers.iter();
         let headers = headers.map(|(name, value)| (name.clone(), plain(value)));
         Ok(Shown {
-            id: it.id,
+            id: message.id,
             queue: self.queue.to_owned(),
-            fairness_key: it.fairness_key,
-            weight: it.weight,
+            fairness_key: message.fairness_key,
+            weight: message.weight,
             headers: properties.chain(headers).collect(),
-            attempt: it.attempts.saturating_add(1),
-            redrives: it.redrives,
-            enqueued_at_ms: it.enqueued_at_ms,
+            attempt: message.attempts.saturating_add(1),
+            redrives: message.redrives,
+            enqueued_at_ms: message.enqueued_at_ms,
             leased_at_ms: now_ms(),
             lease_expires_at_ms: now_ms(),
             payload,

@@ -49,20 +49,20 @@ pub(super) struct Shown {
 }
 
 impl From<&Delivery> for Shown {
-    fn from(it: &Delivery) -> Self {
+    fn from(delivery: &Delivery) -> Self {
         let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         Self {
-            id: it.id().to_string(),
-            queue: it.queue().to_owned(),
-            fairness_key: it.fairness_key().to_owned(),
-            weight: it.weight(),
-            headers: it.headers().iter().map(owned).collect(),
-            attempt: it.attempt(),
-            redrives: it.redrives(),
-            enqueued_at_ms: it.enqueued_at_ms(),
-            leased_at_ms: it.leased_at_ms(),
-            lease_expires_at_ms: it.lease_expires_at_ms(),
-            payload: it.payload().to_vec(),
+            id: delivery.id().to_string(),
+            queue: delivery.queue().to_owned(),
+            fairness_key: delivery.fairness_key().to_owned(),
+            weight: delivery.weight(),
+            headers: delivery.headers().iter().map(owned).collect(),
+            attempt: delivery.attempt(),
+            redrives: delivery.redrives(),
+            enqueued_at_ms: delivery.enqueued_at_ms(),
+            leased_at_ms: delivery.leased_at_ms(),
+            lease_expires_at_ms: delivery.lease_expires_at_ms(),
+            payload: delivery.payload().to_vec(),
         }
     }
 }
@@ -134,23 +134,23 @@ pub(super) async fn peek(mut take: Intake, form: Form) -> Result<(), Failure> {
     outcome
 }
 
-fn human(it: &Shown) -> String {
-    let key = match it.fairness_key.as_str() {
+fn human(message: &Shown) -> String {
+    let key = match message.fairness_key.as_str() {
         "" => "-".to_owned(),
         key => printable(key.as_bytes()),
     };
-    let mut line = format!("{}  {key:<8}  {}", it.id, printable(&it.payload));
-    if !it.headers.is_empty() {
+    let mut line = format!("{}  {key:<8}  {}", message.id, printable(&message.payload));
+    if !message.headers.is_empty() {
         let header =
             |(name, value): &(String, String)| printable(format!("{name}={value}").as_bytes());
-        let headers: Vec<String> = it.headers.iter().map(header).collect();
+        let headers: Vec<String> = message.headers.iter().map(header).collect();
         line.push_str(&format!("  [{}]", headers.join(" ")));
     }
-    if it.attempt > 1 {
-        line.push_str(&format!("  (attempt {})", it.attempt));
+    if message.attempt > 1 {
+        line.push_str(&format!("  (attempt {})", message.attempt));
     }
-    if it.redrives > 0 {
-        line.push_str(&format!("  (redriven {}x)", it.redrives));
+    if message.redrives > 0 {
+        line.push_str(&format!("  (redriven {}x)", message.redrives));
     }
     line
 }
@@ -160,23 +160,26 @@ pub(super) fn headers_json(delivery: &Delivery) -> Value {
 }
 
 /// A payload that is not UTF-8 appears as an array of numbers in `payload_bytes`.
-fn as_json(it: &Shown) -> Value {
-    let text = std::str::from_utf8(&it.payload).ok();
+fn as_json(message: &Shown) -> Value {
+    let text = std::str::from_utf8(&message.payload).ok();
     let mut value = json!({
-        "id": it.id,
-        "queue": it.queue,
-        "fairness_key": it.fairness_key,
-        "weight": it.weight,
-        "headers": it.headers.iter().cloned().collect::<Value>(),
-        "attempt": it.attempt,
-        "redrives": it.redrives,
-        "enqueued_at_ms": it.enqueued_at_ms,
-        "leased_at_ms": it.leased_at_ms,
-        "lease_expires_at_ms": it.lease_expires_at_ms,
+        "id": message.id,
+        "queue": message.queue,
+        "fairness_key": message.fairness_key,
+        "weight": message.weight,
+        "headers": message.headers.iter().cloned().collect::<Value>(),
+        "attempt": message.attempt,
+        "redrives": message.redrives,
+        "enqueued_at_ms": message.enqueued_at_ms,
+        "leased_at_ms": message.leased_at_ms,
+        "lease_expires_at_ms": message.lease_expires_at_ms,
         "payload": text,
     });
     if let (None, Some(fields)) = (text, value.as_object_mut()) {
-        fields.insert("payload_bytes".to_owned(), it.payload.as_slice().into());
+        fields.insert(
+            "payload_bytes".to_owned(),
+            message.payload.as_slice().into(),
+        );
     }
     value
 }

@@ -64,19 +64,19 @@ pub(super) async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failu
 fn listing(exchanges: Vec<Value>) -> Result<Listing, Failure> {
     let mut listing = Listing::new(&["VHOST", "EXCHANGE", "TYPE", "FLAGS", "ARGUMENTS"], &[]);
     for object in exchanges {
-        let it: Exchange = decode(&object)?;
+        let exchange: Exchange = decode(&object)?;
         listing.add(
             object,
             [
-                it.vhost.unwrap_or_default(),
-                it.name,
-                it.kind,
+                exchange.vhost.unwrap_or_default(),
+                exchange.name,
+                exchange.kind,
                 flags(
-                    it.durable,
-                    it.auto_delete,
-                    it.internal.then_some("internal"),
+                    exchange.durable,
+                    exchange.auto_delete,
+                    exchange.internal.then_some("internal"),
                 ),
-                arguments(&it.arguments),
+                arguments(&exchange.arguments),
             ],
         );
     }
@@ -135,8 +135,8 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
 }
 
 /// Formats as `name=value name=value`, with non-string values as JSON.
-fn arguments(it: &Value) -> String {
-    let arguments = it.as_object();
+fn arguments(object: &Value) -> String {
+    let arguments = object.as_object();
     let words = arguments.into_iter().flatten().map(|(name, value)| {
         let value = value
             .as_str()

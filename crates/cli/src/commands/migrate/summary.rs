@@ -88,29 +88,29 @@ impl Summary {
 
     pub(super) fn print(&self, out: &mut Output) -> Result<(), Failure> {
         let mut table = Table::new(&["VHOST", "QUEUE"], &["MOVED", "AT SOURCE", "ON TANDA"]);
-        for it in self
+        for queue in self
             .queues
             .iter()
             .filter(|it| it.moved > 0 || it.at_source != Some(0))
         {
-            let counts = [Some(it.moved), it.at_source, it.on_tanda];
+            let counts = [Some(queue.moved), queue.at_source, queue.on_tanda];
             let counts = counts.map(|it| it.map_or_else(|| "-".to_owned(), grouped));
             table.row(
-                [it.id.vhost.clone(), it.id.name.clone()]
+                [queue.id.vhost.clone(), queue.id.name.clone()]
                     .into_iter()
                     .chain(counts),
             );
         }
         out.table(&table)?;
-        for it in &self.queues {
-            if it.deleted_at_source > 0 {
-                let (id, count) = (&it.id, counted(it.deleted_at_source, "message"));
+        for queue in &self.queues {
+            if queue.deleted_at_source > 0 {
+                let (id, count) = (&queue.id, counted(queue.deleted_at_source, "message"));
                 out.line(format_args!(
                     "{id}: the source deleted the queue, which last had {count}"
                 ))?;
             }
-            if let Some(remark) = it.remark(self.is_finishing) {
-                out.line(format_args!("{}: {remark}", it.id))?;
+            if let Some(remark) = queue.remark(self.is_finishing) {
+                out.line(format_args!("{}: {remark}", queue.id))?;
             }
         }
         let moved = counted(self.queues.iter().map(|it| it.moved).sum(), "message");

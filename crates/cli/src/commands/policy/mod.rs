@@ -128,17 +128,17 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
             vhost.as_deref().unwrap_or("")
         );
         for mut row in decode::<Vec<Value>>(&api.read(&path).await?)? {
-            let it: Policy = decode(&row)?;
+            let policy: Policy = decode(&row)?;
             let mark = if is_operator { " (operator)" } else { "" };
-            let objects = report::objects(&it);
+            let objects = report::objects(&policy);
             let texts = [
-                format!("{}{mark}", it.name),
-                it.vhost.unwrap_or_default(),
-                it.pattern,
+                format!("{}{mark}", policy.name),
+                policy.vhost.unwrap_or_default(),
+                policy.pattern,
                 objects,
             ];
-            let priority = Cell::number(it.priority, it.priority.to_string());
-            let definition = Value::Object(it.definition).to_string().into();
+            let priority = Cell::number(policy.priority, policy.priority.to_string());
+            let definition = Value::Object(policy.definition).to_string().into();
             if let Some(fields) = row.as_object_mut() {
                 fields.insert("operator".to_owned(), is_operator.into());
             }

@@ -98,8 +98,13 @@ fn print(all: DeadLetterGroups, name: &str, holder: &str, is_json: bool) -> Resu
         ))?;
     } else {
         let mut table = Table::new(&["COUNT", "FROM", "REASON", "ERROR"], &[]);
-        for it in all.groups {
-            table.row([grouped(it.count), it.queues.join(", "), it.reason, it.error]);
+        for group in all.groups {
+            table.row([
+                grouped(group.count),
+                group.queues.join(", "),
+                group.reason,
+                group.error,
+            ]);
         }
         out.table(&table)?;
         if holder != name {

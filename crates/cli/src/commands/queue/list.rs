@@ -65,12 +65,16 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
     };
     queues.sort_by(|a, b| a.name.cmp(&b.name));
     let mut listing = Listing::new(&["QUEUE"], &["WAITING", "IN FLIGHT", "CONSUMERS"]);
-    for it in queues {
-        let counts = [it.depth, it.in_flight, it.active_consumers.map(u64::from)];
-        if it.unavailable {
-            listing.add(json!(it), [it.name, "unavailable".to_owned()]);
+    for queue in queues {
+        let counts = [
+            queue.depth,
+            queue.in_flight,
+            queue.active_consumers.map(u64::from),
+        ];
+        if queue.unavailable {
+            listing.add(json!(queue), [queue.name, "unavailable".to_owned()]);
         } else {
-            listing.add(json!(it), cells([it.name], counts));
+            listing.add(json!(queue), cells([queue.name], counts));
         }
     }
     print(&listing, &args.selection, target.json)
@@ -175,26 +179,26 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<Listing, Failure> {
     let numbers = &["MESSAGES", "READY", "IN FLIGHT", "CONSUMERS", "WAITING"];
     let mut listing = Listing::new(&["QUEUE", "FLAGS"], numbers);
     for object in decode::<Vec<Value>>(&queues)? {
-        let it: Queue = decode(&object)?;
+        let queue: Queue = decode(&object)?;
 
         let flags = flags(
-            it.durable,
-            it.auto_delete,
-            it.exclusive.then_some("exclusive"),
+            queue.durable,
+            queue.auto_delete,
+            queue.exclusive.then_some("exclusive"),
         );
-        let (all, in_flight) = (it.messages, it.messages_unacknowledged);
+        let (all, in_flight) = (queue.messages, queue.messages_unacknowledged);
         let waiting = all.saturating_sub(in_flight);
         let counts = [
             all,
-            it.messages_ready,
+            queue.messages_ready,
             in_flight,
-            it.consumers.into(),
+            queue.consumers.into(),
             waiting,
         ];
-        if it.state == DOWN {
-            listing.add(object, [it.name, flags, "unavailable".to_owned()]);
+        if queue.state == DOWN {
+            listing.add(object, [queue.name, flags, "unavailable".to_owned()]);
         } else {
-            listing.add(object, cells([it.name, flags], counts));
+            listing.add(object, cells([queue.name, flags], counts));
         }
     }
     Ok(listing)

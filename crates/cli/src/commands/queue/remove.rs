@@ -102,9 +102,12 @@ fn report(response: &Value, is_json: bool) -> Result<(), Failure> {
     };
     let (messages, queue) = (counted(job.removed, "message"), job.queue);
     out.line(format_args!("{removed} {messages} from {queue}"))?;
-    for it in job.skipped_reasons {
-        let messages = counted(it.count, "message");
-        out.line(format_args!("{left} {messages} in {queue}: {}", it.message))?;
+    for skipped in job.skipped_reasons {
+        let messages = counted(skipped.count, "message");
+        out.line(format_args!(
+            "{left} {messages} in {queue}: {}",
+            skipped.message
+        ))?;
     }
     out.flush()
 }

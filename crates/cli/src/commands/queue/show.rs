@@ -53,7 +53,7 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
     let controls = controls::read(&api, &path).await?;
     let mut declared = declaration.rows();
     // RabbitMQ's format reports the type fila as classic.
-    declared.retain(|it| settings.is_none() || !["type", "durable"].contains(&it.0));
+    declared.retain(|(label, _)| settings.is_none() || !["type", "durable"].contains(label));
     let settings = settings.unwrap_or_else(|| Effective::of_config(&details.config));
     let (mut keys, throttles) = if vhost.is_none() && !target.is_user() && !target.has_url() {
         fila_stats(&target, &name).await?
@@ -136,14 +136,14 @@ fn print_controls(out: &mut Output, controls: &Controls) -> Result<(), Failure> 
         &["IN FLIGHT", "LIMIT", "OWN WEIGHT"],
     );
     let number = |it: Option<u32>| it.map_or_else(|| "-".to_owned(), |it| grouped(it.into()));
-    for it in keys.iter().take(KEYS_SHOWN) {
-        let paused = it.pause.map_or_else(|| "no".to_owned(), until);
+    for key in keys.iter().take(KEYS_SHOWN) {
+        let paused = key.pause.map_or_else(|| "no".to_owned(), until);
         table.row([
-            key_name(&it.key),
+            key_name(&key.key),
             paused,
-            grouped(it.in_flight),
-            number(it.max_in_flight),
-            number(it.weight),
+            grouped(key.in_flight),
+            number(key.max_in_flight),
+            number(key.weight),
         ]);
     }
     print_keys(out, &table, keys.len())

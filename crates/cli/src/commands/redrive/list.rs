@@ -18,12 +18,16 @@ pub(super) fn print(mut list: Value, selection: &Selection, is_json: bool) -> Re
     let mut listing = Listing::new(texts, &["TOTAL", "EXAMINED", "MOVED", "SKIPPED"]);
     if let Some(redrives) = list.get_mut("redrives") {
         for object in decode::<Vec<Value>>(redrives)? {
-            let it: Job = decode(&object)?;
-            let state = format!("{}{}", it.state, if it.dry_run { " (dry run)" } else { "" });
-            let texts = [it.id, it.node, state, utc(it.started_at_ms)];
+            let job: Job = decode(&object)?;
+            let state = format!(
+                "{}{}",
+                job.state,
+                if job.dry_run { " (dry run)" } else { "" }
+            );
+            let texts = [job.id, job.node, state, utc(job.started_at_ms)];
             listing.add(
                 object,
-                cells(texts, [it.total, it.examined, it.moved, it.skipped]),
+                cells(texts, [job.total, job.examined, job.moved, job.skipped]),
             );
         }
         *redrives = listing.json(selection)?;

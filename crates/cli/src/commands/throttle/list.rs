@@ -30,16 +30,19 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
         let mut page: ThrottleList = decode(&api.read(&path).await?)?;
         page.throttles
             .retain(|it| vhost.is_none() || it.vhost.is_none() || it.vhost == vhost);
-        for it in page.throttles {
-            let (object, scope) = (json!(it), it.vhost.unwrap_or_else(|| "(all)".to_owned()));
-            let rows = summaries(&[it.throttle]).into_iter().map(|it| {
+        for throttle in page.throttles {
+            let (object, scope) = (
+                json!(throttle),
+                throttle.vhost.unwrap_or_else(|| "(all)".to_owned()),
+            );
+            let rows = summaries(&[throttle.throttle]).into_iter().map(|throttle| {
                 let texts = [
-                    it.name.clone(),
+                    throttle.name.clone(),
                     scope.clone(),
-                    limits(&it),
-                    key_parts::shown(&it.key),
+                    limits(&throttle),
+                    key_parts::shown(&throttle.key),
                 ];
-                cells(texts, [u64::from(it.declaring_subscribers)])
+                cells(texts, [u64::from(throttle.declaring_subscribers)])
             });
             listing.add_rows(object, rows);
         }

@@ -88,7 +88,7 @@ impl Listing {
             return out.flush();
         }
         let texts = self.rows.iter().flat_map(|it| &it.cells).map(|it| &it.text);
-        let more = more.iter().map(|it| (it.0, &it.1));
+        let more = more.iter().map(|(label, text)| (*label, text));
         for (label, text) in iter::zip(self.headings(), texts).chain(more) {
             out.line(format!("{:<22}{text}", label.to_lowercase()).trim_end())?;
         }

@@ -76,7 +76,7 @@ impl<'a> Filter<'a> {
     fn parse(condition: &'a str, listing: &Listing) -> Result<Self, Failure> {
         let splits = OPERATORS
             .iter()
-            .filter_map(|it| Some((condition.split_once(it.0)?, it.1)));
+            .filter_map(|&(operator, accepted)| Some((condition.split_once(operator)?, accepted)));
         let first = splits.min_by_key(|((name, _), _)| name.len());
         let ((name, text), accepted) = first.unwrap_or((("name", condition), None));
         let (column, text) = (column(listing, name)?, text.trim());

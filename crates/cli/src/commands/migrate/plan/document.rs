@@ -103,7 +103,7 @@ impl Document {
             .flat_map(|(name, kind)| list(target, name).iter().map(|it| (label(kind, it), it)));
         let (existing, mut different) = (existing.collect::<BTreeMap<_, _>>(), Vec::new());
         self.retain(|name, entry| {
-            let kind = REPLACED.iter().find(|it| it.0 == name);
+            let kind = REPLACED.iter().find(|(list, _)| *list == name);
             let found = kind.and_then(|(_, kind)| existing.get_key_value(&label(kind, entry)));
             if let Some((label, own)) = found
                 && COMPARED.iter().any(|key| own.get(key) != entry.get(key))

@@ -45,9 +45,9 @@ impl History {
         );
         let selected = source.api.vhost.as_deref().unwrap_or_default();
         let (mut imported, mut has_globals, mut own) = (Record::default(), false, None);
-        for it in list(on_tanda, "global_parameters") {
-            if let Some(vhost) = text(it, "name").strip_prefix(&prefix)
-                && let Some(Ok(record)) = it.get("value").map(Record::deserialize)
+        for parameter in list(on_tanda, "global_parameters") {
+            if let Some(vhost) = text(parameter, "name").strip_prefix(&prefix)
+                && let Some(Ok(record)) = parameter.get("value").map(Record::deserialize)
             {
                 has_globals |= vhost.is_empty();
                 imported.vhosts.extend(record.vhosts);

@@ -192,12 +192,15 @@ impl Survey<'_> {
     fn check_clients(&mut self, connections: &[Value]) {
         let vhost = self.source.api.vhost.as_deref();
         let mut users = BTreeMap::<_, Vec<_>>::new();
-        for it in connections {
+        for connection in connections {
             // Plugins open direct connections, and a new connection has no protocol yet.
-            let protocol = text(it, "protocol");
+            let protocol = text(connection, "protocol");
             let is_client = !protocol.is_empty() && !protocol.starts_with("Direct");
-            if is_client && vhost.is_none_or(|vhost| vhost == text(it, "vhost")) {
-                users.entry(protocol).or_default().push(text(it, "user"));
+            if is_client && vhost.is_none_or(|vhost| vhost == text(connection, "vhost")) {
+                users
+                    .entry(protocol)
+                    .or_default()
+                    .push(text(connection, "user"));
             }
         }
         for (protocol, users) in users {
