@@ -66,7 +66,7 @@ sdks: ## the conformance drivers, except Rust's, which Cargo builds with the tes
 
 # Tests are selected by target and name, not by package: WORKSPACE resolves the same features as
 # `make test`, so both use the same build.
-QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script --test repo
+QUICK_TARGETS := --lib --test integration --test log --test script --test repo
 MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
 CRASH_TESTS := crash:: crashes:: every_call:: damage::
 PROCESS_TESTS := cli:: clients:: cluster::across_nodes:: cluster::chaos:: cluster::failover:: cluster::forming:: \

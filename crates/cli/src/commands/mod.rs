@@ -1,4 +1,6 @@
-//! One module for each subcommand. No command uses another's module.
+//! One module for each subcommand, which `Command` in `lib.rs` lists.
+//!
+//! No command uses another's module. What they share is in `args`, `input` and `resources`.
 
 pub(crate) mod acl;
 pub(crate) mod amaquet;

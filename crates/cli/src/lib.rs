@@ -1,0 +1,244 @@
+//! The `tanda` command. Parses the command line and dispatches to one module per subcommand.
+
+mod args;
+mod command_line;
+mod commands;
+mod connect;
+mod failure;
+mod input;
+mod output;
+mod resources;
+mod text;
+
+use std::{env, path::PathBuf, process::ExitCode};
+
+use clap::{Parser, Subcommand};
+
+use args::config_args;
+use commands::{
+    acl, amaquet, backup, bench, check_config, cluster, completions, config, connection, consume,
+    consumer, definitions, demo, doctor, exchange, health, key, man_pages, message, migrate,
+    permission, policy, queue, quota, redrive, repair, send, serve, status, throttle, top, user,
+    vhost,
+};
+use connect::{credentials, target::TargetArgs};
+use failure::Failure;
+
+const AFTER_HELP: &str = "\
+Exit codes: 0 success; 1 the broker refused or is unreachable; 2 wrong usage; 3 not found.
+Durations are written like 250ms, 30s, 5min, 1h30m; sizes like 512MB, 512Mi, 1.5GiB.";
+
+/// A message broker with fair scheduling, durable queues and built-in diagnostics.
+#[derive(Debug, Parser)]
+#[command(name = "tanda", version, arg_required_else_help = true, after_help = AFTER_HELP)]
+struct Cli {
+    #[command(flatten)]
+    target: TargetArgs,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run the broker.
+    Serve(config_args::ConfigArgs),
+    /// Validate a configuration and print the effective values, without starting the broker.
+    CheckConfig {
+        #[command(flatten)]
+        args: config_args::ConfigArgs,
+        #[command(flatten)]
+        _key: credentials::UnusedKeyArgs,
+    },
+    /// Check the host and the configuration for problems, without starting the broker.
+    Doctor(doctor::DoctorArgs),
+    /// Manage queues and their settings, and look at their messages.
+    #[command(subcommand)]
+    Queue(queue::QueueCommand),
+    /// Show one message with its history, cancel it, or end its delay.
+    #[command(subcommand)]
+    Message(message::MessageCommand),
+    /// Send messages from arguments, files or lines of standard input.
+    Send(Box<send::SendArgs>),
+    /// Receive messages: peek at them, acknowledge them, or run a command for each.
+    Consume(Box<consume::ConsumeArgs>),
+    /// Manage exchanges and bindings, and send and receive messages through them.
+    #[command(subcommand)]
+    Exchange(exchange::ExchangeCommand),
+    /// Work with values, counters, lists, locks and more, as one command, a script or a shell.
+    Amaquet(amaquet::AmaquetArgs),
+    /// Move messages from a dead-letter queue back to its queue.
+    Redrive(redrive::RedriveArgs),
+    /// List, show and close client connections.
+    #[command(subcommand)]
+    Connection(connection::ConnectionCommand),
+    /// List consumers with their messages in flight.
+    #[command(subcommand)]
+    Consumer(consumer::ConsumerCommand),
+    /// Show the nodes of a cluster, drain or remove one, and move queues.
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Back up a running broker to a file.
+    Backup(backup::BackupArgs),
+    /// Create a data directory from a backup.
+    Restore(backup::RestoreArgs),
+    /// Inspect the data directory of a stopped broker, or salvage a damaged one.
+    #[command(subcommand)]
+    Repair(repair::RepairCommand),
+    /// Manage the runtime configuration: keys and values that scripts read.
+    #[command(subcommand)]
+    Config(config::ConfigCommand),
+    /// List and show throttles: limits, buckets and throttled messages.
+    #[command(subcommand)]
+    Throttle(throttle::ThrottleCommand),
+    /// Manage API keys.
+    #[command(subcommand)]
+    Key(key::KeyCommand),
+    /// Show and set the grants of an API key.
+    #[command(subcommand)]
+    Acl(acl::AclCommand),
+    /// Manage users, who log in with a password or a certificate.
+    #[command(subcommand)]
+    User(user::UserCommand),
+    /// Manage user permissions in virtual hosts.
+    #[command(subcommand)]
+    Permission(permission::PermissionCommand),
+    /// Manage the routing keys that users may use.
+    #[command(subcommand)]
+    TopicPermission(permission::TopicPermissionCommand),
+    /// Apply settings to all queues whose names match a pattern.
+    #[command(subcommand)]
+    Policy(policy::PolicyCommand),
+    /// Manage virtual hosts.
+    #[command(subcommand)]
+    Vhost(vhost::VhostCommand),
+    /// Limit the connections, queues, stored bytes and publish rate of a tenant.
+    #[command(subcommand)]
+    Quota(quota::QuotaCommand),
+    /// Import and export virtual hosts, users, policies, exchanges, queues and bindings.
+    #[command(subcommand)]
+    Definitions(definitions::DefinitionsCommand),
+    /// Move the definitions and messages of RabbitMQ, or of another Tanda, to this broker.
+    Migrate(Box<migrate::MigrateArgs>),
+    /// Watch queues live: backlog, why messages wait, and the trend.
+    Top(top::TopArgs),
+    /// Run a quick load test against a running broker.
+    Bench(bench::BenchArgs),
+    /// Run a small multi-tenant load against a broker, to watch in the web UI.
+    Demo(demo::DemoArgs),
+    /// List what needs attention: stuck, failing and growing queues, and alerts.
+    Status(status::StatusArgs),
+    /// Check the broker's health.
+    Health(health::HealthArgs),
+    /// Print a shell completion script.
+    Completions(completions::CompletionsArgs),
+    /// Write the man pages to a directory.
+    #[command(hide = true)]
+    ManPages { directory: PathBuf },
+}
+
+/// [`Cli`] with only `serve`.
+#[derive(Debug, Parser)]
+struct ServeCli {
+    #[command(flatten)]
+    target: TargetArgs,
+    #[command(subcommand)]
+    command: ServeCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ServeCommand {
+    Serve(config_args::ConfigArgs),
+}
+
+/// Runs the command in the process's arguments. Only the `tanda` binary may call this.
+#[doc(hidden)]
+pub fn run() -> ExitCode {
+    let cli = match parse_serve().map_or_else(command_line::parse, Ok) {
+        Ok(cli) => cli,
+        Err(code) => return code,
+    };
+    let outcome = match cli.command {
+        Command::Serve(args) => return with_no_target(&cli.target, || serve::run(&args)),
+        Command::CheckConfig { args, .. } => {
+            return with_no_target(&cli.target.without_key(), || check_config::run(&args));
+        }
+        Command::Doctor(args) => doctor::run(&args, cli.target),
+        Command::Backup(args) => block_on(backup::backup(args, cli.target)),
+        Command::Restore(_) | Command::Repair(_) if cli.target.has_login_or_vhost() => {
+            let text =
+                "this command works on a whole data directory; omit --url, logins and --vhost";
+            Err(Failure::Usage(text.to_owned()))
+        }
+        Command::Restore(args) => backup::restore(&args, cli.target.json),
+        Command::Repair(command) => {
+            return repair::run(&command, cli.target.json);
+        }
+        Command::Queue(command) => block_on(queue::run(command, cli.target)),
+        Command::Message(command) => block_on(message::run(command, cli.target)),
+        Command::Send(args) => block_on(send::run(*args, cli.target)),
+        Command::Consume(args) => block_on(consume::run(*args, cli.target)),
+        Command::Exchange(command) => block_on(exchange::run(command, cli.target)),
+        Command::Amaquet(args) => block_on(amaquet::run(args, cli.target)),
+        Command::Redrive(args) => block_on(redrive::run(args, cli.target)),
+        Command::Connection(command) => block_on(connection::run(command, cli.target)),
+        Command::Consumer(command) => block_on(consumer::run(command, cli.target)),
+        Command::Config(command) => block_on(config::run(command, cli.target)),
+        Command::Throttle(command) => block_on(throttle::run(command, cli.target)),
+        Command::Key(command) => block_on(key::run(command, cli.target)),
+        Command::Acl(command) => block_on(acl::run(command, cli.target)),
+        Command::User(command) => block_on(user::run(command, cli.target)),
+        Command::Permission(command) => block_on(permission::run(command, cli.target)),
+        Command::TopicPermission(command) => block_on(permission::run_topic(command, cli.target)),
+        Command::Policy(command) => block_on(policy::run(command, cli.target)),
+        Command::Quota(command) => block_on(quota::run(command, cli.target)),
+        Command::Cluster(command) => block_on(cluster::run(command, cli.target)),
+        Command::Vhost(command) => block_on(vhost::run(command, cli.target)),
+        Command::Definitions(command) => block_on(definitions::run(command, cli.target)),
+        Command::Migrate(args) => block_on(migrate::run(*args, cli.target)),
+        Command::Top(args) => block_on(top::run(args, cli.target)),
+        Command::Bench(args) => block_on(bench::run(args, cli.target)),
+        Command::Demo(args) => block_on(demo::run(args, cli.target)),
+        Command::Status(args) => {
+            return block_on(status::run(args, cli.target)).unwrap_or_else(|it| it.report());
+        }
+        Command::Health(args) => block_on(health::run(args, cli.target)),
+        Command::Completions(args) => completions::run(&args, command_line::definition::<Cli>()),
+        Command::ManPages { directory } => {
+            man_pages::run(&directory, command_line::definition::<Cli>())
+        }
+    };
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => failure.report(),
+    }
+}
+
+/// Parses a valid `tanda serve` without defining the other commands, which would leave 3 MiB
+/// resident in the broker. Help and errors come from [`Cli`].
+fn parse_serve() -> Option<Cli> {
+    env::args_os().nth(1).filter(|it| it == "serve")?;
+    tanda_server::defer_huge_pages();
+    let ServeCli { target, command } = command_line::parse_quietly()?;
+    let ServeCommand::Serve(args) = command;
+    let command = Command::Serve(args);
+    Some(Cli { target, command })
+}
+
+/// Rejects connection flags for commands that do not connect to a broker.
+fn with_no_target(target: &TargetArgs, run: impl FnOnce() -> ExitCode) -> ExitCode {
+    if target.is_given() {
+        let text = "flags before the command apply only to commands that connect to a broker; \
+             put the broker's own options after `serve`";
+        return Failure::Usage(text.to_owned()).report();
+    }
+    run()
+}
+
+/// Client commands only wait on one connection, so one thread is enough.
+fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|source| Failure::io("start the runtime", source))?;
+    runtime.block_on(command)
+}
