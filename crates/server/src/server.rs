@@ -7,7 +7,7 @@ mod setup;
 pub(crate) mod sockets;
 mod start_error;
 
-use std::{future::pending, io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
+use std::{future::pending, io, net::SocketAddr, path::Path, pin::Pin, sync::Arc, time::Duration};
 
 use tanda_node::Node;
 use tanda_runtime::{
@@ -195,15 +195,14 @@ impl Server {
         self.spawn_helpers(&config, startup.cluster_file);
         let disk = self.watch_disk(&config)?;
         let client = LocalClient::connect(&self.shard, clock.clone());
-        self.helpers.spawn(client.clone().serve());
+        self.spawn_helper(client.clone().serve());
         let (rehash, hashes) = mpsc::channel(users::REHASHES_MAX);
-        self.helpers
-            .spawn(users::write_hashes(hashes, client.clone()));
+        self.spawn_helper(users::write_hashes(hashes, client.clone()));
         let (principals, rules) = (self.shard.principals(), Rules::of(&config));
         let mut authenticator = Authenticator::new(principals, clock.clone(), rules, rehash);
         authenticator.tokens = startup.tokens.map(Arc::new);
         if let Some(tokens) = authenticator.tokens.clone() {
-            self.helpers.spawn(tokens.fetch_keys());
+            self.spawn_helper(tokens.fetch_keys());
         }
         let deps = ListenerDeps {
             config,
@@ -232,20 +231,24 @@ impl Server {
     fn spawn_helpers(&mut self, config: &Config, cluster_file: Option<ClusterFile>) {
         if let Some(certificates) = self.certificates.clone() {
             let watching = certificates.watch(config.tls_reload_interval);
-            self.helpers.spawn(watching);
+            self.spawn_helper(watching);
         }
         let broadcaster = self.shard.broadcaster().clone();
         let calling = broadcaster.run(self.shard.clone(), self.stop.subscribe());
-        self.helpers.spawn(calling);
-        self.helpers.spawn(self.shard.clone().gather());
-        self.helpers.spawn(freed_memory::release_periodically());
-        self.helpers
-            .spawn(Arc::clone(&self.clock_watcher).run(self.shard.cluster()));
+        self.spawn_helper(calling);
+        self.spawn_helper(self.shard.clone().gather());
+        self.spawn_helper(freed_memory::release_periodically());
+        self.spawn_helper(Arc::clone(&self.clock_watcher).run(self.shard.cluster()));
         if let Some(view) = self.shard.cluster() {
-            self.helpers.spawn(cluster::log_changes(view.clone()));
-            self.helpers
-                .spawn(rebuild::follow(config.data_dir.clone(), cluster_file, view));
+            self.spawn_helper(cluster::log_changes(view.clone()));
+            self.spawn_helper(rebuild::follow(config.data_dir.clone(), cluster_file, view));
         }
+    }
+
+    /// Boxes the task, because tokio compiles its task code once for each type of future.
+    fn spawn_helper(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
+        self.helpers.spawn(task);
     }
 
     fn watch_disk(&mut self, config: &Config) -> Result<Arc<RealDisk>, DataDirError> {
@@ -255,7 +258,7 @@ impl Server {
         let alarms = self.shard.alarms().clone();
         let least = config.disk_alarm.0;
         let watching = alarms::watch_disk(free, least, alarms::DISK_EVERY, alarms);
-        self.helpers.spawn(watching);
+        self.spawn_helper(watching);
         Ok(disk)
     }
 

@@ -1,6 +1,6 @@
 //! Applies definitions in an order that neither widens access nor loses messages.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, pin::Pin};
 
 use tanda_model::{
     AdminCall, BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewVhostPermissions,
@@ -36,11 +36,12 @@ const TWIN_FAILED: &str = "not granted, because another entry for the same permi
 ///
 /// # Errors
 /// When the broker does not answer; the entries applied until then stay.
-pub(crate) async fn load(
+pub(crate) fn load(
     definitions: Definitions,
     mut broker: Broker<'_>,
-) -> Result<Report, ClientError> {
-    load_into(definitions, &mut broker).await
+) -> Pin<Box<dyn Future<Output = Result<Report, ClientError>> + Send + '_>> {
+    // An `async fn` would be compiled again in `server`.
+    Box::pin(async move { load_into(definitions, &mut broker).await })
 }
 
 pub(super) async fn load_into(
