@@ -20,10 +20,7 @@ use crate::{
         target::{Target, TargetArgs},
     },
     failure::Failure,
-    output::{
-        Output,
-        listing::{Listing, Selection},
-    },
+    output::{Output, listing::Listing},
     resources::grants::{self, Grants, KEYS_PATH, grants, parse_grants},
     text::{note::note, printable, timestamps},
 };
@@ -382,6 +379,7 @@ async fn revoke(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::output::listing::Selection;
 
     #[test]
     fn expiry_is_relative_to_now() {
