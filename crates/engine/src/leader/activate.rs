@@ -12,7 +12,7 @@ use crate::leader::paging::recovery::PageRecovery;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::{Holder, Lease};
-use crate::leader::queue::residency::Residency;
+use crate::leader::queue::pages::residency::Residency;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;

@@ -27,7 +27,7 @@ use crate::leader::publish::fanout::watched;
 use crate::leader::publish::last_target::LastTarget;
 use crate::leader::publish::{BatchItem, routes_of};
 use crate::leader::queue::incoming::Incoming;
-use crate::leader::queue::retry::RetryRules;
+use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
 use crate::leader::store::QueueStore;

@@ -16,7 +16,7 @@ use tanda_routing::Cascade;
 use super::remove::slice_queues;
 use crate::leader::consumers::conn::Conn;
 use crate::leader::context::{Cx, reply_after};
-use crate::leader::queue::awaited::CLOSED;
+use crate::leader::queue::consumers::awaited::CLOSED;
 use crate::leader::store::QueueStore;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 

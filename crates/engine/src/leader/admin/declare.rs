@@ -18,7 +18,7 @@ use crate::leader::context::{Cx, reply_after};
 use crate::leader::delivery::Scheduler;
 use crate::leader::groups::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
-use crate::leader::queue::awaited::{CLOSED, DETACHED};
+use crate::leader::queue::consumers::awaited::{CLOSED, DETACHED};
 use crate::leader::quota::REPLY_QUEUE;
 use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;

@@ -6,7 +6,7 @@ use tanda_model::cluster::attach::RemainingGrace;
 use tanda_model::{AttachedConsumer, ConsumerState, Millis, Origin, QueueId};
 
 use crate::leader::queue::Queue;
-use crate::leader::queue::awaited::{DETACHED, GRACE_MS};
+use crate::leader::queue::consumers::awaited::{DETACHED, GRACE_MS};
 use crate::leader::queue::leases::Lease;
 use crate::record::clients::SoleConsumer;
 

@@ -17,7 +17,7 @@ use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
-use crate::leader::queue::parking::NextTry;
+use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::store::{QueueStore, RECORD_BYTES};
 use crate::record::Kind;
 use crate::record::classified::{Classified, ClassifiedFields, FailedTry, add_classified};

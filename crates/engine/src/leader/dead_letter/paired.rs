@@ -15,7 +15,7 @@ use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiter::Waiter;
-use crate::leader::queue::limits::body_bytes;
+use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::leader::x_death::death::Reason;

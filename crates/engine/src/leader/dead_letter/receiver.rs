@@ -21,7 +21,7 @@ use crate::leader::enqueue::admission::{Admitter, Planned, Target};
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::Incoming;
-use crate::leader::queue::limits::body_bytes;
+use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
 use crate::leader::x_death::copies::marks_one_of_several;

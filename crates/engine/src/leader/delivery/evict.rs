@@ -5,10 +5,10 @@ use tanda_model::ids::QueueIndex;
 
 use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::paging::reads::PageReads;
-use crate::leader::queue::expiry::Expired;
-use crate::leader::queue::oldest::Subset;
-use crate::leader::queue::picks::{LaneWalk, Taken};
-use crate::leader::queue::wait_lists::{Head, ListKey};
+use crate::leader::queue::lanes::oldest::Subset;
+use crate::leader::queue::lanes::picks::{LaneWalk, Taken};
+use crate::leader::queue::retention::expiry::Expired;
+use crate::leader::queue::throttled::wait_lists::{Head, ListKey};
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::x_death::death::Reason;

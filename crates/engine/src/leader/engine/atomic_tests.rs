@@ -11,7 +11,7 @@ use crate::leader::context::Cx;
 use crate::leader::enqueue::open_record::SharedBody;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
-use crate::leader::queue::picks::Taken;
+use crate::leader::queue::lanes::picks::Taken;
 use crate::record::atomic::records_in;
 use crate::record::{Kind, begin, put_long};
 use crate::{ContentRead, Engine, Journal, Replica};

@@ -9,8 +9,8 @@ use crate::leader::consumers::budget::Shortage;
 use crate::leader::consumers::conn::Conn;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::found::Found;
-use crate::leader::queue::parking::NextTry;
+use crate::leader::queue::browse::found::Found;
+use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::throttle::wanted::{BucketFinder, Subject};
 use crate::state::queue::entries::{Location, Slot};
 

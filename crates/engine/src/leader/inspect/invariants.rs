@@ -7,7 +7,7 @@ use tanda_model::{ConsumerState, LeaseMode};
 
 use super::Inspector;
 use crate::leader::queue::Queue;
-use crate::leader::queue::awaited::DETACHED;
+use crate::leader::queue::consumers::awaited::DETACHED;
 use crate::state::queue::entries::{Location, Slot};
 
 impl Inspector<'_> {

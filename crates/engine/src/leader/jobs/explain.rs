@@ -11,7 +11,7 @@ use crate::leader::context::Cx;
 use crate::leader::enqueue::Inbound;
 use crate::leader::inspect::Inspector;
 use crate::leader::inspect::details::{cause_in_memory, cause_in_page};
-use crate::leader::queue::found::{Found, PageReader};
+use crate::leader::queue::browse::found::{Found, PageReader};
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Location;

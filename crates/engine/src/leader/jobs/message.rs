@@ -16,7 +16,7 @@ use super::taker::{NotTaken, Taker};
 use crate::leader::consumers::Consumers;
 use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
-use crate::leader::queue::found::Found;
+use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_log::Timed;
 use crate::record::Kind;

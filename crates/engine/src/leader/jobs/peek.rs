@@ -8,7 +8,7 @@ use super::filter::{Matcher, dead_letter_of, state_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::found::Found;
+use crate::leader::queue::browse::found::Found;
 use crate::record::put_long;
 use crate::state::queue::entries::Flags;
 use crate::state::queues::Queues;

@@ -11,7 +11,7 @@ use super::taker::{NotTaken, Taker};
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
-use crate::leader::queue::found::Found;
+use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::throttle::registry::Throttles;

@@ -7,7 +7,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::reads::ReadWait;
 use crate::leader::queue::Queue;
-use crate::leader::queue::residency::Residency;
+use crate::leader::queue::pages::residency::Residency;
 
 #[derive(Debug, Default)]
 pub(crate) struct PagingAgenda {

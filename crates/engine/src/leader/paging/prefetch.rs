@@ -5,7 +5,7 @@ use tanda_model::Millis;
 
 use crate::Journal;
 use crate::leader::queue::Queue;
-use crate::leader::queue::oldest::Subset;
+use crate::leader::queue::lanes::oldest::Subset;
 use crate::state::queue::entries::Slot;
 use crate::storage::page::PageKind;
 use crate::storage::page_ref::PageRef;

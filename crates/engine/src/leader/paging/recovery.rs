@@ -6,7 +6,7 @@ use tanda_model::{DepartureReason, LEDGER_VERSION, ReplayError};
 
 use super::pager::Pager;
 use crate::leader::context::Cx;
-use crate::leader::queue::page_census::PageCensus;
+use crate::leader::queue::pages::census::PageCensus;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::Change;
 use crate::state::messages::MessageChange;

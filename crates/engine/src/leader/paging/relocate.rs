@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Lsn, QueueId};
 
-use crate::leader::queue::found::PageReader;
+use crate::leader::queue::browse::found::PageReader;
 use crate::record::image::ImageContent;
 use crate::state::queue::entries::{Flags, NIL, Slot};
 use crate::state::queue::keys::PageCursor;

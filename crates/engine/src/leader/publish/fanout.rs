@@ -12,8 +12,8 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::Admitter;
 use crate::leader::enqueue::open_record::SharedBody;
 use crate::leader::enqueue::writer::Writer;
-use crate::leader::queue::hooks::UnscriptedPublish;
 use crate::leader::queue::incoming::Incoming;
+use crate::leader::queue::scripts::hooks::UnscriptedPublish;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
 

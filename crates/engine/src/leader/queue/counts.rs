@@ -3,7 +3,7 @@
 use tanda_model::{MessageId, Millis, QueueCounts};
 
 use super::Queue;
-use super::turns::Turn;
+use super::consumers::turns::Turn;
 use crate::state::queue::entries::Location;
 
 impl Queue {

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use tanda_model::Millis;
 
-use super::returned::is_pageable;
+use super::lanes::returned::is_pageable;
 use crate::state::queue::entries::{Entries, Slot};
 
 /// Approximate bytes of one element of a tree, with its share of a half-full node.

@@ -12,7 +12,7 @@ use tanda_model::{
 use tanda_wire::amqp;
 
 use super::Queue;
-use super::parking::NextTry;
+use super::scripts::parking::NextTry;
 use crate::leader::x_death::copies::marks_dead_letter;
 use crate::state::queue::unclassified::Unclassified;
 

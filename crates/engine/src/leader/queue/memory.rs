@@ -6,18 +6,18 @@ use tanda_base::collections::IncrementalMap;
 use tanda_model::Millis;
 
 use super::Queue;
+use super::browse::windows::Windows;
+use super::consumers::turns::Turns;
 use super::dead_letters::backlog::PendingDeadLetters;
 use super::delayed::Delayed;
-use super::expiry::Expiry;
 use super::lanes::{LaneRules, Lanes};
 use super::leases::{Lease, Leases};
-use super::limits::BodyLens;
 use super::ordering::OrderingGroups;
-use super::page_index::PageIndex;
-use super::parking::Parking;
+use super::pages::index::PageIndex;
+use super::retention::expiry::Expiry;
+use super::retention::limits::BodyLens;
+use super::scripts::parking::Parking;
 use super::throttled::Throttled;
-use super::turns::Turns;
-use super::windows::Windows;
 use crate::state::lazy::{Seed, part};
 use crate::state::queue::entries::{NIL, Slot};
 

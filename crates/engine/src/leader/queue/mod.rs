@@ -5,51 +5,23 @@
 //! ordering group, its due time and its lane decide which location that is.
 
 pub(crate) mod activity;
-pub(crate) mod awaited;
-mod bookmarks;
-mod consumers;
+pub(crate) mod browse;
+pub(crate) mod consumers;
 mod counts;
 pub(crate) mod dead_letters;
 pub(crate) mod delayed;
-pub(crate) mod expiry;
-pub(crate) mod extract;
-pub(crate) mod found;
-mod group_tails;
-pub(crate) mod hooks;
 pub(crate) mod incoming;
-mod lane_checks;
-mod lanes;
+pub(crate) mod lanes;
 pub(crate) mod leases;
-pub(crate) mod limits;
-mod long_lane;
 pub(crate) mod memory;
-mod min_tree;
-pub(crate) mod oldest;
 pub(crate) mod ordering;
-pub(crate) mod overhead;
-pub(crate) mod page_census;
-mod page_index;
-pub(crate) mod parking;
-pub(crate) mod peek;
-pub(crate) mod picks;
-pub(crate) mod placement;
+pub(crate) mod pages;
 pub(crate) mod policy;
-pub(crate) mod residency;
-pub(crate) mod retry;
-mod returned;
-mod rings;
-mod rounds;
-mod size_classes;
-mod stalls;
-pub(crate) mod sweep;
+pub(crate) mod retention;
+pub(crate) mod scripts;
 mod take;
 pub(crate) mod tenants;
 pub(crate) mod throttled;
-pub(crate) mod turns;
-pub(crate) mod wait_lists;
-pub(crate) mod wait_pages;
-mod waking;
-pub(crate) mod windows;
 
 use core::ops::Deref;
 use std::collections::VecDeque;
@@ -60,24 +32,24 @@ use tanda_model::settings::QueueSettings;
 use tanda_model::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow};
 
 use self::activity::Activity;
-use self::awaited::Awaited;
+use self::browse::windows::Windows;
+use self::consumers::awaited::Awaited;
+use self::consumers::turns::Turns;
 use self::dead_letters::backlog::PendingDeadLetters;
 use self::dead_letters::rules::DeadLetterRules;
 use self::delayed::Delayed;
-use self::expiry::{Expiry, ExpiryLocation};
-use self::hooks::{Hooks, next_try};
+use self::lanes::oldest::Subset;
 use self::lanes::{LaneRules, Lanes};
 use self::leases::{Lease, Leases};
-use self::limits::BodyLens;
 use self::memory::Charge;
-use self::oldest::Subset;
 use self::ordering::OrderingGroups;
-use self::page_index::PageIndex;
-use self::parking::Parking;
+use self::pages::index::PageIndex;
 use self::policy::QueuePolicy;
+use self::retention::expiry::{Expiry, ExpiryLocation};
+use self::retention::limits::BodyLens;
+use self::scripts::hooks::{Hooks, next_try};
+use self::scripts::parking::Parking;
 use self::throttled::Throttled;
-use self::turns::Turns;
-use self::windows::Windows;
 use crate::state::lazy::{Lazy, Seed};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entry, Flags, Location, NIL, Slot};
@@ -306,8 +278,8 @@ impl Queue {
         let entry = self.entries.at(slot);
         let needs_mixed_page = || {
             let is_first = self.lanes.at(entry.lane).ready == 0;
-            let has_short_key = self.keys.at(entry.lane).name.len() <= sweep::KEY_BYTES_MAX;
-            returned::is_pageable(entry)
+            let has_short_key = self.keys.at(entry.lane).name.len() <= pages::sweep::KEY_BYTES_MAX;
+            lanes::returned::is_pageable(entry)
                 && has_short_key
                 && !is_first
                 && !self.lanes.is_paging(entry.lane)

@@ -4,8 +4,8 @@ use tanda_model::{FrameLimit, MessageId, Millis};
 
 use super::Queue;
 use super::delayed::DueKey;
+use super::lanes::picks::Taken;
 use super::leases::{Holder, Lease};
-use super::picks::Taken;
 use crate::state::queue::entries::{Location, Slot};
 
 impl Queue {

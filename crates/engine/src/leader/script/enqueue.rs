@@ -17,8 +17,8 @@ use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::Admitter;
 use crate::leader::enqueue::writer::Writer;
-use crate::leader::queue::hooks::{UnscriptedPublish, next_try};
 use crate::leader::queue::incoming::Incoming;
+use crate::leader::queue::scripts::hooks::{UnscriptedPublish, next_try};
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
 

@@ -11,7 +11,7 @@ use crate::leader::classify::{Classifier, Faulted, JOB_BYTES, JOB_CALLS, no_resu
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
-use crate::leader::queue::hooks::Failing;
+use crate::leader::queue::scripts::hooks::Failing;
 use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Retry;

@@ -37,7 +37,7 @@ use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::jobs::Job;
 use crate::leader::jobs::candidates::{Candidate, Candidates};
-use crate::leader::queue::hooks::{Failing, UnscriptedPublish};
+use crate::leader::queue::scripts::hooks::{Failing, UnscriptedPublish};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
 

@@ -16,8 +16,8 @@ use crate::leader::classify::{
     with_content,
 };
 use crate::leader::context::Cx;
-use crate::leader::queue::hooks::next_try;
-use crate::leader::queue::parking::NextTry;
+use crate::leader::queue::scripts::hooks::next_try;
+use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::leader::x_death::death::Reason;

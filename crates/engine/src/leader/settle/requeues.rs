@@ -5,7 +5,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
 
 use crate::leader::context::Cx;
-use crate::leader::queue::retry::RetryRules;
+use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_log::Timed;
 use crate::record::Kind;

@@ -13,7 +13,7 @@ use tanda_model::{
 use super::QueueStore;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
-use crate::leader::queue::retry::RetryRules;
+use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::x_death::death::Reason;
 use crate::record::image::Image;
 use crate::record::{Kind, MOVE_HAS_DEPARTURE, MoveReason, POSITIONS_MAX, begin, put_positions};

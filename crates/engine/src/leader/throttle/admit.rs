@@ -13,7 +13,7 @@ use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::Queue;
-use crate::leader::queue::picks::Taken;
+use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;

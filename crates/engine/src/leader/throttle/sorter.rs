@@ -7,8 +7,8 @@ use super::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
 use super::wanted::Scratch;
 use crate::leader::context::Cx;
 use crate::leader::paging::reads::PageReads;
-use crate::leader::queue::oldest::Subset;
-use crate::leader::queue::picks::Taken;
+use crate::leader::queue::lanes::oldest::Subset;
+use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
 

@@ -9,7 +9,7 @@ use tanda_model::{Content, Form, KeyKind, KeyPart, Lsn, MissingThrottleKey};
 use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::found::Found;
+use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::throttle::buckets::{BucketKey, Buckets};

@@ -91,7 +91,7 @@ impl Flags {
     pub(crate) const UNCLASSIFIED: Self = Self(8);
     /// Script attributes follow the payload.
     pub(crate) const ATTRIBUTES: Self = Self(16);
-    /// The message has its own expiry time; see `leader::queue::expiry`.
+    /// The message has its own expiry time; see `leader::queue::retention::expiry`.
     pub(crate) const EXPIRES: Self = Self(128);
     const AMQP: Self = Self(32);
     const FIRE: Self = Self(64);

@@ -14,7 +14,7 @@ use self::waiters::Waiters;
 use super::Consumer;
 use super::conn::Conn;
 use crate::leader::queue::Queue;
-use crate::leader::queue::picks::Taken;
+use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::store::lease_budget::{LeaseBudget, limit_bytes};
 
 /// The budget that stops a consumer.

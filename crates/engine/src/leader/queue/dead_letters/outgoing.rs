@@ -14,7 +14,7 @@ use tanda_model::{Content, DeadLetterProblem, Form, Millis};
 use super::waiter::{LetterKind, Waiter};
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::found::Found;
+use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::incoming::QUORUM_HIGH_PRIORITY;
 use crate::leader::x_death::origin::Origins;
 use crate::state::queue::entries::Slot;

@@ -7,7 +7,7 @@ use tanda_base::collections::Chunks;
 
 use super::active::{ActiveKey, ActiveKeys};
 use crate::leader::queue::lanes::Lanes;
-use crate::leader::queue::rings::Ring;
+use crate::leader::queue::lanes::rings::Ring;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entry, Location, NIL};
 

@@ -1,0 +1,5 @@
+//! Reads a queue's messages where they are stored, without delivering them.
+
+pub(crate) mod found;
+pub(crate) mod overhead;
+pub(crate) mod windows;

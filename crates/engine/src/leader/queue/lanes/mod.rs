@@ -1,0 +1,328 @@
+//! Fair scheduling: one lane per fairness key and priority, served in turns by rings.
+//!
+//! A lane delivers in position order from a FIFO (mostly paged out when long, see
+//! [`self::long_lane`]) and an ordered set ([`self::returned`]). Rings use deficit round
+//! robin, counted in messages: a turn adds `weight * quantum`, a delivery costs 1, and an emptied
+//! lane leaves its ring and loses its deficit. Every step is O(1) in the number of keys.
+
+pub(crate) mod extract;
+mod invariants;
+mod long_lane;
+mod min_tree;
+pub(crate) mod oldest;
+pub(crate) mod peek;
+pub(crate) mod picks;
+pub(super) mod returned;
+pub(super) mod rings;
+mod size_classes;
+mod stalls;
+
+use tanda_base::collections::Chunks;
+use tanda_model::EngineConfig;
+
+use self::long_lane::{Fifo, PagedPart};
+use self::oldest::{Oldest, Subset};
+use self::returned::{Returned, ReturnedIndex};
+use self::rings::Ring;
+use self::size_classes::SizeClasses;
+use crate::state::lazy::Lazy;
+use crate::state::queue::entries::{Entries, Entry, NIL, Slot};
+use crate::state::queue::keys::{FairnessKey, FairnessKeys};
+
+/// One fairness key at one priority.
+#[derive(Debug)]
+pub(crate) struct Lane {
+    pub(crate) front: Fifo,
+    /// The pages and back of a long lane.
+    pub(crate) paged_part: Option<Box<PagedPart>>,
+    /// Deliveries left in the current turn.
+    pub(crate) deficit: i64,
+    /// Ready messages, including paged ones.
+    pub(super) ready: u32,
+    /// Neighbours on the ring; `NIL` if not on a ring.
+    pub(super) prev: u32,
+    pub(super) next: u32,
+    /// Ready messages outside of the FIFO.
+    pub(super) returned: Option<Box<Returned>>,
+    /// Pending messages: ready, delayed, behind, throttled.
+    pub(crate) pending: u32,
+    pub(crate) priority: u8,
+    /// The frame sizes that the lane's messages exceed; 0 = none.
+    pub(super) size_class: u8,
+    /// A blocked lane gets no turns.
+    pub(crate) blocked: bool,
+    /// The lane is blocked by its key's pause or limit, not by a throttle.
+    pub(crate) held: bool,
+    /// A page was unreadable, so the lane is off its ring until the retry.
+    pub(super) stalled: bool,
+}
+
+impl Lane {
+    const IDLE: Self = Self {
+        front: Fifo::EMPTY,
+        paged_part: None,
+        deficit: 0,
+        ready: 0,
+        prev: NIL,
+        next: NIL,
+        returned: None,
+        pending: 0,
+        priority: 0,
+        size_class: 0,
+        blocked: false,
+        held: false,
+        stalled: false,
+    };
+
+    pub(super) const fn is_on_ring(&self) -> bool {
+        self.next != NIL
+    }
+
+    /// Whether the lane is on a ring, or will be when unblocked.
+    pub(super) const fn has_first(&self) -> bool {
+        self.is_on_ring() || self.blocked
+    }
+
+    /// Whether the lane is waiting to retry an unreadable page.
+    pub(crate) const fn is_stalled(&self) -> bool {
+        self.stalled
+    }
+}
+
+/// The schedule of all lanes of a queue, numbered as in [`FairnessKeys`].
+#[derive(Debug)]
+pub(crate) struct Lanes {
+    pub(crate) lanes: Chunks<Lane>,
+    /// Highest priority first, then by size class.
+    pub(super) rings: Vec<Ring>,
+    pub(super) size_classes: SizeClasses,
+    pub(super) ready: u64,
+    pub(super) quantum: i64,
+    /// Weights are clamped to this.
+    pub(super) weight_max: u32,
+    /// Lanes with pending messages.
+    pub(super) active: u64,
+    /// Lanes on rings.
+    pub(super) on_rings: u32,
+    /// Ready messages of blocked lanes.
+    pub(super) blocked_ready: u64,
+    /// Those of them in held lanes.
+    pub(super) held_ready: u64,
+    /// With time fairness: lanes that have joined or left a ring since they were ranked.
+    pub(super) unranked: Option<Vec<u32>>,
+    pub(super) page_messages: u32,
+    /// Lane length from which paging starts; `u32::MAX` disables paging.
+    pub(super) lane_hot: u32,
+    /// Lanes whose back is long enough for a page.
+    pub(super) full: Vec<u32>,
+    /// Messages in lane pages.
+    pub(super) paged: u64,
+    pub(super) returned: ReturnedIndex,
+    pub(super) oldest: Oldest,
+}
+
+/// The settings from which [`Lanes`] is created.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LaneRules {
+    quantum: u32,
+    weight_max: u32,
+    page_messages: u32,
+    lane_hot: u32,
+    oldest: [Option<Subset>; 2],
+}
+
+impl LaneRules {
+    pub(super) fn of(config: &EngineConfig) -> Self {
+        Self {
+            quantum: config.quantum.max(1),
+            weight_max: config.limits.weight_max,
+            page_messages: config.page_messages.max(1),
+            lane_hot: u32::MAX,
+            oldest: [None; 2],
+        }
+    }
+}
+
+impl Lazy<Lanes> {
+    /// Sets the paging threshold and which oldest-message indexes to maintain.
+    pub(super) fn set_rules(
+        &mut self,
+        entries: &Entries,
+        lane_hot: u32,
+        oldest: [Option<Subset>; 2],
+    ) {
+        (self.args.lane_hot, self.args.oldest) = (lane_hot, oldest);
+        let rules = self.args;
+        if let Some(lanes) = self.allocated_mut() {
+            lanes.follow(entries, rules);
+        }
+    }
+}
+
+impl Lanes {
+    pub(super) fn new(rules: LaneRules) -> Self {
+        let mut lanes = Self {
+            lanes: Chunks::new(),
+            rings: Vec::new(),
+            size_classes: SizeClasses::default(),
+            ready: 0,
+            quantum: i64::from(rules.quantum),
+            weight_max: rules.weight_max,
+            active: 0,
+            on_rings: 0,
+            blocked_ready: 0,
+            held_ready: 0,
+            unranked: None,
+            page_messages: rules.page_messages,
+            lane_hot: u32::MAX,
+            returned: ReturnedIndex::default(),
+            full: Vec::new(),
+            paged: 0,
+            oldest: Oldest::default(),
+        };
+        lanes.follow(&Entries::default(), rules);
+        lanes
+    }
+
+    fn follow(&mut self, entries: &Entries, rules: LaneRules) {
+        self.lane_hot = rules.lane_hot;
+        self.keep_indexes(entries, rules.oldest);
+    }
+
+    /// Approximate memory of all lanes, excluding the entries of their messages.
+    pub(crate) fn memory_bytes(&self, keys: &FairnessKeys) -> usize {
+        keys.len() * size_of::<Lane>() + self.returned.memory_bytes() + self.oldest.memory_bytes()
+    }
+
+    /// Adds a message to its lane's ordered set. The caller updates the counts.
+    pub(super) fn insert_returned(&mut self, slot: Slot, entry: &Entry) {
+        if let Some(lane) = self.lanes.get_mut(entry.lane as usize) {
+            self.returned.insert(&mut lane.returned, slot, entry);
+        }
+    }
+
+    /// Returns whether the message was in its lane's ordered set.
+    pub(super) fn remove_returned(&mut self, entry: &Entry) -> bool {
+        let lane = self.lanes.get_mut(entry.lane as usize);
+        lane.is_some_and(|lane| self.returned.remove(&mut lane.returned, entry))
+    }
+
+    /// Counts the messages outside of a lane's FIFO before `position`. A mixed page counts whole.
+    /// The count may stop at `most`.
+    pub(super) fn returned_before(&self, lane: u32, position: u64, most: u64) -> u64 {
+        let set = self.at(lane).returned.as_ref();
+        set.map_or(0, |set| set.count_before(position, most) as u64)
+            + self.returned.paged_before(lane, position)
+    }
+
+    pub(crate) fn lane(&self, lane: u32) -> Option<&Lane> {
+        self.lanes.get(lane as usize)
+    }
+
+    pub(crate) const fn ready(&self) -> u64 {
+        self.ready
+    }
+
+    /// Ready messages in lanes that a throttle blocks.
+    pub(crate) const fn throttled_ready(&self) -> u64 {
+        self.blocked_ready - self.held_ready
+    }
+
+    pub(crate) const fn held_ready(&self) -> u64 {
+        self.held_ready
+    }
+
+    /// Messages per weight unit in one turn.
+    pub(crate) const fn quantum(&self) -> i64 {
+        self.quantum
+    }
+
+    /// Lanes with pending messages.
+    pub(crate) const fn active(&self) -> u64 {
+        self.active
+    }
+
+    /// Number of lanes sharing turns with `lane`.
+    pub(crate) fn ring_lanes(&self, lane: u32) -> u32 {
+        let priority = self.at(lane).priority;
+        let rings = self.rings.iter().filter(|ring| ring.priority == priority);
+        rings.map(|ring| ring.lanes).sum()
+    }
+
+    #[expect(
+        clippy::indexing_slicing,
+        reason = "a lane is open while it has messages"
+    )]
+    pub(crate) fn at(&self, lane: u32) -> &Lane {
+        &self.lanes[lane as usize]
+    }
+
+    #[expect(
+        clippy::indexing_slicing,
+        reason = "a lane is open while it has messages"
+    )]
+    pub(super) fn at_mut(&mut self, lane: u32) -> &mut Lane {
+        &mut self.lanes[lane as usize]
+    }
+
+    /// At most `budget` lanes from `next` on, and the lane to continue at if there are more.
+    pub(crate) fn some(
+        &self,
+        next: u32,
+        budget: u32,
+    ) -> (impl Iterator<Item = (u32, &Lane)>, Option<u32>) {
+        let end = next.saturating_add(budget);
+        let some = (next..end).map_while(|lane| Some((lane, self.lane(lane)?)));
+        (some, ((end as usize) < self.lanes.len()).then_some(end))
+    }
+
+    /// Prepares a lane for messages.
+    pub(crate) fn open(&mut self, lane: u32, key: &FairnessKey) {
+        while self.lanes.len() <= lane as usize {
+            self.lanes.push(Lane::IDLE);
+        }
+        let it = self.at_mut(lane);
+        (it.priority, it.size_class) = (key.priority, key.size_class);
+    }
+
+    /// Call before a message leaves its lane in `keys`. The last one resets the lane.
+    pub(crate) fn release(&mut self, lane: u32, keys: &FairnessKeys) {
+        let key = keys.at(lane);
+        self.size_classes.remove_message(key.size_class);
+        if key.held > 1 {
+            return;
+        }
+        if key.size_class != 0 {
+            self.size_classes.remove_lane(key.size_class);
+        }
+        if let Some(it) = self.lanes.get_mut(lane as usize) {
+            assert!(
+                it.ready == 0 && it.pending == 0,
+                "lane {lane} is released with messages in it"
+            );
+            *it = Lane::IDLE;
+        }
+        if keys.len() == 1 {
+            self.lanes = Chunks::new();
+            self.full = Vec::new();
+            self.oldest.clear();
+        }
+    }
+
+    /// Counts one more pending message in a lane.
+    pub(crate) fn add_pending(&mut self, lane: u32, keys: &FairnessKeys) {
+        if self.lane(lane).is_none_or(|it| it.pending == 0) {
+            self.open(lane, keys.at(lane));
+            self.active += 1;
+        }
+        self.at_mut(lane).pending += 1;
+    }
+
+    pub(crate) fn remove_pending(&mut self, lane: u32) {
+        let it = self.at_mut(lane);
+        it.pending -= 1;
+        if it.pending == 0 {
+            self.active -= 1;
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Peeks at the next messages without taking them.
+
+use std::collections::BTreeMap;
+
+use super::Lanes;
+use super::oldest::Subset;
+use super::returned::Returned;
+use crate::leader::queue::Queue;
+use crate::state::queue::QueueState;
+use crate::state::queue::entries::{Entries, NIL, Slot};
+use crate::storage::page_ref::PageRef;
+
+/// The result of a peek.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PeekResult {
+    Done,
+    /// The lane's next page must be loaded first.
+    InPage(u32),
+}
+
+/// A peek's cursor in one lane.
+struct Reader<'a> {
+    /// The next message of the in-memory FIFO.
+    chain: Slot,
+    /// The head of the back, if no pages lie in between.
+    back: Slot,
+    returned: Option<&'a Returned>,
+    /// The next position to visit in `returned`.
+    returned_from: u64,
+    /// The first position in a mixed page.
+    paged_from: u64,
+    /// Deliveries left in the simulated turn.
+    deficit: i64,
+    /// The next lane on the ring.
+    next: u32,
+    /// All in-memory messages were visited.
+    is_over: bool,
+}
+
+impl Queue {
+    /// At most `most` lanes that will probably have the next turns.
+    pub(crate) fn upcoming_lanes(&self, most: usize) -> Vec<u32> {
+        if let Some(ranked) = self.tenants.as_ref().and_then(|it| it.ranked_lanes()) {
+            let is_ready = |lane: &u32| self.lanes.lane(*lane).is_some_and(|it| it.is_on_ring());
+            return ranked.take(most).filter(is_ready).collect();
+        }
+        let rings = self.lanes.rings.iter().filter(|ring| ring.lanes > 0);
+        let lanes = rings.take(1).flat_map(|ring| {
+            core::iter::successors(Some(ring.current), |lane| Some(self.lanes.at(*lane).next))
+                .take(ring.lanes as usize)
+        });
+        lanes.take(most).collect()
+    }
+
+    /// The page that a subset of a lane needs next.
+    pub(crate) fn page_to_load(&self, lane: u32, subset: Subset) -> Option<&PageRef> {
+        match self.lanes.next_mixed_page(lane, subset) {
+            Some(id) => self.mixed.get(id),
+            None => self.keys.at(lane).pages().front(),
+        }
+    }
+}
+
+impl Lanes {
+    /// The next messages of a lane, up to its first page.
+    pub(crate) fn upcoming(&self, entries: &Entries, lane: u32) -> impl Iterator<Item = Slot> {
+        let mut reader = self.reader(lane);
+        core::iter::from_fn(move || {
+            let next = reader.next(entries);
+            next.filter(|slot| entries.at(*slot).position < reader.paged_from)
+        })
+    }
+
+    /// Finds at most `most` ready messages in delivery order. A lane is skipped once its in-memory
+    /// messages are exhausted, even if it has lane pages.
+    pub(crate) fn peek(&self, queue: &QueueState, most: u32, found: &mut Vec<Slot>) -> PeekResult {
+        let entries = &queue.entries;
+        for ring in &self.rings {
+            if ring.lanes == 0 {
+                continue;
+            }
+            let mut readers = BTreeMap::new();
+            let (mut lane, mut over) = (ring.current, 0);
+            while over < ring.lanes {
+                if found.len() >= most as usize {
+                    return PeekResult::Done;
+                }
+                let reader = readers.entry(lane).or_insert_with(|| self.reader(lane));
+                if self.first(entries, lane).is_some_and(|it| it.1.is_none()) {
+                    return PeekResult::InPage(lane);
+                }
+                if reader.is_over {
+                    lane = reader.next;
+                    continue;
+                }
+                if reader.deficit <= 0 {
+                    let weight = queue.weight_of(lane).min(self.weight_max).max(1);
+                    reader.deficit += i64::from(weight).saturating_mul(self.quantum);
+                }
+                let next = reader.next(entries);
+                if next.map_or(u64::MAX, |slot| entries.at(slot).position) > reader.paged_from {
+                    return PeekResult::InPage(lane);
+                }
+                let Some(slot) = next else {
+                    (reader.is_over, over) = (true, over + 1);
+                    lane = reader.next;
+                    continue;
+                };
+                found.push(slot);
+                reader.deficit -= 1;
+                if reader.deficit <= 0 {
+                    lane = reader.next;
+                }
+            }
+        }
+        PeekResult::Done
+    }
+
+    fn reader(&self, lane: u32) -> Reader<'_> {
+        let it = self.at(lane);
+        let paged_part = it.paged_part.as_ref().filter(|it| it.paged == 0);
+        Reader {
+            chain: it.front.head,
+            back: paged_part.map_or(NIL, |it| it.back.head),
+            returned: it.returned.as_deref(),
+            returned_from: 0,
+            paged_from: (self.returned.first_paged(lane, Subset::All)).map_or(u64::MAX, |it| it.0),
+            deficit: it.deficit,
+            next: it.next,
+            is_over: false,
+        }
+    }
+}
+
+impl Reader<'_> {
+    /// The next message of the lane, by position.
+    fn next(&mut self, entries: &Entries) -> Option<Slot> {
+        if self.chain == NIL {
+            self.chain = core::mem::replace(&mut self.back, NIL);
+        }
+        let returned = self
+            .returned
+            .and_then(|set| set.first_from(self.returned_from));
+        let chain = (self.chain != NIL).then(|| (entries.at(self.chain).position, self.chain));
+        match (chain, returned) {
+            (Some(chain), Some(returned)) if returned.0 < chain.0 => self.take_returned(),
+            (Some((_, slot)), _) => {
+                self.chain = entries.at(slot).next;
+                Some(slot)
+            }
+            (None, Some(_)) => self.take_returned(),
+            (None, None) => None,
+        }
+    }
+
+    fn take_returned(&mut self) -> Option<Slot> {
+        let (position, slot) = self.returned?.first_from(self.returned_from)?;
+        self.returned_from = position.saturating_add(1);
+        Some(slot)
+    }
+}

@@ -1,0 +1,201 @@
+//! Leases and their expiry times.
+
+pub(crate) mod retry;
+
+use std::collections::BTreeSet;
+
+use ahash::RandomState;
+use tanda_base::collections::{ChunkedDeque, IncrementalMap};
+use tanda_model::{MessageId, Millis};
+
+use crate::state::queue::entries::{Entries, Location, Slot};
+
+/// A message's holder and lease period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Lease {
+    pub(crate) slot: Slot,
+    /// The consumer's number; 0 = from before a restart.
+    pub(crate) consumer: u64,
+    pub(crate) since: Millis,
+    /// `Millis(u64::MAX)` = when the connection closes.
+    pub(crate) expires_at: Millis,
+    pub(crate) holder: Holder,
+}
+
+impl Lease {
+    /// The message is held for a grace, and then delivered without counting a failure: a fast
+    /// queue's message after a restart, or in a cluster the message of a detached connection.
+    pub(crate) fn is_reclaim(&self) -> bool {
+        self.holder == Holder::RECLAIM
+    }
+
+    /// Whether the lease outlives its connection.
+    pub(crate) fn is_timed(&self) -> bool {
+        self.expires_at != Millis::NEVER && !self.is_reclaim()
+    }
+}
+
+/// Chunks of `ends` swept per step; more than one step can settle.
+const SWEEP_CHUNKS: usize = 4;
+/// A table of more than this size is rebuilt once it holds so few leases.
+const SPARSE_BYTES_MAX: usize = 1 << 20;
+const SPARSE_LEASES: usize = 1024;
+
+/// A queue's leases, by message id and by expiry time.
+///
+/// Expiry times mostly arrive in order (one timeout per queue), so they are kept in a list; the
+/// others (extensions) go to a set. Entries of settled leases are skipped at the front and swept
+/// incrementally once they are the majority.
+#[derive(Debug)]
+pub(crate) struct Leases {
+    by_id: IncrementalMap<MessageId, Lease>,
+    ends: ChunkedDeque<(Millis, Slot)>,
+    unordered_ends: BTreeSet<(Millis, Slot)>,
+}
+
+impl Leases {
+    pub(crate) fn new(hasher: RandomState) -> Self {
+        Self {
+            by_id: IncrementalMap::new(hasher),
+            ends: ChunkedDeque::new(),
+            unordered_ends: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    pub(crate) fn find(&self, id: MessageId) -> Option<Lease> {
+        self.by_id.get(&id).copied()
+    }
+
+    /// Iterates in no particular order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&MessageId, &Lease)> {
+        self.by_id.iter()
+    }
+
+    /// Adds or replaces the lease of message `id`.
+    pub(crate) fn insert(&mut self, id: MessageId, lease: Lease) {
+        if let Some(before) = self.by_id.insert(id, lease) {
+            self.remove_unordered_end(&before);
+        }
+        if lease.expires_at == Millis::NEVER {
+            return;
+        }
+        let end = (lease.expires_at, lease.slot);
+        if self.ends.back().is_none_or(|last| last.0 <= end.0) {
+            self.ends.push_back(end);
+        } else {
+            self.unordered_ends.insert(end);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: MessageId) -> Option<Lease> {
+        let gone = self.by_id.remove(&id)?;
+        self.remove_unordered_end(&gone);
+        Some(gone)
+    }
+
+    fn remove_unordered_end(&mut self, lease: &Lease) {
+        if !self.unordered_ends.is_empty() {
+            self.unordered_ends.remove(&(lease.expires_at, lease.slot));
+        }
+    }
+
+    fn is_live(&self, entries: &Entries, end: (Millis, Slot)) -> bool {
+        let (at, slot) = end;
+        let Some(entry) = entries.live(slot) else {
+            return false;
+        };
+        entry.location == Location::Leased
+            && self
+                .by_id
+                .get(&entry.id)
+                .is_some_and(|l| l.expires_at == at && l.slot == slot)
+    }
+
+    /// Drops stale entries from the front, and some others while they are the majority.
+    pub(crate) fn sweep(&mut self, entries: &Entries) {
+        while let Some(end) = self.ends.front() {
+            if self.is_live(entries, *end) {
+                break;
+            }
+            self.ends.pop_front();
+        }
+        if self.ends.len() > 2 * self.by_id.len() + 1024 {
+            let mut ends = core::mem::take(&mut self.ends);
+            for _ in 0..SWEEP_CHUNKS {
+                ends.sweep_some(|end| self.is_live(entries, *end));
+            }
+            self.ends = ends;
+        }
+        // The table frees memory only when it is empty, and one lease may stay for long.
+        if self.by_id.memory_bytes() > SPARSE_BYTES_MAX && self.by_id.len() <= SPARSE_LEASES {
+            self.by_id.shrink();
+        }
+    }
+
+    /// When the next lease ends. Call after [`Leases::sweep`].
+    pub(crate) fn next_end(&self) -> Option<Millis> {
+        let odd = self.unordered_ends.first().map(|end| end.0);
+        let even = self.ends.front().map(|end| end.0);
+        match (odd, even) {
+            (Some(a), Some(b)) => Some(a.min(b)),
+            (a, b) => a.or(b),
+        }
+    }
+
+    /// The next message whose lease has expired. The lease itself is not removed.
+    pub(crate) fn pop_ended(&mut self, entries: &Entries, now: Millis) -> Option<Slot> {
+        loop {
+            let next = self.next_end().filter(|at| *at <= now)?;
+            let end = if self.ends.front().is_some_and(|end| end.0 == next) {
+                self.ends.pop_front()
+            } else {
+                self.unordered_ends.pop_first()
+            }?;
+            if self.is_live(entries, end) {
+                return Some(end.1);
+            }
+        }
+    }
+
+    pub(crate) fn assert_invariants(&self, entries: &Entries) {
+        let mut leased = 0;
+        for slot in entries.live_slots(0, entries.slots()) {
+            let entry = entries.at(slot);
+            let lease = self.find(entry.id).filter(|lease| lease.slot == slot);
+            assert_eq!(
+                lease.is_some(),
+                entry.location == Location::Leased,
+                "lease of {}",
+                entry.id
+            );
+            let Some(lease) = lease else { continue };
+            leased += 1;
+            let end = (lease.expires_at, slot);
+            let armed = end.0 == Millis::NEVER
+                || self.ends.iter().any(|it| *it == end)
+                || self.unordered_ends.contains(&end);
+            assert!(armed, "the lease of {} has no timer", entry.id);
+        }
+        assert_eq!(leased, self.len(), "leases without a message");
+    }
+}
+
+/// The connection that holds a lease. It is a hash, which fits in the padding of a [`Lease`] and
+/// stays the same when a cluster node attaches the connection again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Holder(pub(crate) u32);
+
+impl Holder {
+    /// A connection that counts as open: that of an inherited lease, or of one that ends with it.
+    pub(crate) const UNKNOWN: Self = Self(0);
+    /// Like `UNKNOWN`; see [`Lease::is_reclaim`].
+    pub(crate) const RECLAIM: Self = Self(1);
+    pub(crate) const FIRST: Self = Self(2);
+}
+
+/// The longest lease or extension: about 317 years, so that it never ends at `Millis::NEVER`.
+pub(crate) const LEASE_MS_MAX: u64 = 10_000_000_000_000;

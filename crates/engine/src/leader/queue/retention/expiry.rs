@@ -1,0 +1,445 @@
+//! Tracks which message of a queue expires next.
+//!
+//! A message expires at its own time or by the queue's TTL. A delayed message's TTL starts when the
+//! delay ends, so it always has its own time. Ready messages under the queue's TTL need no index:
+//! lanes are ordered by position, so the next to expire is the first such message of some lane.
+//!
+//! All other pending messages are indexed: those with their own time and those outside their lane.
+//! A message with its own time is never linked into a FIFO, so it can be removed from anywhere.
+//! A mixed page is loaded when its first message expires.
+
+use std::collections::BTreeMap;
+
+use tanda_model::{EngineConfig, MessageId, Millis};
+
+use crate::leader::queue::Queue;
+use crate::leader::queue::delayed::DueKey;
+use crate::leader::queue::lanes::oldest::Subset;
+use crate::record::lifetime::{Lifetime, TTL_START_VERSION};
+use crate::state::queue::entries::{Flags, Location, Slot};
+
+/// A queue's expiry state.
+#[derive(Debug)]
+pub(crate) struct Expiry {
+    /// Messages expired since startup.
+    pub(crate) expired: u64,
+    /// The queue's TTL. With 0, messages expire unless delivered immediately.
+    pub(crate) ttl_ms: Option<u64>,
+    /// Pending messages that cannot be found by position, with their locations. May include
+    /// messages leased since.
+    index: Index,
+    /// The same for messages under the queue's TTL. They are listed by its start, so that a
+    /// policy can change the TTL.
+    by_age: Index,
+    /// Set while the messages that preceded a new TTL are being listed.
+    indexing: Option<Indexing>,
+    /// When the oldest ready message reaches the queue's TTL; `Millis(0)` if a page must be read to
+    /// find out.
+    oldest: Option<Millis>,
+}
+
+type Index = BTreeMap<(Millis, Slot), ExpiryLocation>;
+
+/// The messages that are listed next.
+#[derive(Clone, Copy, Debug)]
+enum Indexing {
+    DelayedAfter(Option<DueKey>),
+    SlotsFrom(Slot),
+}
+
+/// The extra information needed to remove an indexed message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ExpiryLocation {
+    /// The entry is sufficient.
+    Known,
+    /// Delayed until this time.
+    Delayed(Millis),
+}
+
+/// The result of looking for an expired message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expired {
+    /// This message was taken from its lane or list.
+    Message(Slot),
+    /// The lane's next page must be read.
+    InPage(u32),
+    /// This mixed page must be read.
+    InMixedPage(u64),
+    /// The message is leased or cannot be removed now; it is checked again when requeued.
+    NotNow,
+    Nothing,
+}
+
+/// Maximum messages walked to remove one from the middle of an ordering group. One further back
+/// expires when it becomes the head.
+const WALK_MAX: usize = 1024;
+
+impl Expiry {
+    pub(in crate::leader::queue) const fn new() -> Self {
+        Self {
+            expired: 0,
+            ttl_ms: None,
+            index: BTreeMap::new(),
+            by_age: BTreeMap::new(),
+            indexing: None,
+            oldest: None,
+        }
+    }
+
+    /// Sets the queue's TTL. If the queue has messages, [`Self::start_indexing`] must follow.
+    pub(in crate::leader::queue) fn set_ttl(&mut self, ttl_ms: Option<u64>) {
+        if ttl_ms.is_none() {
+            (self.by_age, self.indexing, self.oldest) = (Index::new(), None, None);
+        }
+        self.ttl_ms = ttl_ms;
+    }
+
+    /// Makes [`Queue::index_backlog`] list the existing messages.
+    pub(crate) const fn start_indexing(&mut self) {
+        self.indexing = Some(Indexing::DelayedAfter(None));
+    }
+
+    /// The listed message that expires first, and whether it has its own time.
+    fn first(&self) -> Option<(Millis, Slot, bool)> {
+        let own = self.index.keys().next().map(|it| (it.0, it.1, true));
+        let aged = self.by_age.keys().next().zip(self.ttl_ms);
+        let aged = aged.map(|((at, slot), ttl_ms)| (at.after_ms(ttl_ms), *slot, false));
+        own.into_iter().chain(aged).min()
+    }
+
+    const fn index_mut(&mut self, is_own: bool) -> &mut Index {
+        if is_own {
+            &mut self.index
+        } else {
+            &mut self.by_age
+        }
+    }
+
+    /// When the next message expires, or a page must be read to find out.
+    fn next(&self) -> Option<Millis> {
+        let listed = self.first().map(|(at, ..)| at);
+        [listed, self.oldest].into_iter().flatten().min()
+    }
+
+    pub(in crate::leader::queue) fn is_unused(&self) -> bool {
+        let has_work = self.indexing.is_some() || !self.index.is_empty();
+        !has_work && self.ttl_ms.is_none() && self.expired == 0
+    }
+
+    /// Approximate memory usage.
+    pub(in crate::leader::queue) fn memory_bytes(&self) -> usize {
+        let node = size_of::<((Millis, Slot), ExpiryLocation)>() + 8;
+        (self.index.len() + self.by_age.len()) * node
+    }
+}
+
+impl Queue {
+    /// The lifetime of a new message with this `ttl_ms` that is delayed until `due`; `None` when
+    /// its enqueue time and the queue's TTL are enough.
+    #[inline]
+    pub(crate) fn expiry_of(
+        &self,
+        id: MessageId,
+        ttl_ms: Option<u64>,
+        due: Option<Millis>,
+        config: &EngineConfig,
+    ) -> Option<Lifetime> {
+        // Only the queue's own TTL can stand in for the message's, since a policy may be removed.
+        let is_shorter = |ms| self.own_settings().message_ttl_ms.is_none_or(|it| ms < it);
+        let start = due.or_else(|| ttl_ms.is_some_and(is_shorter).then(|| id.enqueued_at()))?;
+        self.lifetime_from(start, ttl_ms, config)
+    }
+
+    /// The lifetime of a message whose own TTL and the queue's count from `start`.
+    pub(crate) fn lifetime_from(
+        &self,
+        start: Millis,
+        ttl_ms: Option<u64>,
+        config: &EngineConfig,
+    ) -> Option<Lifetime> {
+        let shortest = [ttl_ms, self.expiry.ttl_ms].into_iter().flatten().min()?;
+        if ttl_ms == Some(shortest) || config.cluster_version < TTL_START_VERSION {
+            return Some(Lifetime::fixed(start.after_ms(shortest)));
+        }
+        Some(Lifetime {
+            ends_at: ttl_ms.map_or(Millis::NEVER, |ms| start.after_ms(ms)),
+            ttl_from: start,
+        })
+    }
+
+    /// A message's effective expiry time.
+    pub(crate) fn expires_at(&self, slot: Slot) -> Option<Millis> {
+        let entry = self.entries.at(slot);
+        if entry.flags.has(Flags::EXPIRES) {
+            return self.own_expiry(slot)?.end(self.expiry.ttl_ms);
+        }
+        let ttl_ms = self.expiry.ttl_ms?;
+        Some(entry.id.enqueued_at().after_ms(ttl_ms))
+    }
+
+    /// Indexes a pending message.
+    pub(in crate::leader::queue) fn list_expiry(
+        &mut self,
+        slot: Slot,
+        expiry_location: ExpiryLocation,
+    ) {
+        for (at, is_own) in self.listed_at(slot).into_iter().flatten() {
+            let index = self.expiry.index_mut(is_own);
+            index.insert((at, slot), expiry_location);
+        }
+    }
+
+    /// The times under which a message is listed, and whether each is its own expiry time.
+    fn listed_at(&self, slot: Slot) -> [Option<(Millis, bool)>; 2] {
+        let entry = self.entries.at(slot);
+        if !entry.flags.has(Flags::EXPIRES) {
+            return [
+                None,
+                self.expiry.ttl_ms.map(|_| (entry.id.enqueued_at(), false)),
+            ];
+        }
+        let lifetime = self.own_expiry(slot);
+        let own = lifetime.map(|it| (it.ends_at, true));
+        let aged = self
+            .expiry
+            .ttl_ms
+            .and(lifetime)
+            .map(|it| (it.ttl_from, false));
+        [own, aged].map(|it| it.filter(|(at, _)| *at != Millis::NEVER))
+    }
+
+    /// Lists at most `budget` of the messages that preceded a new TTL or length limit. Returns true
+    /// when done.
+    pub(crate) fn index_backlog(&mut self, budget: u32) -> bool {
+        if self.delayed.is_indexing() {
+            self.delayed.index_slice();
+            return false;
+        }
+        self.expiry.indexing = match self.expiry.indexing {
+            None => None,
+            Some(Indexing::DelayedAfter(after)) => {
+                let some: Vec<_> = self
+                    .delayed
+                    .after(after)
+                    .take(budget as usize / 16)
+                    .collect();
+                for ((due, _), slot) in &some {
+                    self.list_delayed(*slot, *due);
+                }
+                if some.len() < budget as usize / 16 {
+                    self.expiry.indexing = Some(Indexing::SlotsFrom(0));
+                    return self.index_backlog(budget);
+                }
+                Some(Indexing::DelayedAfter(some.last().map(|(key, _)| *key)))
+            }
+            Some(Indexing::SlotsFrom(from)) => {
+                use Location::{Behind, Parked, Ready, Stopped, Throttled};
+                let budget = budget / 4;
+                for slot in self.entries.live_slots(from, budget).collect::<Vec<_>>() {
+                    let entry = self.entries.at(slot);
+                    if matches!(entry.location, Behind | Parked | Stopped | Throttled)
+                        || entry.location == Ready && entry.flags.has(Flags::EXPIRES)
+                    {
+                        self.list_expiry(slot, ExpiryLocation::Known);
+                    }
+                }
+                let next = from.saturating_add(budget);
+                (next < self.entries.slots()).then_some(Indexing::SlotsFrom(next))
+            }
+        };
+        self.expiry.indexing.is_none()
+    }
+
+    /// Indexes a delayed message only if it expires before `due`. Otherwise it is indexed once
+    /// ready, so that consumers get a chance to take it.
+    pub(in crate::leader::queue) fn list_delayed(&mut self, slot: Slot, due: Millis) {
+        if self.expires_at(slot).is_some_and(|at| at < due) {
+            self.list_expiry(slot, ExpiryLocation::Delayed(due));
+        } else {
+            self.unlist_expiry(slot);
+        }
+    }
+
+    /// Updates the index for a message that entered its lane.
+    pub(in crate::leader::queue) fn list_ready(&mut self, slot: Slot) {
+        if self.entries.at(slot).flags.has(Flags::EXPIRES) {
+            self.list_expiry(slot, ExpiryLocation::Known);
+        } else {
+            self.unlist_expiry(slot);
+        }
+    }
+
+    #[inline(always)]
+    pub(in crate::leader::queue) fn unlist_expiry(&mut self, slot: Slot) {
+        if self.expiry.is_allocated() {
+            self.unlist_listed(slot);
+        }
+    }
+
+    fn unlist_listed(&mut self, slot: Slot) {
+        if self.expiry.index.is_empty() && self.expiry.by_age.is_empty() {
+            return;
+        }
+        for (at, is_own) in self.listed_at(slot).into_iter().flatten() {
+            self.expiry.index_mut(is_own).remove(&(at, slot));
+        }
+    }
+
+    /// Recomputes when the oldest ready message expires.
+    pub(crate) fn refresh_oldest_expiry(&mut self) {
+        let Some(ttl_ms) = self.expiry.ttl_ms else {
+            return;
+        };
+        let oldest = self
+            .lanes
+            .peek_oldest(&self.state.entries, Subset::QueueTtl);
+        self.expiry.oldest = oldest.map(|(_, slot)| {
+            slot.map_or(Millis(0), |slot| {
+                let id = self.entries.at(slot).id;
+                id.enqueued_at().after_ms(ttl_ms)
+            })
+        });
+    }
+
+    /// When the next message expires, or a page must be read to find out.
+    pub(in crate::leader::queue) fn next_expiry(&self) -> Option<Millis> {
+        let paged = self.paged.next_expiry(self.expiry.ttl_ms).map(|(at, _)| at);
+        self.expiry.next().into_iter().chain(paged).min()
+    }
+
+    /// Whether a pending message has expired at `now`, or a page must be read to find out.
+    pub(crate) fn has_expired(&self, now: Millis) -> bool {
+        self.next_expiry().is_some_and(|at| at <= now)
+    }
+
+    /// Takes a message that has expired by `now` from its lane or list.
+    pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
+        let paged = self
+            .paged
+            .next_expiry(self.expiry.ttl_ms)
+            .filter(|it| it.0 <= now);
+        if let Some((at, page)) = paged
+            && self.expiry.first().is_none_or(|first| at < first.0)
+        {
+            return Expired::InMixedPage(page);
+        }
+        if let Some((_, slot, is_own)) = self.expiry.first().filter(|it| it.0 <= now)
+            && let Some((_, expiry_location)) = self.expiry.index_mut(is_own).pop_first()
+        {
+            // The message may be in the other index too.
+            self.unlist_listed(slot);
+            return if self.take_listed(slot, expiry_location) {
+                Expired::Message(slot)
+            } else {
+                Expired::NotNow
+            };
+        }
+        self.refresh_oldest_expiry();
+        if self.expiry.oldest.is_none_or(|at| at > now) {
+            return Expired::Nothing;
+        }
+        let Some((lane, slot)) = self
+            .lanes
+            .peek_oldest(&self.state.entries, Subset::QueueTtl)
+        else {
+            return Expired::Nothing;
+        };
+        match slot {
+            None => Expired::InPage(lane),
+            Some(slot) if self.lanes.take_slot(&self.state.entries, slot) => Expired::Message(slot),
+            Some(_) => Expired::Nothing,
+        }
+    }
+
+    fn take_listed(&mut self, slot: Slot, expiry_location: ExpiryLocation) -> bool {
+        let entry = self.entries.at(slot);
+        match (entry.location, expiry_location) {
+            (Location::Ready, _) => self.lanes.take_slot(&self.state.entries, slot),
+            (Location::Delayed, ExpiryLocation::Delayed(due)) => self.take_delayed(due, slot),
+            (Location::Throttled, _) => self.take_from_wait_list(slot),
+            (Location::Behind, _) => {
+                let group = entry.group;
+                self.groups
+                    .take_waiting(&mut self.state.entries, group, slot, WALK_MAX)
+            }
+            // These are unlisted when the message is removed.
+            (Location::Parked | Location::Stopped, _) => true,
+            (
+                Location::Delayed
+                | Location::Free
+                | Location::New
+                | Location::Leased
+                | Location::Deciding
+                | Location::DeadLettering
+                | Location::HeldForRedrive,
+                _,
+            ) => false,
+        }
+    }
+
+    /// Panics if a pending message would not expire on time.
+    pub(in crate::leader::queue) fn assert_expiry(&self) {
+        let name = &self.identity().name;
+        let slots = || self.entries.live_slots(0, self.entries.slots());
+        let own = self.expiry.index.keys().map(|key| (key, true));
+        let aged = self.expiry.by_age.keys().map(|key| (key, false));
+        for ((at, slot), is_own) in own.chain(aged) {
+            let is_there = self.entries.live(*slot).is_some();
+            assert!(is_there, "{name}: slot {slot} expires and is free");
+            assert!(
+                self.listed_at(*slot).contains(&Some((*at, is_own))),
+                "{name}: {slot} expires"
+            );
+        }
+        let due: BTreeMap<_, _> = self.delayed.after(None).map(|it| (it.1, it.0.0)).collect();
+        for slot in slots() {
+            let Some(at) = self.expires_at(slot) else {
+                continue;
+            };
+            let entry = self.entries.at(slot);
+            let lifetime = self.own_expiry(slot);
+            let is_own = lifetime.is_some_and(|it| it.ends_at == at);
+            let ttl_from = lifetime.map_or_else(|| entry.id.enqueued_at(), |it| it.ttl_from);
+            let listed = match entry.location {
+                _ if !is_own && self.expiry.indexing.is_some() => false,
+                Location::Ready => lifetime.is_some(),
+                Location::Delayed => due.get(&slot).is_none_or(|due| at < *due),
+                Location::Parked | Location::Stopped | Location::Throttled => true,
+                // A message too far back was dropped from the index.
+                Location::Behind => self.groups.waiting() <= WALK_MAX as u64,
+                Location::Free
+                | Location::New
+                | Location::Leased
+                | Location::Deciding
+                | Location::DeadLettering
+                | Location::HeldForRedrive => false,
+            };
+            let found = self.expiry.index.contains_key(&(at, slot))
+                || self.expiry.by_age.contains_key(&(ttl_from, slot));
+            assert!(
+                found || !listed,
+                "{name}: {} is missing from the expiry index",
+                entry.id
+            );
+        }
+        if let Some(ttl_ms) = self.expiry.ttl_ms {
+            let oldest = slots().filter(|slot| {
+                let entry = self.entries.at(*slot);
+                // A message that moved here before the TTL was set expires after those ahead of it.
+                let has_moved = self.is_dead_letter() || entry.redrives > 0;
+                entry.location == Location::Ready && !entry.flags.has(Flags::EXPIRES) && !has_moved
+            });
+            let oldest = oldest.map(|slot| self.entries.at(slot).id.enqueued_at());
+            if let Some(oldest) = oldest.min()
+                && self.stalled.is_empty()
+            {
+                let noted = self.expiry.oldest;
+                let in_time = noted.is_some_and(|at| at <= oldest.after_ms(ttl_ms));
+                assert!(
+                    in_time,
+                    "{name}: the oldest message expires before the tracked time {noted:?}"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! A queue's scripts and the work waiting for them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tanda_model::{
+    CallContent, EnqueueCall, FailureCall, FailureReason, MessageId, Millis, PublishItem,
+    QueueScripts,
+};
+
+use super::parking::NextTry;
+use crate::leader::deferred::PendingItem;
+use crate::leader::queue::Queue;
+use crate::state::queue::entries::{Flags, Location, Slot};
+
+/// Script state of a queue that has had scripts since startup.
+#[derive(Debug, Default)]
+pub(crate) struct Hooks {
+    pub(crate) scripts: Arc<QueueScripts>,
+    /// New messages not yet in a job, in arrival order.
+    pub(crate) waiting: VecDeque<UnscriptedPublish>,
+    /// Failed deliveries not yet in a job.
+    pub(crate) failures: VecDeque<Failing>,
+    /// All waiting new messages, including those in a job.
+    pub(crate) held: Held,
+    /// Bytes of the error texts in `failures`.
+    pub(crate) error_bytes: usize,
+    pub(crate) out: JobsInFlight,
+    /// Whether the queue is in the engine's script work list.
+    pub(crate) listed: bool,
+    /// The script's most recent error.
+    pub(crate) last_error: Option<Box<str>>,
+}
+
+/// A message count and total size.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Held {
+    pub(crate) messages: usize,
+    pub(crate) bytes: usize,
+}
+
+/// Which kinds of job are in flight; at most one of each per queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct JobsInFlight {
+    pub(crate) publish: bool,
+    pub(crate) reclassify: bool,
+    pub(crate) failure: bool,
+}
+
+/// A new message waiting for `on_enqueue`.
+#[derive(Clone, Debug)]
+pub(crate) struct UnscriptedPublish {
+    pub(crate) pending_item: PendingItem,
+    pub(crate) item: PublishItem,
+    /// The buffer that the item's spans refer to.
+    pub(crate) data: Bytes,
+    /// The amount charged to [`Hooks::held`].
+    pub(crate) bytes: usize,
+}
+
+/// A failed delivery waiting for `on_failure`.
+#[derive(Clone, Debug)]
+pub(crate) struct Failing {
+    pub(crate) slot: Slot,
+    pub(crate) id: MessageId,
+    pub(crate) reason: FailureReason,
+    pub(crate) error: Bytes,
+    /// Overrides the retry delay.
+    pub(crate) retry_after_ms: Option<u64>,
+    /// The deferred nack reply, if any.
+    pub(crate) pending_item: Option<PendingItem>,
+}
+
+/// Total size of a queue's waiting error texts, above which new ones are truncated.
+const ERROR_BYTES: usize = 16 << 20;
+/// The length they are truncated to.
+const TRUNCATED_ERROR_BYTES: usize = 256;
+
+impl Hooks {
+    /// Whether new messages must wait for a script, or behind others that do.
+    pub(crate) fn holds_publishes(&self) -> bool {
+        self.scripts.on_enqueue.is_some() || self.held.messages > 0
+    }
+
+    pub(crate) fn decides_failures(&self) -> bool {
+        self.scripts.on_failure.is_some()
+    }
+
+    /// Copies a consumer's error text, so that it does not pin its frame.
+    pub(crate) fn keep_error(&mut self, error: &[u8]) -> Bytes {
+        let is_full = self.error_bytes.saturating_add(error.len()) > ERROR_BYTES;
+        let text = core::str::from_utf8(error).unwrap_or_default();
+        let end = if is_full {
+            text.floor_char_boundary(TRUNCATED_ERROR_BYTES)
+        } else {
+            text.len()
+        };
+        let kept = Bytes::copy_from_slice(text.get(..end).unwrap_or_default().as_bytes());
+        self.error_bytes += kept.len();
+        kept
+    }
+
+    pub(crate) fn note_error(&mut self, error: &str) {
+        self.last_error = Some(error.into());
+    }
+
+    /// Approximate memory usage.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let texts = [&self.scripts.on_enqueue, &self.scripts.on_failure];
+        let texts = texts.into_iter().flatten().map(|text| text.len());
+        size_of::<Self>()
+            + texts.sum::<usize>()
+            + self.held.bytes
+            + self.held.messages * size_of::<UnscriptedPublish>()
+            + self.failures.capacity() * size_of::<Failing>()
+            + self.error_bytes
+    }
+}
+
+impl Queue {
+    /// Whether the queue has script work, or stopped messages to release.
+    pub(crate) fn wants_script(&self) -> bool {
+        let Some(hooks) = &self.hooks else {
+            return false;
+        };
+        (!hooks.waiting.is_empty() && !hooks.out.publish)
+            || (!hooks.failures.is_empty() && !hooks.out.failure)
+            || (self.parking.has_soon() && !hooks.out.reclassify)
+            || self.parking.has_passable()
+    }
+
+    pub(crate) fn failure_call(&self, failing: &Failing) -> FailureCall {
+        let entry = self.entries.at(failing.slot);
+        FailureCall {
+            content: self.call_content(failing.slot),
+            form: entry.flags.form(),
+            id: failing.id,
+            attempts: entry.failures.saturating_add(1),
+            redrives: u32::from(entry.redrives),
+            reason: failing.reason,
+            error: failing.error.clone(),
+        }
+    }
+
+    /// Whether the queue has an `on_failure` script.
+    pub(crate) fn decides_failures(&self) -> bool {
+        let hooks = self.hooks.as_ref();
+        hooks.is_some_and(|hooks| hooks.decides_failures())
+    }
+
+    /// Queues a failed delivery for `on_failure`.
+    pub(crate) fn defer_failure_to_script(&mut self, failing: Failing) {
+        self.begin_deciding(failing.slot);
+        if let Some(hooks) = &mut self.hooks {
+            hooks.failures.push_back(failing);
+        }
+    }
+
+    /// Builds the `on_enqueue` call for a stored message.
+    pub(crate) fn call_of(&self, slot: Slot) -> EnqueueCall {
+        let (key, weight) = self.producers_values(slot);
+        EnqueueCall {
+            content: self.call_content(slot),
+            form: self.entries.at(slot).flags.form(),
+            fairness_key: key.into(),
+            weight,
+        }
+    }
+
+    pub(super) fn call_content(&self, slot: Slot) -> CallContent {
+        let entry = self.entries.at(slot);
+        if entry.flags.has(Flags::TRANSIENT) {
+            let body = self.transient.of(entry);
+            return body.map_or(CallContent::Unreadable, |body| {
+                CallContent::Here(Bytes::copy_from_slice(body))
+            });
+        }
+        CallContent::Log {
+            at: entry.at,
+            len: entry.len,
+        }
+    }
+
+    /// The message's current fairness key and weight.
+    pub(crate) fn producers_values(&self, slot: Slot) -> (String, u32) {
+        let entry = self.entries.at(slot);
+        let key = self.keys.at(entry.lane).name.to_string();
+        (key, entry.weight)
+    }
+
+    /// Whether deduplication had to wait for the script's result. Dead letters and redriven
+    /// messages are not checked.
+    pub(crate) fn checks_dedup_late(&self, slot: Slot) -> bool {
+        let entry = self.entries.at(slot);
+        debug_assert!(
+            entry.location == Location::Parked,
+            "{} is not parked",
+            entry.id
+        );
+        entry.redrives == 0
+            && !entry.flags.has(Flags::DEDUP)
+            && !self.unclassified(slot).is_exempt()
+    }
+
+    pub(crate) fn has_on_enqueue(&self) -> bool {
+        let hooks = self.hooks.as_ref();
+        hooks.is_some_and(|hooks| hooks.scripts.on_enqueue.is_some())
+    }
+}
+
+/// The first delay after a timeout; it doubles with each of them.
+const BACKOFF_MS: u64 = 1_000;
+const BACKOFF_MS_MAX: u64 = 60_000;
+
+/// When to retry a message on which script `version` failed, after `timeouts` consecutive timeouts.
+pub(crate) fn next_try(queue: &Queue, version: u64, timeouts: u32, now: Millis) -> NextTry {
+    if version != queue.settings().script_version {
+        return NextTry::Soon;
+    }
+    if timeouts == 0 {
+        return NextTry::OnChange;
+    }
+    let doublings = (timeouts - 1).min(16);
+    let delay_ms = (BACKOFF_MS << doublings).min(BACKOFF_MS_MAX);
+    NextTry::At(now.after_ms(delay_ms))
+}

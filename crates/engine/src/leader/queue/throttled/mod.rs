@@ -1,0 +1,472 @@
+//! A queue's messages that wait for throttle capacity.
+//!
+//! The throttle's key decides what waits: the whole queue (no key), a lane (the fairness key), or a
+//! single message. A single message leaves its lane for a wait list per bucket and lane; a bucket's
+//! wait lists take weighted turns like lanes. When a bucket has capacity, as many messages as fit
+//! are *woken*: returned to their lanes at their positions. A list whose messages could not be
+//! delivered is *suspended*: it takes no turns, so that its backlog stays in its pages.
+
+pub(crate) mod wait_lists;
+pub(crate) mod wait_pages;
+mod waking;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use tanda_model::Millis;
+
+use self::wait_lists::{ListKey, WaitLists};
+use super::pages::bookmarks::ListPosition;
+use crate::state::queue::entries::{NIL, Slot};
+use crate::throttle::registry::Scope;
+
+/// A bucket and the throttle it belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BucketRef {
+    pub(crate) throttle: u32,
+    pub(crate) bucket: u32,
+}
+
+/// A queue's throttle state.
+#[derive(Debug, Default)]
+pub(crate) struct Throttled {
+    /// Throttles that apply to the queue or still have waiting messages.
+    pub(crate) active: Vec<Active>,
+    pub(crate) lists: WaitLists,
+    /// The lists of the woken messages that reserve capacity, by lane and slot.
+    pub(super) reserved: BTreeMap<(u32, Slot), u32>,
+    /// The same for the other woken messages.
+    pub(super) unreserved: BTreeMap<(u32, Slot), u32>,
+    /// Buckets with a list that can go on, although their capacity has not changed.
+    pub(crate) to_wake: BTreeSet<u32>,
+    /// The throttled messages that the scheduler has met in a row.
+    pub(crate) skipped: usize,
+    /// Lanes that are blocked while their throttled messages move to wait lists; may be stale.
+    pub(crate) sorting: VecDeque<u32>,
+    /// Whether the lists or the sorter wait for a background read.
+    pub(crate) is_fetching: bool,
+    /// Whether the queue is in the agenda for its wait lists.
+    pub(crate) is_scheduled: bool,
+    /// Messages waiting individually.
+    pub(crate) in_wait_lists: u64,
+    /// Number of buckets that block the whole queue.
+    pub(crate) closed: u32,
+    /// Lanes waiting for bucket memory, with their retry times.
+    pub(crate) held: VecDeque<(Millis, u32)>,
+}
+
+/// A throttle on this queue.
+#[derive(Debug)]
+pub(crate) struct Active {
+    pub(crate) throttle: u32,
+    pub(crate) scope: Scope,
+    /// Subscribers of this queue that declare the throttle; 0 = it no longer applies.
+    pub(crate) subscribers: u32,
+    /// By bucket and priority.
+    pub(super) waits: BTreeMap<(u32, u8), Wait>,
+}
+
+/// Everything that waits for one bucket at one priority.
+#[derive(Debug)]
+pub(super) struct Wait {
+    /// Whether this is registered with the bucket.
+    pub(super) listed: bool,
+    pub(super) closed: bool,
+    /// Blocked lanes; entries may be stale.
+    pub(super) lanes: Vec<u32>,
+    /// The wait list whose turn it is.
+    pub(super) current: u32,
+    /// Lists of other buckets that are suspended until this one has capacity; may be stale.
+    pub(super) suspended: Vec<u32>,
+    /// Messages in the wait lists.
+    pub(super) in_wait_lists: u64,
+    /// Woken messages that reserve capacity.
+    pub(super) reserved: u64,
+}
+
+impl Default for Wait {
+    fn default() -> Self {
+        Self {
+            listed: false,
+            closed: false,
+            lanes: Vec::new(),
+            current: NIL,
+            suspended: Vec::new(),
+            in_wait_lists: 0,
+            reserved: 0,
+        }
+    }
+}
+
+impl Wait {
+    pub(super) const fn is_empty(&self) -> bool {
+        !self.listed && !self.waits() && self.reserved == 0
+    }
+
+    pub(super) const fn waits(&self) -> bool {
+        self.closed
+            || !self.lanes.is_empty()
+            || !self.suspended.is_empty()
+            || self.in_wait_lists > 0
+    }
+}
+
+impl Throttled {
+    pub(crate) fn applying(&self) -> impl Iterator<Item = (u32, Scope)> {
+        let applying = self.active.iter().filter(|it| it.subscribers > 0);
+        applying.map(|it| (it.throttle, it.scope))
+    }
+
+    /// The buckets and priorities that have a wait; those of one bucket are consecutive.
+    pub(crate) fn waits(&self) -> impl Iterator<Item = (BucketRef, u8)> {
+        self.active.iter().flat_map(|it| {
+            let (throttle, waits) = (it.throttle, it.waits.keys());
+            waits.map(move |&(bucket, priority)| (BucketRef { throttle, bucket }, priority))
+        })
+    }
+
+    /// Whether a throttle applies or still has waiting messages.
+    pub(crate) const fn is_any(&self) -> bool {
+        !self.active.is_empty()
+    }
+
+    #[inline]
+    pub(crate) fn has_work(&self) -> bool {
+        !self.to_wake.is_empty() || self.has_reads() && !self.is_fetching
+    }
+
+    /// Whether a lane must be sorted, or the first page of a list loaded.
+    #[inline]
+    pub(crate) fn has_reads(&self) -> bool {
+        !self.sorting.is_empty() || self.lists.wanted().len() > 0
+    }
+
+    pub(crate) fn declare(&mut self, throttle: u32, scope: Scope) {
+        let known = self.active.iter_mut().find(|it| it.throttle == throttle);
+        if let Some(it) = known {
+            it.subscribers += 1;
+            // The index of a dropped throttle may have been reused.
+            it.scope = scope;
+            return;
+        }
+        self.active.push(Active {
+            throttle,
+            scope,
+            subscribers: 1,
+            waits: BTreeMap::new(),
+        });
+    }
+
+    /// Removes one subscriber's declaration. Returns true if the throttle no longer applies.
+    pub(crate) fn withdraw(&mut self, throttle: u32) -> bool {
+        let known = self.active.iter_mut().find(|it| it.throttle == throttle);
+        let Some(it) = known else { return false };
+        it.subscribers -= 1;
+        it.subscribers == 0
+    }
+
+    pub(super) fn wait(&self, hold: BucketRef, priority: u8) -> Option<&Wait> {
+        let mut active = self.active.iter();
+        let active = active.find(|it| it.throttle == hold.throttle)?;
+        active.waits.get(&(hold.bucket, priority))
+    }
+
+    pub(super) fn wait_mut(&mut self, hold: BucketRef, priority: u8) -> Option<&mut Wait> {
+        let mut active = self.active.iter_mut();
+        let active = active.find(|it| it.throttle == hold.throttle)?;
+        Some(active.waits.entry((hold.bucket, priority)).or_default())
+    }
+
+    fn drop_empty(&mut self, hold: BucketRef, priority: u8) {
+        let mut active = self.active.iter_mut();
+        let Some(active) = active.find(|it| it.throttle == hold.throttle) else {
+            return;
+        };
+        let key = (hold.bucket, priority);
+        if active.waits.get(&key).is_some_and(Wait::is_empty) {
+            active.waits.remove(&key);
+        }
+    }
+
+    /// Whether the messages that wait for the bucket at a priority need all of `room`.
+    pub(crate) fn is_claimed(&self, hold: BucketRef, priority: u8, room: u64) -> bool {
+        let wait = self.wait(hold, priority);
+        wait.is_some_and(|it| it.in_wait_lists.saturating_add(it.reserved) >= room)
+    }
+
+    /// Whether a message of the lane before `position` waits for the bucket.
+    pub(crate) fn has_earlier(&self, hold: BucketRef, lane: u32, position: u64) -> bool {
+        let list = self.lists.find(ListKey::of(hold, lane));
+        list.and_then(|it| self.lists.first(it))
+            .is_some_and(|(first, _)| first < position)
+    }
+
+    /// Whether a list of a higher priority takes turns at the bucket.
+    pub(crate) fn is_outranked(&self, hold: BucketRef, priority: u8) -> bool {
+        let active = self.active.iter().filter(|it| it.throttle == hold.throttle);
+        let range = (hold.bucket, priority)..=(hold.bucket, u8::MAX);
+        let mut waits = active.flat_map(|it| it.waits.range(range.clone()));
+        waits.any(|((_, other), wait)| *other > priority && wait.current != NIL)
+    }
+
+    /// A bucket of a withdrawn throttle that still has a list for the lane.
+    pub(crate) fn withdrawn_bucket(&self, lane: u32) -> Option<BucketRef> {
+        self.withdrawn().find_map(|throttle| {
+            let (key, _) = self
+                .lists
+                .from(ListKey {
+                    throttle,
+                    lane,
+                    bucket: 0,
+                })
+                .next()?;
+            (key.throttle == throttle && key.lane == lane).then(|| key.hold())
+        })
+    }
+
+    pub(crate) fn withdrawn(&self) -> impl Iterator<Item = u32> {
+        self.active
+            .iter()
+            .filter(|it| it.subscribers == 0)
+            .map(|it| it.throttle)
+    }
+
+    /// The list of a message that was woken and not yet picked.
+    pub(crate) fn woken_from(&self, lane: u32, slot: Slot) -> Option<u32> {
+        let key = &(lane, slot);
+        self.reserved
+            .get(key)
+            .or_else(|| self.unreserved.get(key))
+            .copied()
+    }
+
+    pub(crate) fn is_woken(&self, lane: u32, slot: Slot) -> bool {
+        self.woken_from(lane, slot).is_some()
+    }
+
+    pub(super) fn woken(&self) -> usize {
+        self.reserved.len() + self.unreserved.len()
+    }
+
+    pub(crate) fn has_woken(&self) -> bool {
+        self.woken() > 0
+    }
+
+    /// Tracks a message that is about to return from `list` to its lane.
+    pub(super) fn add_woken(&mut self, list: u32, slot: Slot, reserves: bool) {
+        let it = self.lists.at_mut(list);
+        let key = (it.key.lane, slot);
+        it.woken += 1;
+        if reserves {
+            self.reserved.insert(key, list);
+            self.change_wait(list, |wait| wait.reserved += 1);
+        } else {
+            it.unreserved += 1;
+            self.unreserved.insert(key, list);
+        }
+    }
+
+    /// Untracks a woken message that left its lane and returns its bucket, which may wake another.
+    pub(crate) fn unwake(&mut self, lane: u32, slot: Slot) -> Option<BucketRef> {
+        let list = self.woken_from(lane, slot)?;
+        let it = self.lists.at_mut(list);
+        let hold = it.key.hold();
+        it.woken -= 1;
+        if self.unreserved.remove(&(lane, slot)).is_some() {
+            it.unreserved -= 1;
+        } else {
+            self.reserved.remove(&(lane, slot));
+            self.change_wait(list, |wait| wait.reserved -= 1);
+        }
+        self.resume(list);
+        self.lists.close_if_unused(list);
+        Some(hold)
+    }
+
+    /// Ends the reservations of a lane that is being blocked, and adds their buckets to `out`.
+    pub(crate) fn unreserve_lane(&mut self, lane: u32, out: &mut Vec<BucketRef>) {
+        while let Some((&key, &list)) = self.reserved.range((lane, 0)..=(lane, NIL)).next() {
+            self.reserved.remove(&key);
+            self.unreserved.insert(key, list);
+            self.change_wait(list, |wait| wait.reserved -= 1);
+            let it = self.lists.at_mut(list);
+            it.unreserved += 1;
+            out.push(it.key.hold());
+        }
+    }
+
+    /// Marks the wait as registered with the bucket. Returns true if it was not.
+    pub(super) fn list(&mut self, hold: BucketRef, priority: u8) -> bool {
+        let it = self.wait_mut(hold, priority);
+        it.is_some_and(|it| !core::mem::replace(&mut it.listed, true))
+    }
+
+    /// Marks the wait as deregistered. Returns true if something still waits and it must register
+    /// again.
+    pub(crate) fn unlist(&mut self, hold: BucketRef, priority: u8) -> bool {
+        let Some(it) = self.wait_mut(hold, priority) else {
+            return false;
+        };
+        it.listed = false;
+        let waits = it.waits();
+        self.drop_empty(hold, priority);
+        waits
+    }
+
+    /// Marks the wait as registered again.
+    pub(crate) fn relist(&mut self, hold: BucketRef, priority: u8) {
+        self.list(hold, priority);
+    }
+
+    /// Blocks the whole queue on a bucket. Returns true if it must register with the bucket.
+    pub(crate) fn close(&mut self, hold: BucketRef) -> bool {
+        let Some(it) = self.wait_mut(hold, 0) else {
+            return false;
+        };
+        if !core::mem::replace(&mut it.closed, true) {
+            self.closed += 1;
+        }
+        self.list(hold, 0)
+    }
+
+    /// Buckets that this queue is registered with.
+    pub(crate) fn listed(&self) -> impl Iterator<Item = u32> {
+        let waits = self.active.iter().flat_map(|it| &it.waits);
+        waits.filter(|(_, it)| it.listed).map(|(key, _)| key.0)
+    }
+
+    /// Drops some waits of a deleted queue, adding their registered buckets to `out`. Returns true
+    /// when done.
+    pub(crate) fn forget_some(&mut self, budget: usize, out: &mut Vec<u32>) -> bool {
+        for _ in 0..budget {
+            let Some(active) = self.active.last_mut() else {
+                return true;
+            };
+            match active.waits.pop_last() {
+                Some(((bucket, _), wait)) if wait.listed => out.push(bucket),
+                Some(_) => {}
+                None => _ = self.active.pop(),
+            }
+        }
+        self.active.is_empty()
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        !self.is_any() && self.closed == 0 && self.held.is_empty() && !self.has_woken()
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let waits = self.active.iter().map(|it| it.waits.len()).sum::<usize>();
+        self.lists.memory_bytes()
+            + waits * (size_of::<((u32, u8), Wait)>() + 8)
+            + self.woken() * (size_of::<((u32, Slot), u32)>() + 8)
+            + self.held.len() * size_of::<(Millis, u32)>()
+    }
+
+    /// Changes the wait that a list belongs to, unless the list is detached.
+    pub(super) fn change_wait(&mut self, list: u32, change: impl FnOnce(&mut Wait)) {
+        let it = self.lists.at(list);
+        let (hold, priority) = (it.key.hold(), it.priority);
+        if let Some(wait) = self.wait_mut(hold, priority) {
+            change(wait);
+            if wait.is_empty() {
+                self.drop_empty(hold, priority);
+            }
+        }
+    }
+
+    /// Counts a new message of a list. A list that it may let go on joins the end of the round.
+    pub(super) fn count_added(&mut self, list: u32, signature: Option<u64>) {
+        let it = self.lists.at_mut(list);
+        let joins = it.len == 0 || it.signature != signature;
+        it.signature = signature.filter(|_| it.len == 0 || it.signature == signature);
+        it.len += 1;
+        let joins = joins && it.next == NIL;
+        self.in_wait_lists += 1;
+        self.change_wait(list, |wait| wait.in_wait_lists += 1);
+        if joins {
+            self.link(list);
+        }
+    }
+
+    /// Takes a message in memory from anywhere in its list.
+    pub(super) fn take(&mut self, at: ListPosition) {
+        self.lists.remove(at);
+        let it = self.lists.at_mut(at.list);
+        it.len -= 1;
+        if it.len == 0 {
+            it.deficit = 0;
+            self.suspend(at.list);
+        }
+        self.in_wait_lists -= 1;
+        self.change_wait(at.list, |wait| wait.in_wait_lists -= 1);
+        self.lists.want_first(at.list);
+        self.lists.close_if_unused(at.list);
+    }
+
+    /// A message with this signature has found the bucket `full`. If all the messages of its former
+    /// list need the same buckets, they stay there instead of following it one by one.
+    pub(crate) fn suspend_for(&mut self, list: u32, full: BucketRef, signature: u64) {
+        if let Some(it) = self.lists.get(list)
+            && it.signature == Some(signature)
+            && it.key.hold() != full
+            && let Some(wait) = self.wait_mut(full, it.priority)
+        {
+            if wait.suspended.last() != Some(&list) {
+                wait.suspended.push(list);
+            }
+            self.suspend(list);
+        }
+    }
+
+    /// Takes a list off its bucket's ring.
+    pub(super) fn suspend(&mut self, list: u32) {
+        let it = self.lists.at_mut(list);
+        let (prev, next) = (it.prev, it.next);
+        if next == NIL {
+            return;
+        }
+        self.lists.at_mut(prev).next = next;
+        self.lists.at_mut(next).prev = prev;
+        let it = self.lists.at_mut(list);
+        (it.prev, it.next) = (NIL, NIL);
+        self.change_wait(list, |wait| {
+            if wait.current == list {
+                wait.current = if next == list { NIL } else { next };
+            }
+        });
+    }
+
+    /// Gives a suspended list the turn that it has missed.
+    pub(super) fn resume(&mut self, list: u32) {
+        if self
+            .lists
+            .get(list)
+            .is_some_and(|it| it.len > 0 && it.next == NIL)
+        {
+            self.link(list);
+            self.change_wait(list, |wait| wait.current = list);
+        }
+    }
+
+    pub(super) fn wake_again(&mut self, list: u32) {
+        self.to_wake
+            .extend(self.lists.get(list).map(|it| it.key.bucket));
+    }
+
+    fn link(&mut self, list: u32) {
+        let mut next = list;
+        self.change_wait(list, |wait| match wait.current {
+            NIL => wait.current = list,
+            current => next = current,
+        });
+        let prev = if next == list {
+            list
+        } else {
+            self.lists.at(next).prev
+        };
+        let it = self.lists.at_mut(list);
+        (it.prev, it.next) = (prev, next);
+        self.lists.at_mut(prev).next = list;
+        self.lists.at_mut(next).prev = list;
+    }
+}

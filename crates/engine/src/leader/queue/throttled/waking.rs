@@ -1,0 +1,339 @@
+//! Blocks and wakes the messages, lanes and queues that wait for throttles.
+
+use tanda_model::Millis;
+
+use super::BucketRef;
+use super::wait_lists::{Head, ListKey};
+use super::wait_pages::{WaitPages, place_of};
+use crate::leader::queue::Queue;
+use crate::state::queue::entries::{Location, NIL, Slot};
+
+/// The result of waking.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Woken {
+    /// Messages returned to their lanes, and lists suspended.
+    pub(crate) steps: u64,
+    /// Whether more could be woken.
+    pub(crate) more: bool,
+}
+
+impl Queue {
+    /// Adds a message, already out of its lane, to a bucket's wait list. Returns true if
+    /// the queue must register with the bucket.
+    pub(crate) fn add_to_wait_list(
+        &mut self,
+        hold: BucketRef,
+        slot: Slot,
+        signature: Option<u64>,
+    ) -> bool {
+        let lane = self.entries.at(slot).lane;
+        let priority = self.keys.priority(lane);
+        let list = self.throttled.lists.open(ListKey::of(hold, lane), priority);
+        WaitPages(self).place(list, slot);
+        self.throttled.count_added(list, signature);
+        self.throttled.list(hold, priority)
+    }
+
+    /// Blocks a lane on a bucket. Returns true if the queue must register with the bucket.
+    pub(crate) fn block_lane(&mut self, hold: BucketRef, lane: u32) -> bool {
+        self.lanes.block(lane);
+        let priority = self.keys.priority(lane);
+        if let Some(wait) = self.throttled.wait_mut(hold, priority)
+            && !wait.lanes.contains(&lane)
+        {
+            wait.lanes.push(lane);
+        }
+        self.throttled.list(hold, priority)
+    }
+
+    /// Handles a bucket regaining capacity. Unblocks the waiting lanes and queue, and returns
+    /// waiting messages to their lanes until `room` is reserved. Woken messages stay in memory, so
+    /// from `woken_max` on a list gets only an equal share of that number.
+    pub(crate) fn wake(
+        &mut self,
+        hold: BucketRef,
+        priority: u8,
+        room: u64,
+        woken_max: usize,
+    ) -> Woken {
+        self.unblock(hold, priority);
+        let mut woken = Woken::default();
+        if self.throttled.is_outranked(hold, priority) {
+            return woken;
+        }
+        while let Some(wait) = self
+            .throttled
+            .wait(hold, priority)
+            .filter(|it| it.reserved < room)
+        {
+            let (list, lists) = (wait.current, &self.throttled.lists);
+            let Some((_, head)) = lists.first(list).filter(|_| woken.steps < room) else {
+                // If no list is left, those of a lower priority may be next.
+                woken.more = woken.steps > 0;
+                break;
+            };
+            let it = lists.at(list);
+            let has_enough = u64::from(it.woken) >= room
+                || self.throttled.woken() >= woken_max
+                    && it.woken as usize > woken_max / lists.len();
+            match head {
+                Head::Message(slot) if !has_enough => self.wake_message(list, slot),
+                _ if has_enough && it.unreserved > 0 => self.throttled.suspend(list),
+                Head::InPage(page) if lists.is_unreadable(page) => self.throttled.suspend(list),
+                // The list keeps its turn until a woken message has left or the page is loaded.
+                Head::Message(_) | Head::InPage(_) => break,
+            }
+            woken.steps += 1;
+        }
+        woken
+    }
+
+    /// Releases the queue, the lanes and the lists of other buckets that wait for a bucket.
+    fn unblock(&mut self, hold: BucketRef, priority: u8) {
+        let Some(wait) = self.throttled.wait_mut(hold, priority) else {
+            return;
+        };
+        let opens = core::mem::take(&mut wait.closed);
+        for lane in core::mem::take(&mut wait.lanes) {
+            self.lanes.unblock(lane);
+        }
+        for list in core::mem::take(&mut wait.suspended) {
+            self.throttled.resume(list);
+            self.throttled.wake_again(list);
+        }
+        self.throttled.closed -= u32::from(opens);
+    }
+
+    /// Wakes the first message of the list whose turn it is.
+    fn wake_message(&mut self, list: u32, slot: Slot) {
+        let it = self.throttled.lists.at_mut(list);
+        let (lane, next) = (it.key.lane, it.next);
+        if it.deficit <= 0 {
+            let weight = self.state.weight_of(lane).max(1);
+            it.deficit = i64::from(weight).saturating_mul(self.lanes.quantum());
+        }
+        it.deficit -= 1;
+        if it.deficit <= 0 {
+            self.throttled.change_wait(list, |wait| wait.current = next);
+        }
+        // Messages in a blocked or oversized lane do not use up capacity that others could take.
+        let reserves = !self.lanes.at(lane).blocked && !self.lanes.has_size_class(lane);
+        self.throttled.add_woken(list, slot, reserves);
+        self.rejoin_lane(slot);
+    }
+
+    /// Moves a message from its wait list to its lane.
+    fn rejoin_lane(&mut self, slot: Slot) {
+        self.take_from_wait_list(slot);
+        self.state.entries.set_location(slot, Location::Ready);
+        self.lanes.push_returned(&self.state.entries, slot);
+        self.list_ready(slot);
+    }
+
+    /// Takes a throttled message from anywhere in its wait list; false if it was already taken.
+    pub(in crate::leader::queue) fn take_from_wait_list(&mut self, slot: Slot) -> bool {
+        let at = place_of(self.entries.at(slot));
+        if at.list != NIL {
+            self.throttled.take(at);
+            self.state.entries.set_next(slot, NIL);
+        }
+        at.list != NIL
+    }
+
+    /// Takes any waiting message with a position below `limit`, or names its page. Visits each wait
+    /// list once within the budget.
+    pub(crate) fn take_from_wait_lists(
+        &mut self,
+        cursor: &mut ListKey,
+        limit: u64,
+        visits: &mut u32,
+    ) -> Option<Head> {
+        while *visits > 0 {
+            *visits -= 1;
+            let lists = &self.throttled.lists;
+            let (key, list) = lists.from(*cursor).next()?;
+            match lists.first(list).filter(|(position, _)| *position < limit) {
+                Some((_, head @ Head::Message(slot))) => {
+                    return self.take_from_wait_list(slot).then_some(head);
+                }
+                Some((_, head @ Head::InPage(page))) if !lists.is_unreadable(page) => {
+                    return Some(head);
+                }
+                Some(_) | None => {
+                    *cursor = ListKey {
+                        bucket: key.bucket + 1,
+                        ..key
+                    }
+                }
+            }
+        }
+        None
+    }
+
+    /// Releases at most `budget` messages that wait for withdrawn throttles. Buckets to deregister
+    /// from are added to `out`. Returns false if it is done, or must wait for a page.
+    pub(crate) fn drain_throttled(&mut self, budget: usize, out: &mut Vec<(u32, u8)>) -> bool {
+        let mut left = budget;
+        for throttle in self.throttled.withdrawn().collect::<Vec<_>>() {
+            let lists_of = |queue: &Self, most| -> Vec<_> {
+                let lists = queue.throttled.lists.from(ListKey {
+                    throttle,
+                    ..ListKey::default()
+                });
+                lists
+                    .take_while(|(key, _)| key.throttle == throttle)
+                    .take(most)
+                    .collect()
+            };
+            for (_, list) in lists_of(self, left) {
+                self.drain_list(list, &mut left);
+            }
+            if lists_of(self, 1).is_empty() {
+                self.drain_waits(throttle, &mut left, out);
+            }
+        }
+        left < budget && self.throttled.withdrawn().next().is_some()
+    }
+
+    fn drain_list(&mut self, list: u32, left: &mut usize) {
+        let it = self.throttled.lists.at(list);
+        let (hold, priority) = (it.key.hold(), it.priority);
+        while *left > 0
+            && let Some((_, Head::Message(slot))) = self.throttled.lists.first(list)
+        {
+            self.rejoin_lane(slot);
+            *left -= 1;
+        }
+        if let Some(it) = self.throttled.lists.get(list).filter(|it| it.len == 0) {
+            let reserved = u64::from(it.woken - it.unreserved);
+            self.throttled
+                .change_wait(list, |wait| wait.reserved -= reserved);
+            self.throttled.lists.detach(list);
+            *left = left.saturating_sub(1);
+        }
+        self.unblock(hold, priority);
+    }
+
+    /// Removes the waits of a withdrawn throttle that has no lists, and then the throttle.
+    fn drain_waits(&mut self, throttle: u32, left: &mut usize, out: &mut Vec<(u32, u8)>) {
+        let at = self
+            .throttled
+            .active
+            .iter()
+            .take_while(|it| it.throttle != throttle)
+            .count();
+        while *left > 0
+            && let Some(active) = self.throttled.active.get(at)
+        {
+            *left -= 1;
+            let Some(&(bucket, priority)) = active.waits.keys().next() else {
+                self.throttled.active.remove(at);
+                return;
+            };
+            self.unblock(BucketRef { throttle, bucket }, priority);
+            let wait = self
+                .throttled
+                .active
+                .get_mut(at)
+                .and_then(|it| it.waits.remove(&(bucket, priority)));
+            if wait.is_some_and(|it| it.listed) {
+                out.push((bucket, priority));
+            }
+        }
+    }
+
+    /// Number of messages waiting for a bucket at a priority.
+    pub(crate) fn waiting_for(&self, hold: BucketRef, priority: u8) -> u64 {
+        let Some(wait) = self.throttled.wait(hold, priority) else {
+            return 0;
+        };
+        if wait.closed {
+            return self.lanes.ready();
+        }
+        let lanes = wait.lanes.iter().map(|lane| self.lanes.blocked_in(*lane));
+        wait.in_wait_lists + lanes.sum::<u64>()
+    }
+
+    /// The first messages of at most `most` wait lists. One in a page is about to be loaded.
+    pub(crate) fn wait_list_heads(&self, most: usize) -> impl Iterator<Item = Slot> {
+        let lists = &self.throttled.lists;
+        lists
+            .from(ListKey::default())
+            .take(most)
+            .filter_map(|(_, list)| match lists.first(list)? {
+                (_, Head::Message(slot)) => Some(slot),
+                (_, Head::InPage(_)) => None,
+            })
+    }
+
+    /// Unblocks lanes that were waiting for bucket memory.
+    pub(crate) fn end_holds(&mut self, now: Millis) {
+        while let Some((_, lane)) = self.throttled.held.pop_front_if(|(at, _)| *at <= now) {
+            self.lanes.unblock(lane);
+        }
+    }
+
+    pub(crate) fn assert_throttled(&self) {
+        let it = &self.throttled;
+        let name = &self.identity().name;
+        let slots = self.entries.live_slots(0, self.entries.slots());
+        let parked = slots.filter(|slot| self.entries.at(*slot).location == Location::Throttled);
+        assert_eq!(
+            parked.count(),
+            it.lists.in_memory(),
+            "{name}: parked messages"
+        );
+        let waits = || it.active.iter().flat_map(|it| it.waits.values());
+        let sum = waits().map(|it| it.in_wait_lists).sum::<u64>();
+        assert_eq!(
+            sum, it.in_wait_lists,
+            "{name}: messages that wait for buckets"
+        );
+        let closed = waits().filter(|it| it.closed).count();
+        assert_eq!(
+            closed, it.closed as usize,
+            "{name}: buckets that block the queue"
+        );
+        it.lists.assert_invariants();
+        let lists = || {
+            it.lists
+                .from(ListKey::default())
+                .map(|(_, id)| (id, it.lists.at(id)))
+        };
+        let in_lists = lists().map(|(_, list)| u64::from(list.len)).sum::<u64>();
+        assert_eq!(in_lists, it.in_wait_lists, "{name}: messages in wait lists");
+        for (id, list) in lists().filter(|(_, list)| list.next == NIL && list.woken == 0) {
+            let resumes = it.lists.has_unreadable() || waits().any(|it| it.suspended.contains(&id));
+            assert!(resumes, "{name}: {list:?} is never resumed");
+        }
+        for wait in waits() {
+            assert!(
+                wait.listed || !wait.waits(),
+                "{name}: a waiter is not registered with its bucket"
+            );
+        }
+        assert_eq!(
+            waits().map(|it| it.reserved).sum::<u64>(),
+            lists()
+                .map(|(_, it)| u64::from(it.woken - it.unreserved))
+                .sum::<u64>(),
+            "{name}: reserved capacity"
+        );
+        for (lane, slot) in it.reserved.keys().chain(it.unreserved.keys()) {
+            let entry = self.entries.at(*slot);
+            assert_eq!(
+                (entry.lane, entry.location),
+                (*lane, Location::Ready),
+                "{name}: {} is woken",
+                entry.id
+            );
+        }
+        for (lane, _) in self.lanes.blocked() {
+            let waits = self.lanes.at(lane).held
+                || waits().any(|it| it.lanes.contains(&lane))
+                || it.sorting.contains(&lane)
+                || it.held.iter().any(|(_, held)| *held == lane);
+            assert!(waits, "{name}: lane {lane} is blocked without a waker");
+        }
+    }
+}
