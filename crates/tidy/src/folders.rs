@@ -8,7 +8,7 @@ use crate::imports::{ENGINE_SOURCES, Import, Module, modules};
 use crate::tree::SourceFile;
 
 /// All enforced orders.
-pub const ORDERS: &[Order] = &[ENGINE, LEADER];
+pub const ORDERS: &[Order] = &[ENGINE, LEADER, CLI, CLI_COMMANDS];
 
 /// The layers within one module.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +31,32 @@ pub const ENGINE: Order = Order {
     children: &[
         "storage", "record", "throttle", "state", "replica", "leader",
     ],
+};
+
+/// The CLI's top-level modules.
+pub const CLI: Order = Order {
+    sources: "crates/cli/src/",
+    has_independent_children: false,
+    parent: &[],
+    children: &[
+        "text",
+        "failure",
+        "output",
+        "input",
+        "connect",
+        "args",
+        "resources",
+        "commands",
+        "command_line",
+    ],
+};
+
+/// The CLI's commands.
+pub const CLI_COMMANDS: Order = Order {
+    sources: CLI.sources,
+    has_independent_children: true,
+    parent: &["commands"],
+    children: &[],
 };
 
 /// The modules of `leader`.
