@@ -10,7 +10,7 @@ use tanda_model::{AdminReply, CheckScriptsError, CreateQueueError, QueueId, Queu
 use super::validate::{check_name, check_spec, script_bytes, storable};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
-use crate::leader::groups::directory::{Directory, Placements};
+use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};

@@ -16,7 +16,7 @@ use super::waiting::{Declaration, WaitingDeclarations};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::delivery::Scheduler;
-use crate::leader::groups::directory::{Directory, Placements};
+use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
 use crate::leader::queue::consumers::awaited::{CLOSED, DETACHED};
 use crate::leader::quota::REPLY_QUEUE;

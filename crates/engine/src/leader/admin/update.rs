@@ -9,7 +9,7 @@ use tanda_model::{AdminReply, GroupId, QueueChanges, QueueId, ReplyTo, UpdateQue
 use super::validate::{check_changes, script_bytes, storable};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
-use crate::leader::groups::reports::SettingsReports;
+use crate::leader::groups::catalog_sync::reports::SettingsReports;
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::updates::Admission;

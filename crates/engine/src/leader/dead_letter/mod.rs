@@ -6,7 +6,7 @@
 //!
 //! A letter stays in its queue, outside the schedule, until no target is left to wait for. On a
 //! single node, [`sender`] takes these steps in one atomic record. With groups, each arrow is a
-//! call (`groups::departures`, `groups::relay`). A move to an automatic dead-letter queue keeps the
+//! call (in `leader/groups/dead_letters`). A move to an automatic dead-letter queue keeps the
 //! stored message instead ([`paired`]).
 
 pub(crate) mod departures;

@@ -9,16 +9,16 @@ use tanda_model::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, Q
 use super::Engine;
 use crate::leader::admin::vhost_deletion::VhostSlice;
 use crate::leader::context::Cx;
-use crate::leader::groups::balance::Balancer;
 use crate::leader::groups::calls::CallPurpose;
-use crate::leader::groups::copy::source::{ChunkOrder, CopySource};
-use crate::leader::groups::directory::Placements;
-use crate::leader::groups::export::Exporter;
-use crate::leader::groups::frozen::{FreezeCheck, Freezer};
-use crate::leader::groups::import::{Chunk, Importer};
-use crate::leader::groups::moves::LocalStep;
-use crate::leader::groups::orphans::OrphanKeeper;
-use crate::leader::groups::receipts::ReceiptChecker;
+use crate::leader::groups::dead_letters::orphans::OrphanKeeper;
+use crate::leader::groups::dead_letters::receipts::ReceiptChecker;
+use crate::leader::groups::moves::balance::Balancer;
+use crate::leader::groups::moves::coordinator::LocalStep;
+use crate::leader::groups::moves::copy::source::{ChunkOrder, CopySource};
+use crate::leader::groups::moves::export::Exporter;
+use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
+use crate::leader::groups::moves::import::{Chunk, Importer};
+use crate::leader::groups::placement::directory::Placements;
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves

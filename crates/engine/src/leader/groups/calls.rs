@@ -6,9 +6,9 @@ use tanda_model::cluster::call::{Call, CallKind, Letter, Order, ReturnKind};
 use tanda_model::dead_letter::relay::Batch;
 use tanda_model::{CALLS, Event, GroupId, GroupReply, Lsn, Millis, QueueId};
 
-use super::departures::SentBatch;
-use super::receipts::ReceiptCheck;
-use super::relay::Recipients;
+use super::dead_letters::departures::SentBatch;
+use super::dead_letters::receipts::ReceiptCheck;
+use super::dead_letters::relay::Recipients;
 use crate::leader::context::Cx;
 use crate::leader::jobs::Job;
 use crate::record::orphan::Orphan;

@@ -11,13 +11,13 @@ use tanda_model::{
     VHOST_SCOPE_VERSION, manage,
 };
 
-use super::calls::{CallPurpose, Calls};
 use super::confirmations::Confirmations;
-use super::directory::Directory;
-use super::grantor::Grantor;
-use super::locate::Locator;
 use super::reports::SettingsReports;
 use crate::leader::context::{Cx, reply_after};
+use crate::leader::groups::calls::{CallPurpose, Calls};
+use crate::leader::groups::placement::directory::Directory;
+use crate::leader::groups::placement::locate::Locator;
+use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::policy::lease::PolicyLease;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;

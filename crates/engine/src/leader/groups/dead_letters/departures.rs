@@ -8,11 +8,11 @@ use tanda_model::dead_letter::relay::{Batch, BatchStamp, LetterOptions, RECEIPTS
 use tanda_model::ids::QueueIndex;
 use tanda_model::{GroupId, QueueId};
 
-use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departures, stamp};
 use crate::leader::dead_letter::paired::PairedMove;
 use crate::leader::dead_letter::source::Source;
+use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::jobs::{Job, Work};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::{Attempt, Waiting};

@@ -9,9 +9,9 @@ use tanda_model::{
     AdminReply, GroupId, GroupReply, Located, Outcome, Place, QueueId, QueueKey, ReplyTo, VhostId,
 };
 
-use super::calls::{CallPurpose, Calls};
 use super::directory::{Directory, HeldRequest, Placements, WAIT_MS};
 use crate::leader::context::{Cx, give_up};
+use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::store::QueueStore;
 
 const RETRY_MS: u64 = 100;
@@ -72,7 +72,12 @@ impl Locator<'_> {
     }
 
     /// Asks a group whether it still has a queue.
-    pub(super) fn check_queue(&mut self, cx: &mut Cx<'_>, id: QueueId, group: GroupId) {
+    pub(in crate::leader::groups) fn check_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: QueueId,
+        group: GroupId,
+    ) {
         if self.directory.checking.insert(id) {
             self.calls
                 .order(cx, group, Order::Check(id), CallPurpose::Check(id));

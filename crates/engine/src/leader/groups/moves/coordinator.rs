@@ -14,13 +14,13 @@ use tanda_model::{
 };
 
 use super::balance::Balancer;
-use super::calls::{CallPurpose, Calls};
 use super::copy::pace::NextStep;
-use super::directory::{Directory, Placements};
-use super::grantor::Grantor;
 use super::running_move::{Phase, RunningMove, failed, refused};
-use super::sharing::{Sharer, Sharing};
 use crate::leader::context::Cx;
+use crate::leader::groups::calls::{CallPurpose, Calls};
+use crate::leader::groups::catalog_sync::sharing::{Sharer, Sharing};
+use crate::leader::groups::placement::directory::{Directory, Placements};
+use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 

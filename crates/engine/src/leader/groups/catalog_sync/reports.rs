@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use tanda_model::cluster::call::{CallKind, ReturnKind, SETTINGS_REPORT_VERSION, SettingsReport};
 use tanda_model::{GroupId, Millis, QueueId};
 
-use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
+use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::store::QueueStore;
 
 const RETRY_MS: u64 = 100;

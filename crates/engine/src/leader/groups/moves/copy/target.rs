@@ -11,8 +11,8 @@ use tanda_model::ids::QueueIndex;
 
 use super::updates;
 use crate::leader::context::Cx;
-use crate::leader::groups::frozen::reset_view;
-use crate::leader::groups::import::{Importer, decode_queue, shift_due};
+use crate::leader::groups::moves::frozen::reset_view;
+use crate::leader::groups::moves::import::{Importer, decode_queue, shift_due};
 use crate::leader::store::QueueStore;
 use crate::record::page::{PageWritten, PagedLane};
 use crate::record::reader::{Header, Reader};

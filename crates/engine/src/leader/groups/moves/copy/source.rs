@@ -9,7 +9,7 @@ use tanda_model::{GroupReply, Millis, QueueId, ReplyTo};
 
 use super::reader::{ChunkBuilder, QueueReader, Walk};
 use crate::leader::context::Cx;
-use crate::leader::groups::frozen::graces;
+use crate::leader::groups::moves::frozen::graces;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::ledger;

@@ -8,9 +8,7 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Millis, RemainingGraces};
 
-use super::calls::Calls;
 use super::copy::source::{OutgoingCopies, has_overflowed};
-use super::directory::{Directory, Placements};
 use crate::leader::attach::client_log::ClientLog;
 use crate::leader::attach::graces::{Graces, graces_of_queues};
 use crate::leader::attach::timers::Grace;
@@ -19,6 +17,8 @@ use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
+use crate::leader::groups::calls::Calls;
+use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::jobs::Job;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
@@ -166,7 +166,11 @@ pub(super) fn reset_view(store: &mut QueueStore, index: QueueIndex) {
     store.touch(index);
 }
 
-pub(super) fn graces(store: &QueueStore, index: QueueIndex, now: Millis) -> RemainingGraces {
+pub(in crate::leader::groups) fn graces(
+    store: &QueueStore,
+    index: QueueIndex,
+    now: Millis,
+) -> RemainingGraces {
     let both = store.lookup().with_dead_letters(index);
     graces_of_queues(both.map(|it| store.state.queues.at(it)), now)
 }

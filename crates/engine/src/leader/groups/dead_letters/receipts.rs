@@ -7,10 +7,10 @@ use tanda_model::cluster::call::{CallKind, ReturnKind};
 use tanda_model::dead_letter::relay::BatchStamp;
 use tanda_model::{GroupHint, GroupId, QueueId};
 
-use super::calls::{CallPurpose, Calls};
 use super::orphans::OrphanSchedule;
 use crate::leader::agenda::receipts::{Progress, QueuePair};
 use crate::leader::context::Cx;
+use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::store::QueueStore;
 use crate::record::relay::{Receipt, RelayRecord};
 use crate::state::queue::transit::RECORD_RECEIPTS;

@@ -8,9 +8,9 @@ use tanda_model::cluster::call::{CallKind, Return, ReturnKind, Shared, SharedCon
 use tanda_model::{ConfigChange, ConfigScope, GroupId, GroupReply, ParameterKey, ReplyTo};
 use tanda_routing::TopologyRecord;
 
-use super::calls::{CallPurpose, Calls};
 use super::sharing::Sharing;
 use crate::leader::context::Cx;
+use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::policy::Policies;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;

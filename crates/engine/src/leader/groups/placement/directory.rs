@@ -9,8 +9,8 @@ use tanda_model::{
     AdminReply, GroupHint, GroupId, Millis, NodeId, QueueId, QueueKey, RemainingGraces, ReplyTo,
 };
 
-use super::frozen::graces;
 use crate::leader::context::Cx;
+use crate::leader::groups::moves::frozen::graces;
 use crate::leader::store::QueueStore;
 
 /// How long a request waits for a queue to be created or moved.
@@ -19,13 +19,13 @@ pub(super) const WAIT_MS: u64 = 5_000;
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     /// The number of queues by group.
-    pub(super) counts: BTreeMap<GroupId, u32>,
+    pub(in crate::leader::groups) counts: BTreeMap<GroupId, u32>,
     /// Queues whose home is not final or whose check has failed, by the time of their next step.
-    pub(super) due: BTreeSet<(Millis, QueueId)>,
+    pub(in crate::leader::groups) due: BTreeSet<(Millis, QueueId)>,
     /// Queues that their group is being asked about.
     pub(super) checking: BTreeSet<QueueId>,
     /// The target of each running copy, which must not be dropped there.
-    pub(super) copying: BTreeMap<QueueId, GroupId>,
+    pub(in crate::leader::groups) copying: BTreeMap<QueueId, GroupId>,
     /// By their deadline.
     pub(super) waiting: VecDeque<(Millis, ReplyTo, HeldRequest)>,
     /// A queue has reached its home or is gone, so a waiter may be answered.
@@ -63,7 +63,7 @@ impl Directory {
         self.has_changed = true;
     }
 
-    pub(super) fn queues_in(&self, group: GroupId) -> u32 {
+    pub(in crate::leader::groups) fn queues_in(&self, group: GroupId) -> u32 {
         self.counts.get(&group).copied().unwrap_or(0)
     }
 
@@ -78,13 +78,21 @@ impl Directory {
     }
 
     /// The number of queues in the data groups that a node leads.
-    pub(super) fn led_by(&self, hints: &[GroupHint], node: Option<NodeId>) -> u32 {
+    pub(in crate::leader::groups) fn led_by(
+        &self,
+        hints: &[GroupHint],
+        node: Option<NodeId>,
+    ) -> u32 {
         let led = hints.iter().filter(|it| it.leader == node);
         led.map(|it| self.queues_in(it.group)).sum()
     }
 
     /// The open group that should get the next queue: one of the node that leads the fewest.
-    pub(super) fn emptiest(&self, hints: &[GroupHint], on: Option<NodeId>) -> Option<GroupHint> {
+    pub(in crate::leader::groups) fn emptiest(
+        &self,
+        hints: &[GroupHint],
+        on: Option<NodeId>,
+    ) -> Option<GroupHint> {
         let open = hints.iter().filter(|it| it.is_open);
         let wanted = open.filter(|it| on.is_none_or(|node| it.leader == Some(node)));
         let load = |it: &&GroupHint| {
@@ -94,15 +102,15 @@ impl Directory {
         wanted.min_by_key(load).copied()
     }
 
-    pub(super) fn schedule(&mut self, at: Millis, id: QueueId) {
+    pub(in crate::leader::groups) fn schedule(&mut self, at: Millis, id: QueueId) {
         self.due.insert((at, id));
     }
 
-    pub(super) fn end_check(&mut self, id: QueueId) {
+    pub(in crate::leader::groups) fn end_check(&mut self, id: QueueId) {
         self.has_changed |= self.checking.remove(&id);
     }
 
-    pub(super) fn has_due(&self) -> bool {
+    pub(in crate::leader::groups) fn has_due(&self) -> bool {
         !self.due.is_empty()
     }
 
@@ -126,7 +134,11 @@ impl Directory {
         })
     }
 
-    pub(super) fn is_settled(&self, store: &QueueStore, index: QueueIndex) -> bool {
+    pub(in crate::leader::groups) fn is_settled(
+        &self,
+        store: &QueueStore,
+        index: QueueIndex,
+    ) -> bool {
         matches!(
             store.placement(index),
             QueuePlacement::Here { .. } | QueuePlacement::In(_)
@@ -151,7 +163,7 @@ impl Placements<'_> {
     }
 
     /// Logs a queue's new home.
-    pub(super) fn set_placement(
+    pub(in crate::leader::groups) fn set_placement(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,

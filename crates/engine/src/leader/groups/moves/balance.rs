@@ -7,9 +7,9 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{GroupId, Millis, QueueId, QueueMove, QueuesByGroup};
 
-use super::directory::Directory;
-use super::moves::Moves;
+use super::coordinator::Moves;
 use super::running_move::RunningMove;
+use crate::leader::groups::placement::directory::Directory;
 use crate::leader::store::QueueStore;
 
 /// The queues that one search for a queue to move visits.
