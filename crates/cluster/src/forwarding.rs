@@ -3,8 +3,8 @@
 
 use tanda_forward::{CallOrigin, Leader, Multiplexer};
 use tanda_model::{
-    AdminReply, CALLS, ConnId, Event, GroupId, GroupReply, GroupRequest, Millis, NodeId, OwnState,
-    QueueRequest, ReplyTo, Request, Return,
+    AdminReply, CALLS, ConnId, Event, Feature, GroupId, GroupReply, GroupRequest, Millis, NodeId,
+    OwnState, QueueRequest, ReplyTo, Request, Return,
 };
 use tanda_wal::Disk;
 
@@ -127,7 +127,9 @@ impl Forwarding {
             it.node.drain_released(&mut self.events);
             rewrite(&mut self.events);
             self.send_calls(now, it.term, out);
-            if self.routes_publishes && membership.configuration.version >= 2 {
+            if self.routes_publishes
+                && Feature::LocalRouting.is_in(membership.configuration.version)
+            {
                 it.routes
                     .follow(now, it.term, &it.node, &membership.peers, out);
                 it.routes.hold(now, &mut self.events, &membership.peers);

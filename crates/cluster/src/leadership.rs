@@ -6,7 +6,7 @@ use tanda_consensus::Group;
 use tanda_forward::Gateway;
 use tanda_model::manage::{self, quotas};
 use tanda_model::{
-    AdminReply, AdminRequest, ConnId, Event, Millis, NodeId, PublishError, PublishResult,
+    AdminReply, AdminRequest, ConnId, Event, Feature, Millis, NodeId, PublishError, PublishResult,
     QueueEvent, ReplyTo, Request, ScriptJob,
 };
 use tanda_node::Node;
@@ -410,7 +410,10 @@ impl<D: Disk> Leadership<D> {
             // The graces must arrive before the election starts, so they must fit in a control
             // packet.
             let fits = graces.weight_bytes() <= TrafficClass::Control.packet_bytes_max() / 2;
-            if members.configuration.version >= 2 && !graces.is_empty() && fits {
+            if Feature::GraceHandover.is_in(members.configuration.version)
+                && !graces.is_empty()
+                && fits
+            {
                 members
                     .peers
                     .send(out, it.to, Body::Graces(self.term, graces));

@@ -8,7 +8,7 @@ mod retention;
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, Group, Message};
 use tanda_forward::Gateway;
-use tanda_model::{Millis, NodeId, RemainingGraces};
+use tanda_model::{Feature, Millis, NodeId, RemainingGraces};
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
@@ -334,7 +334,7 @@ impl<D: Disk> GroupMembership<D> {
         self.reporter.on_tick(self.tick_at);
         self.candidacy.on_tick(cx.now, &self.replication.group);
         cx.check_disk(&mut self.disk);
-        if host.is_none() && self.configuration.version >= 2 {
+        if host.is_none() && Feature::RelayedLinks.is_in(self.configuration.version) {
             self.reachability.on_tick(cx.now, &self.peers, cx.out);
         }
         let may_campaign = self.may_campaign(cx);

@@ -11,10 +11,10 @@ use tanda_model::manage::controls::{ControlChange, SetControl};
 use tanda_model::manage::monitor::ReadLedger;
 use tanda_model::manage::quotas::{ChangeQuota, ListQuotas};
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, GroupHint,
-    GroupId, GroupReply, GroupRequest, KeyKind, LEDGER_VERSION, Ledger, MessageId,
-    MissingOrderingKey, NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request,
-    Resource, Settlement, SubId, SubRequest, Subject, VhostId,
+    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, Feature,
+    GroupHint, GroupId, GroupReply, GroupRequest, KeyKind, Ledger, MessageId, MissingOrderingKey,
+    NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request, Resource, Settlement,
+    SubId, SubRequest, Subject, VhostId,
 };
 
 use crate::harness::late_reads::ReadMode;
@@ -287,7 +287,11 @@ impl World {
 fn a_copy_equals_a_queue_that_changes_meanwhile() {
     for seed in 0..14 {
         println!("seed {seed}");
-        let version = if seed < 4 { 2 } else { LEDGER_VERSION };
+        let version = if seed < 4 {
+            2
+        } else {
+            Feature::Ledger.version()
+        };
         let mut w = World::new(seed, version);
         (0..20).for_each(|_| w.change());
         w.begin_move();
@@ -315,7 +319,7 @@ fn a_copy_equals_a_queue_that_changes_meanwhile() {
             moved += &ReadLedger::from_reply(reply).flatten().unwrap().ledger;
         }
         let mut counted = w.groups[w.source].engine.status().ledger_totals().clone();
-        if version < LEDGER_VERSION {
+        if !Feature::Ledger.is_in(version) {
             counted = Ledger::EMPTY;
         }
         counted.arrived = counted.departed_total() + last.progress.messages;
@@ -327,7 +331,7 @@ fn a_copy_equals_a_queue_that_changes_meanwhile() {
 fn a_copy_reads_each_page_and_content_once() {
     // These seeds give lane pages, both ways to fill mixed pages, and ordering groups.
     for seed in [0, 1, 3, 6] {
-        let mut w = World::new(seed, LEDGER_VERSION);
+        let mut w = World::new(seed, Feature::Ledger.version());
         w.publish(400);
         w.settle();
         let pages = w.groups[w.source].engine.status().page_slots().count();
@@ -349,7 +353,7 @@ fn a_copy_reads_each_page_and_content_once() {
 #[test]
 fn a_queue_keeps_changing_while_its_copy_waits_for_the_disk() {
     for seed in 0..6 {
-        let mut w = World::new(seed, LEDGER_VERSION);
+        let mut w = World::new(seed, Feature::Ledger.version());
         let reads = &mut w.groups[w.source].journal.reads;
         (reads.mode, reads.is_paused) = (ReadMode::LateOnly, true);
         w.begin_move();
@@ -377,7 +381,7 @@ fn a_queue_keeps_changing_while_its_copy_waits_for_the_disk() {
 #[test]
 fn a_deletion_ends_a_copy_that_waits_for_the_disk() {
     for seed in [1, 2] {
-        let mut w = World::new(seed, LEDGER_VERSION);
+        let mut w = World::new(seed, Feature::Ledger.version());
         let reads = &mut w.groups[w.source].journal.reads;
         (reads.mode, reads.is_paused) = (ReadMode::Late, true);
         w.begin_move();
@@ -630,7 +634,7 @@ fn a_group_stops_if_the_pages_of_a_moved_queue_contradict_its_keys() {
         )
     };
     for (seed, is_damaged) in [(1, false), (1, true), (3, true)] {
-        let mut w = World::new(seed, LEDGER_VERSION);
+        let mut w = World::new(seed, Feature::Ledger.version());
         w.begin_move();
         while !w.calls.front().is_some_and(|it| activates(&it.2)) {
             assert!(w.step());

@@ -3,16 +3,14 @@
 pub(crate) mod json;
 
 use tanda_model::{
-    AppliedPolicy, CheckScriptsError, Defaults, PolicyKind, VhostId,
+    AppliedPolicy, CheckScriptsError, Defaults, Feature, PolicyKind, VhostId,
     admin::admin_call,
     manage::{
         monitor::SampleQueue,
         settings::{SettingsReport, ShowSettings},
     },
     parameter::definition::Definition,
-    settings::{
-        PolicyValues, QueueDefinition, QueueType, Resolver, SETTINGS_VERSION, Setting, Values,
-    },
+    settings::{PolicyValues, QueueDefinition, QueueType, Resolver, Setting, Values},
 };
 use tanda_runtime::client::ClientError;
 
@@ -27,7 +25,7 @@ pub(crate) async fn definition(
     name: &str,
 ) -> Result<Option<QueueDefinition>, ClientError> {
     let name = name.to_owned();
-    if client.cluster_version() >= SETTINGS_VERSION {
+    if client.supports(Feature::AllSettings) {
         let report = client.ask(ShowSettings { vhost, name }).await?;
         return Ok(report.ok().map(|it| it.definition));
     }
@@ -51,7 +49,7 @@ pub(crate) async fn report(
     defaults: &Defaults,
 ) -> Result<Option<Box<SettingsReport>>, ClientError> {
     let name = name.to_owned();
-    if client.cluster_version() >= SETTINGS_VERSION {
+    if client.supports(Feature::AllSettings) {
         return Ok(client.ask(ShowSettings { vhost, name }).await?.ok());
     }
     let definition = definition(client, vhost, &name).await?;

@@ -3,7 +3,7 @@
 use ahash::RandomState;
 
 use crate::settings::{NEEDS_FINALIZE, Presets, QueueDefinition, SettingError};
-use crate::{Backoff, RetryPolicy};
+use crate::{Backoff, Feature, RetryPolicy};
 
 /// Settings of one engine.
 #[derive(Clone, Debug)]
@@ -114,9 +114,10 @@ impl Default for EngineConfig {
 }
 
 impl EngineConfig {
-    /// Whether every node can store any setting of a queue.
-    pub const fn has_all_settings(&self) -> bool {
-        self.cluster_version >= crate::settings::SETTINGS_VERSION
+    /// Whether the cluster version in force has this feature.
+    #[inline]
+    pub const fn supports(&self, feature: Feature) -> bool {
+        feature.is_in(self.cluster_version)
     }
 
     /// A new queue with the presets.
@@ -124,7 +125,7 @@ impl EngineConfig {
     /// # Errors
     /// Some nodes cannot store them.
     pub fn with_presets(&self, queue: QueueDefinition) -> Result<QueueDefinition, SettingError> {
-        if !self.has_all_settings()
+        if !self.supports(Feature::AllSettings)
             && let Some(setting) = self.presets.missing_in(&queue).next()
         {
             let problem = format!(

@@ -33,9 +33,7 @@ pub use tanda_kv::{
 };
 
 pub use admin::admin_call::AdminCall;
-pub use admin::runtime_config::{
-    ConfigChange, ConfigRequest, ConfigScope, RuntimeConfigError, VHOST_SCOPE_VERSION,
-};
+pub use admin::runtime_config::{ConfigChange, ConfigRequest, ConfigScope, RuntimeConfigError};
 pub use admin::{
     AdminReply, AdminRequest, CheckScriptsError, ClusterStatus, CreateQueueError, DeleteQueueError,
     PurgeQueueError, QueueDetails, QueueNotFound, Rebalancing, Reclassify, RedriveError, Redriven,
@@ -60,13 +58,14 @@ pub use cluster::attach::{
 };
 pub use cluster::call::{Call, Return};
 pub use cluster::call_probe::CallProbe;
+pub use cluster::feature::{CLUSTER_VERSION, Feature};
 pub use cluster::group::{
     CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Located, Place, QueueKey, QueueMove,
     QueuesByGroup,
 };
 pub use cluster::{
-    CLUSTER_VERSION, ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership,
-    NODE_LEASE_MS, NodeId, NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,
+    ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, NODE_LEASE_MS, NodeId,
+    NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,
 };
 pub use config::{Defaults, EngineConfig, Limits};
 pub use content::{Content, ContentError, Form, Headers};
@@ -115,7 +114,7 @@ pub use stats::explanation::{
     ExplanationDetails, FullKey, HeldGroup, MessageStatus, OldestLease, QueueExplanation,
     ReachedLimit,
 };
-pub use stats::ledger::{DepartureReason, LEDGER_VERSION, Ledger, QueueLedger};
+pub use stats::ledger::{DepartureReason, Ledger, QueueLedger};
 pub use stats::meter::{Meter, Reading};
 pub use stats::{KeyStats, QueueInfo, QueueOrigin, QueueStats, QueueSummary, VhostCounts};
 pub use throttle::args::{ThrottleArgumentError, parse_throttles};

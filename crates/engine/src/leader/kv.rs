@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use tanda_kv::typed::{DataType, Objects};
 use tanda_kv::{Context, Keyspaces, Reply};
 use tanda_model::ids::ExchangeId;
-use tanda_model::{Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId};
+use tanda_model::{
+    Event, ExchangeKind, Feature, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId,
+};
 use tanda_routing::Topology;
 
 use crate::leader::context::Cx;
@@ -139,7 +141,7 @@ impl Kv<'_> {
             now: cx.now,
             wall_offset: self.store.config.wall_offset,
             may_add: !self.store.space.is_full,
-            may_keep_chunks: self.store.config.cluster_version >= 2,
+            may_keep_chunks: self.store.config.supports(Feature::BlobChunks),
             keys_max: self.store.config.limits.keys_max,
             objects: &NamedObjects {
                 queues: &self.store.state.queues,

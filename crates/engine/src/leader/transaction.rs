@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::{
-    Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
-    SettleResult, Settlement,
+    Event, Feature, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
+    PublishResult, PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError,
+    SettleItem, SettleQueue, SettleResult, Settlement,
 };
 use tanda_routing::budget::COPY_STEPS;
 use tanda_routing::{LastRoute, WatchMatch};
@@ -315,7 +315,9 @@ impl Transaction<'_> {
             match lease.filter(|_| is_new) {
                 Some(_) => Ok(Default::default()),
                 // A node of cluster version 1 would report the refusal as a success.
-                None if needs_lease(item) && self.store.config.cluster_version >= 2 => {
+                None if needs_lease(item)
+                    && self.store.config.supports(Feature::ExtendedSettlements) =>
+                {
                     Err(SettleError::Superseded)
                 }
                 None => Err(SettleError::MessageNotFound),

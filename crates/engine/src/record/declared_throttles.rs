@@ -6,8 +6,6 @@ use super::definition::{decode_key, encode_key, put_u64, unknown};
 use super::reader::{Reader, decode_narrow};
 use super::{put_short, put_varint};
 
-/// The cluster version from which a queue's record includes the declared throttles.
-pub(crate) const DECLARED_THROTTLES_VERSION: u16 = 3;
 /// Limits the size of the record, which every subscription writes again.
 const DISTINCT_MAX: usize = 256;
 

@@ -5,8 +5,6 @@ use tanda_model::{Millis, ReplayError};
 use super::definition::put_u64;
 use super::reader::Reader;
 
-/// The cluster version from which records have [`Lifetime::ttl_from`].
-pub(crate) const TTL_START_VERSION: u16 = 3;
 /// Takes the place of a fixed time if both times follow.
 const HAS_BOTH: u64 = 0;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use tanda_model::{
-    AttachedConsumer, ConnLimits, ConnRequest, ConsumerState, Event, GroupId, GroupRequest, Held,
-    Outcome, QueueEvent, QueueKey, ReplyTo, Request, SubId, SubRequest, SubscribeError,
-    SubscriptionEnd,
+    AttachedConsumer, ConnLimits, ConnRequest, ConsumerState, Event, Feature, GroupId,
+    GroupRequest, Held, Outcome, QueueEvent, QueueKey, ReplyTo, Request, SubId, SubRequest,
+    SubscribeError, SubscriptionEnd,
 };
 
 use super::flow::ConnectionFlow;
@@ -99,7 +99,7 @@ impl Dispatcher {
             Work::Deleted(key, _) if !is_overdue && places.fresh(key).is_none() => {
                 return Err(vec![key.clone()]);
             }
-            Work::Deleted(..) if cx.cluster_version >= 2 && !is_overdue => {
+            Work::Deleted(..) if Feature::LocalRouting.is_in(cx.cluster_version) && !is_overdue => {
                 self.await_routes(cx, number)
             }
             Work::Deleted(..)

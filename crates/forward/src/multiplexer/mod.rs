@@ -26,8 +26,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::local_router::LocalRouter;
 use tanda_model::{
-    AdminReply, AdminRequest, Call, ConnId, ConnRequest, Event, GroupId, GroupReply, GroupRequest,
-    Millis, NodeId, PublishBatch, QueueRequest, ReplyTo, Request, Return, SettleQueue, Settlement,
+    AdminReply, AdminRequest, Call, ConnId, ConnRequest, Event, Feature, GroupId, GroupReply,
+    GroupRequest, Millis, NodeId, PublishBatch, QueueRequest, ReplyTo, Request, Return,
+    SettleQueue, Settlement,
 };
 
 use self::connection::MultiplexedConnection;
@@ -101,7 +102,7 @@ impl Multiplexer {
     /// Accepts a request from a local connection. It is never [`Request::ScriptDone`].
     pub fn on_request(&mut self, now: Millis, mut request: Request) {
         self.receipts.on_request(&mut request);
-        if self.cluster_version < 2 {
+        if !Feature::ExtendedSettlements.is_in(self.cluster_version) {
             downgrade(&mut request);
         }
         let Some(conn) = request.conn().filter(|_| self.has_groups) else {
@@ -186,7 +187,7 @@ impl Multiplexer {
             self.retries.remove(&(at, conn));
             self.with_connection(now, conn, MultiplexedConnection::advance);
         }
-        if self.has_groups && self.cluster_version >= 2 {
+        if self.has_groups && Feature::GraceHandover.is_in(self.cluster_version) {
             let migrating = self
                 .connections
                 .values()

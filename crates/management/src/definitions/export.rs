@@ -7,9 +7,8 @@ use std::{
 
 use tanda_api::definitions::{Export, Queue, User, Vhost};
 use tanda_model::{
-    Destination, PolicyKind, QueueInfo, QueueOrigin, Subject, VhostInfo, VhostMetadata,
+    Destination, Feature, PolicyKind, QueueInfo, QueueOrigin, Subject, VhostInfo, VhostMetadata,
     manage::{policy::ListVhostMetadata, quotas::ListQuotas},
-    settings::SETTINGS_VERSION,
 };
 use tanda_runtime::{
     client::{ClientError, LocalClient},
@@ -180,7 +179,7 @@ async fn queue(
     }
     .entry();
     // Such a cluster must be able to import its own export.
-    if client.cluster_version() < SETTINGS_VERSION {
+    if !client.supports(Feature::AllSettings) {
         entry.settings.clear();
     }
     Ok(Some(entry))

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::{AdminCall, NewUser, PasswordChange, User};
+use tanda_model::{AdminCall, Feature, NewUser, PasswordChange, User};
 use tanda_runtime::{
     client::{ClientError, LocalClient},
     users::Authenticator,
@@ -15,6 +15,10 @@ pub(crate) trait Admin {
     async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError>;
 
     fn cluster_version(&self) -> u16;
+
+    fn supports(&self, feature: Feature) -> bool {
+        feature.is_in(self.cluster_version())
+    }
 }
 
 impl Admin for LocalClient {

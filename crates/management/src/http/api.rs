@@ -10,7 +10,7 @@ use axum::{
 };
 use serde_json::Value;
 use tanda_api::queue::{CheckScripts, ScriptsChecked};
-use tanda_model::{VHOST_SCOPE_VERSION, VhostId, admin::admin_call};
+use tanda_model::{Feature, VhostId, admin::admin_call};
 
 use super::{
     Answer, Api, ApiState,
@@ -118,7 +118,7 @@ async fn check_scripts(
         auth.principal.bound_vhost().map(|it| it.id)
     } else {
         // Before this version, every check reads the configuration.
-        let has_scopes = state.client.cluster_version() >= VHOST_SCOPE_VERSION;
+        let has_scopes = state.client.supports(Feature::VhostScopes);
         auth.check(has_scopes, "CheckScripts", "")?;
         Some(NO_VHOST)
     };

@@ -16,6 +16,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use hyper::body::Frame;
+use tanda_model::Feature;
 use tanda_node::StreamWriter;
 use tanda_runtime::backup::Backup;
 use tokio::{
@@ -48,7 +49,7 @@ pub(super) async fn backup(state: Api, auth: AuthContext) -> Result<Response, Pr
         )
     })?;
     // Until an upgrade is finalized, the earlier release must be able to restore the backup.
-    if cluster::view(&state).is_none_or(|it| it.version >= 2) {
+    if cluster::view(&state).is_none_or(|it| it.supports(Feature::BackupClock)) {
         source.add_clock(&state.clock);
     }
     auth.audit_success("backup", "");

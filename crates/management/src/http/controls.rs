@@ -12,11 +12,10 @@ use tanda_api::{
     controls::{self as api, Controls, KeyControls, LimitRequest, PauseRequest, ResumeRequest},
 };
 use tanda_model::{
-    QueueNotFound, VhostId,
+    Feature, QueueNotFound, VhostId,
     manage::controls::{
         ControlChange, ControlReport, ControlSummary, PauseReport, SetControl, ShowControls,
     },
-    settings::SETTINGS_VERSION,
 };
 use tanda_session::login::Permission;
 
@@ -76,7 +75,7 @@ async fn report_with_key(
     name: &str,
     key: Option<&str>,
 ) -> Result<ControlReport, Problem> {
-    if state.client.cluster_version() < SETTINGS_VERSION {
+    if !state.client.supports(Feature::QueueControls) {
         return Ok(ControlReport::default());
     }
     let report = state
@@ -108,7 +107,7 @@ async fn show(
     let (vhost, name) = path.resolve(&auth);
     auth.check(auth.principal.can_inspect(&vhost, &name), "inspect", &name)?;
     let id = vhosts::id_of(&state, &vhost).await?;
-    if state.client.cluster_version() < SETTINGS_VERSION {
+    if !state.client.supports(Feature::QueueControls) {
         let found = settings::definition(&mut state.client.clone(), id, &name).await?;
         found.ok_or_else(|| Problem::queue_not_found(&name))?;
     }
@@ -224,7 +223,7 @@ impl<'a> ControlEdit<'a> {
                 it.authorize(Permission::Configure, "queue", &name)
             })
             .await?;
-        if state.client.cluster_version() < SETTINGS_VERSION {
+        if !state.client.supports(Feature::QueueControls) {
             return Err(Problem::needs_finalize(
                 "a pause, or a limit of one fairness key,",
             ));

@@ -2,10 +2,9 @@
 
 use tanda_api::explain::Explanation;
 use tanda_model::{
-    ConnId, MessageId, Millis, Permission, QueueExplanation, QuotaExceeded, Resource, Subject,
-    VhostId,
+    ConnId, Feature, MessageId, Millis, Permission, QueueExplanation, QuotaExceeded, Resource,
+    Subject, VhostId,
     manage::messages::{Action, MessageReport, OnMessage, Selector},
-    settings::SETTINGS_VERSION,
 };
 
 use super::{
@@ -79,7 +78,7 @@ impl Viewer<'_> {
         id: Option<MessageId>,
     ) -> Result<Option<MessageReport>, Problem> {
         let client = &self.state.client;
-        let Some(id) = id.filter(|_| client.cluster_version() >= SETTINGS_VERSION) else {
+        let Some(id) = id.filter(|_| client.supports(Feature::MessageRequests)) else {
             return Ok(None);
         };
         let request = OnMessage {

@@ -8,7 +8,7 @@ use axum::{
 };
 use data_encoding::BASE64URL_NOPAD;
 use tanda_api::session::{Access, Account, AccountKind, Session};
-use tanda_model::{Caller, Permission, settings::SETTINGS_VERSION};
+use tanda_model::{Caller, Feature, Permission};
 use tanda_runtime::{listen::ClientAddr, random};
 
 use super::{
@@ -188,7 +188,7 @@ fn account(state: &ApiState, principal: &Principal) -> Account {
             || configure_vhosts.as_ref().is_some_and(|it| !it.is_empty()),
         configure_vhosts,
         grants_vhost: grants_vhost.to_owned(),
-        needs_finalize: state.client.cluster_version() < SETTINGS_VERSION,
+        needs_finalize: !state.client.supports(Feature::AllSettings),
     }
 }
 

@@ -5,7 +5,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::{Error, ErrorResponse, RabbitError};
-use tanda_model::Outcome;
+use tanda_model::{Feature, Outcome};
 use tanda_runtime::client::ClientError;
 
 use super::body::{Json, bad};
@@ -81,7 +81,7 @@ impl Problem {
 
     /// `feature` is the subject of the message.
     pub(super) fn needs_finalize(feature: &str) -> Self {
-        Self::needs_version(feature, tanda_model::settings::SETTINGS_VERSION)
+        Self::needs_version(feature, Feature::AllSettings.version())
     }
 
     pub(super) fn needs_version(feature: &str, version: u16) -> Self {

@@ -2,7 +2,7 @@
 
 use tanda_api::rabbit_queue::{ListedQueue, Queue};
 use tanda_model::{
-    LEDGER_VERSION, Permission, QueueDetails, QueueLedger, QueueNotFound, VhostId,
+    Feature, Permission, QueueDetails, QueueLedger, QueueNotFound, VhostId,
     admin::admin_call,
     manage::{
         consumers::CONSUMERS_MAX,
@@ -100,7 +100,7 @@ impl<'a> QueueRef<'a> {
     }
 
     pub(super) async fn ledger(&self) -> Result<Option<QueueLedger>, Problem> {
-        if self.state.client.cluster_version() < LEDGER_VERSION {
+        if !self.state.client.supports(Feature::Ledger) {
             return Ok(None);
         }
         let request = ReadLedger {

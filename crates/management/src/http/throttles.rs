@@ -4,8 +4,8 @@
 use axum::extract::{Path, RawQuery};
 use tanda_api::throttle::{Bucket, ScopedThrottle, ThrottleList, ThrottleState};
 use tanda_model::{
-    BucketStats, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo, admin::admin_call,
-    manage::throttles::ListThrottles,
+    BucketStats, Feature, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo,
+    admin::admin_call, manage::throttles::ListThrottles,
 };
 
 use super::{
@@ -75,7 +75,9 @@ async fn show(
     let query = Query::read(query.as_deref())?;
     let vhost = query.text("vhost").map(id_of).transpose()?;
     // Before version 2, all throttles are broker-wide and the leader may know no qualified names.
-    let vhost = vhost.filter(|_| super::cluster::view(&state).is_none_or(|it| it.version >= 2));
+    let vhost = vhost.filter(|_| {
+        super::cluster::view(&state).is_none_or(|it| it.supports(Feature::VhostScopes))
+    });
     let request = admin_call::ThrottleStats {
         name: match auth.principal.bound_vhost().map(|it| it.id) {
             None => ThrottleName { name: &name, vhost }.to_string(),

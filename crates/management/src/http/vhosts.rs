@@ -13,7 +13,7 @@ use tanda_api::{
     vhost::{PutVhost, Vhost, VhostState},
 };
 use tanda_model::{
-    QueueKind, VhostId, VhostInfo, VhostMetadata,
+    Feature, QueueKind, VhostId, VhostInfo, VhostMetadata,
     admin::admin_call,
     manage::{
         monitor::Depths,
@@ -66,7 +66,7 @@ pub(super) async fn id_of(state: &ApiState, name: &str) -> Result<VhostId, Probl
 
 /// Fails until every node supports bound keys and a runtime configuration for each virtual host.
 pub(super) fn require_scopes(state: &ApiState, feature: &str) -> Result<(), Problem> {
-    if state.client.cluster_version() >= tanda_model::VHOST_SCOPE_VERSION {
+    if state.client.supports(Feature::VhostScopes) {
         return Ok(());
     }
     Err(Problem::new(

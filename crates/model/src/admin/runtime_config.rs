@@ -4,9 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AdminRequest, VhostId};
 
-/// The cluster version that adds bound API keys and [`AdminRequest::VhostConfig`].
-pub const VHOST_SCOPE_VERSION: u16 = 2;
-
 /// Identifies a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ConfigScope {

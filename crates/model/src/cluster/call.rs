@@ -13,11 +13,6 @@ use crate::{
     ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
 };
 
-/// The cluster version from which a data group serves only under a policy lease.
-pub const POLICY_LEASE_VERSION: u16 = 3;
-/// The cluster version that has [`CallKind::Settings`].
-pub const SETTINGS_REPORT_VERSION: u16 = 3;
-
 /// A request from one engine to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Call(pub CallKind);
@@ -52,14 +47,14 @@ pub enum CallKind {
     ArriveBatch(Box<Batch<Arrival>>),
     /// From a target's group: has this source removed its letters at these positions?
     CheckReceipts(QueueId, Vec<u64>),
-    /// To the meta group: asks for a policy lease. Needs [`POLICY_LEASE_VERSION`].
+    /// To the meta group: asks for a policy lease. Needs [`crate::Feature::PolicyLeases`].
     RenewLease {
         /// The requesting group.
         group: GroupId,
         /// The group has received a change, and is applying it to its queues.
         is_applying: bool,
     },
-    /// To the meta group: replaces `Updated` from [`SETTINGS_REPORT_VERSION`] on.
+    /// To the meta group: replaces `Updated` from [`crate::Feature::SettingsReports`] on.
     Settings(SettingsReport),
 }
 

@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{GroupId, Millis, QueueId, RemainingGraces};
 
-/// The cluster version from which a move copies a queue before it pauses it.
-pub const COPY_VERSION: u16 = 2;
-
 /// Identifies a chunk, so that both groups detect one that is lost or repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkId {

@@ -4,16 +4,14 @@ pub mod attach;
 pub mod call;
 pub mod call_probe;
 pub mod copy;
+pub mod feature;
 pub mod group;
 pub mod local_routes;
 
-use crate::GroupId;
+use crate::{Feature, GroupId};
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
-
-/// The newest cluster version of this release (docs/formats/replication.md).
-pub const CLUSTER_VERSION: u16 = 3;
 
 /// How long a node serves after its last contact with the meta leader. It is longer than an
 /// election, so that clients stay connected during one.
@@ -181,6 +179,11 @@ impl GroupView {
 }
 
 impl ClusterView {
+    /// Whether the cluster version in force has this feature.
+    pub const fn supports(&self, feature: Feature) -> bool {
+        feature.is_in(self.version)
+    }
+
     /// The member with this ID.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&NodeView> {

@@ -7,13 +7,10 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::call::Fate;
 use crate::{DeadLetterProblem, Millis, QueueId};
 
-/// The cluster version from which groups exchange a [`Batch`], and targets keep receipts.
-pub const RECEIPTS_VERSION: u16 = 3;
-
 /// Letters of one source queue, or their arrivals in one group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Batch<T> {
-    /// `None` before [`RECEIPTS_VERSION`], when only `items` is sent.
+    /// `None` before [`crate::Feature::Receipts`], when only `items` is sent.
     pub stamp: Option<BatchStamp>,
     /// What earlier letters of the source wait for. These letters must not overtake them.
     pub blocked: BTreeSet<Obstacle>,
@@ -34,7 +31,7 @@ impl<T> Batch<T> {
         }
     }
 
-    /// The batch of a call from before [`RECEIPTS_VERSION`].
+    /// The batch of a call from before [`crate::Feature::Receipts`].
     pub fn unstamped(items: Vec<T>) -> Self {
         Self {
             options: vec![LetterOptions::default(); items.len()],

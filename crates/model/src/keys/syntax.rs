@@ -4,9 +4,6 @@ use core::fmt;
 
 use crate::{KeyKind, KeyPart, Limits};
 
-/// The cluster version from which any text can spell the parts of a key.
-pub const KEY_SYNTAX_VERSION: u16 = 3;
-
 const WORDS: [(&str, KeyKind); 6] = [
     ("header", KeyKind::Header),
     ("attribute", KeyKind::Attribute),

@@ -77,12 +77,10 @@ impl Filter {
 
     /// A pseudo-header that selects dead letters, but not those that have returned to a queue as
     /// live messages. Its value is the queue that they left, or empty for any. It keeps the
-    /// encoding of a filter unchanged, and needs [`Self::ORIGIN_VERSION`].
+    /// encoding of a filter unchanged, and needs [`crate::Feature::OriginFilter`].
     pub const ORIGIN: &str = ":origin";
-    /// The cluster version that adds [`Self::ORIGIN`].
-    pub const ORIGIN_VERSION: u16 = 3;
 
-    /// Also requires the [`error_pattern`] of `error`. Needs [`crate::settings::SETTINGS_VERSION`].
+    /// Also requires the [`error_pattern`] of `error`. Needs [`crate::Feature::MessageRequests`].
     #[must_use]
     pub fn with_error(self, error: &str) -> Self {
         let reason = self.reason_and_error().0.unwrap_or_default();

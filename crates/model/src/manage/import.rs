@@ -1,5 +1,5 @@
 //! Stores messages that come from another broker (ADR 23). These requests need
-//! [`crate::settings::SETTINGS_VERSION`].
+//! [`crate::Feature::MessageRequests`].
 
 use serde::{Deserialize, Serialize};
 

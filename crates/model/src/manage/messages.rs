@@ -1,5 +1,5 @@
 //! Shows, cancels and releases single messages, and removes those that match a filter. These
-//! requests need [`crate::settings::SETTINGS_VERSION`].
+//! requests need [`crate::Feature::MessageRequests`].
 
 use core::ops::Range;
 use std::sync::Arc;

@@ -63,14 +63,14 @@ family! { Monitor:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<TemporaryQueue>>;
-    /// Reads the ledger of one queue, if it exists. Needs [`crate::LEDGER_VERSION`].
+    /// Reads the ledger of one queue, if it exists. Needs [`crate::Feature::Ledger`].
     ReadLedger {
         /// Its virtual host.
         vhost: VhostId,
         /// Its name.
         name: String,
     } -> Option<QueueLedger>;
-    /// Like [`SampleQueues`], for the ledgers that are not empty. Needs [`crate::LEDGER_VERSION`].
+    /// Like [`SampleQueues`], for the ledgers that are not empty. Needs [`crate::Feature::Ledger`].
     SampleLedgers {
         /// `None` selects every virtual host.
         vhost: Option<VhostId>,
@@ -78,7 +78,7 @@ family! { Monitor:
         from: u32,
     } -> Slice<Vec<LedgerSample>>;
     /// Reads the broker's counts since its start, which include deleted queues. Needs
-    /// [`crate::LEDGER_VERSION`].
+    /// [`crate::Feature::Ledger`].
     ReadLedgerTotals {} -> Ledger;
 }
 

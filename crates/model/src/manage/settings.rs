@@ -1,5 +1,5 @@
 //! Creates, changes and describes queues by the names of their settings. These requests need
-//! [`crate::settings::SETTINGS_VERSION`].
+//! [`crate::Feature::AllSettings`].
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,8 @@ family! { Settings:
         /// The queue's name.
         name: String,
     } -> Result<Box<SettingsReport>, QueueNotFound>;
-    /// Names the user or API key that created a queue, if any. Needs [`CREATOR_VERSION`].
+    /// Names the user or API key that created a queue, if any. Needs
+    /// [`crate::Feature::QueueCreator`].
     ShowCreator {
         /// The virtual host.
         vhost: VhostId,
@@ -22,9 +23,6 @@ family! { Settings:
         name: String,
     } -> Option<Subject>;
 }
-
-/// The cluster version that adds [`ShowCreator`].
-pub const CREATOR_VERSION: u16 = 3;
 
 /// Creates a queue unless the name is taken.
 #[derive(Clone, Debug, Serialize, Deserialize)]

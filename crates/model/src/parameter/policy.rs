@@ -60,7 +60,7 @@ impl Policy {
         definition.map(|it| it.unused_keys()).unwrap_or_default()
     }
 
-    /// Whether a cluster needs [`crate::settings::SETTINGS_VERSION`] to store the policy.
+    /// Whether a cluster needs [`crate::Feature::AllSettings`] to store the policy.
     #[must_use]
     pub fn needs_settings_version(&self) -> bool {
         let definition = Definition::parse(&self.definition, PolicyKind::Regular);

@@ -8,8 +8,7 @@ use super::{
     Changes, DefaultValue, KeyTable, KeyValue, QueueSettings, Resolver, Setting, SettingError,
     SettingValue, Values, conflicts,
 };
-use crate::keys::syntax::KEY_SYNTAX_VERSION;
-use crate::{Defaults, KeyPart, MissingOrderingKey, Ordering, QueueKind};
+use crate::{Defaults, Feature, KeyPart, MissingOrderingKey, Ordering, QueueKind};
 
 /// Replaced values that a queue remembers: the first half of them, and the latest.
 const REPLACED_MAX: usize = 64;
@@ -240,7 +239,8 @@ impl QueueDefinition {
             setting.spec().value_type.key_syntax()?;
             Some(it.to_key()?.iter().map(KeyPart::exact).collect())
         };
-        let as_new = KeyValue(setting, value).stored(&Values::default(), KEY_SYNTAX_VERSION);
+        let as_new =
+            KeyValue(setting, value).stored(&Values::default(), Feature::KeySyntax.version());
         let keys = [exact(value), as_new.ok().as_ref().and_then(exact)];
         let all = self.values.iter().chain(self.replaced.iter());
         all.filter(|it| it.0 == setting).any(|(_, own)| {

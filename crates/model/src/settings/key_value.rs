@@ -8,8 +8,8 @@ use tanda_wire::amqp::{Array, Table, TableWriter, Value};
 
 use super::key_text::{KeyText, Reading};
 use super::{Setting, SettingError, SettingValue, ValueType, Values};
-use crate::keys::syntax::{KEY_SYNTAX_VERSION, KeySyntax};
-use crate::{KeyKind, KeyPart};
+use crate::keys::syntax::KeySyntax;
+use crate::{Feature, KeyKind, KeyPart};
 
 const NEEDS_KEY_SYNTAX: &str =
     "needs cluster version 3; upgrade every node and run `tanda cluster finalize`";
@@ -37,7 +37,7 @@ impl<'a> KeyValue<'a> {
         current: &Values,
         cluster_version: u16,
     ) -> Result<SettingValue, SettingError> {
-        let (setting, has_syntax) = (self.0, cluster_version >= KEY_SYNTAX_VERSION);
+        let (setting, has_syntax) = (self.0, Feature::KeySyntax.is_in(cluster_version));
         let old = current.get(setting).map(|it| KeyValue(setting, it).texts());
         let old = old.unwrap_or_default();
         let mut is_new_form = false;

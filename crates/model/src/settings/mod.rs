@@ -25,8 +25,6 @@ pub use table::{DefaultValue, Precedence, Reach, Setting, Spec};
 pub use value::{SettingValue, ValueType};
 pub use values::{Changes, SettingError, Values};
 
-/// The cluster version from which a queue can have any setting.
-pub const SETTINGS_VERSION: u16 = 2;
 /// Why a cluster at an older version refuses a setting.
 pub const NEEDS_FINALIZE: &str =
     "needs cluster version 2; upgrade every node and run `tanda cluster finalize`";

@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::DeadLetterReason;
 
-/// The cluster version from which queues have a ledger.
-pub const LEDGER_VERSION: u16 = 3;
-
 macro_rules! reasons {
     ($($(#[$doc:meta])* $variant:ident = $code:literal, $name:literal;)*) => {
         /// Why a message left its queue. The numbers are stored and sent to other nodes.

@@ -1,7 +1,7 @@
 //! The Fila part of the state that all phases of a connection use.
 
 use bytes::Bytes;
-use tanda_model::{AdminRequest, GroupId, Held, Request, VHOST_SCOPE_VERSION, VhostInfo};
+use tanda_model::{AdminRequest, Feature, GroupId, Held, Request, VhostInfo};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::frame::FrameHeader;
@@ -59,7 +59,7 @@ impl Fila {
     /// Whether virtual hosts have their own runtime configuration and throttle names.
     pub(super) fn has_vhost_scopes(&self) -> bool {
         let cluster = self.cluster.as_ref();
-        cluster.is_none_or(|it| it.view.version >= VHOST_SCOPE_VERSION)
+        cluster.is_none_or(|it| it.view.supports(Feature::VhostScopes))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::pin::Pin;
 
 use tanda_api::identity::Identity;
+use tanda_model::Feature;
 use tokio::sync::OnceCell;
 
 use super::{
@@ -115,7 +116,10 @@ fn compare(one: Option<&Identity>, other: Option<&Identity>) -> Option<bool> {
     match (one, other) {
         (Some(one), Some(other)) => Some(one.is_same_broker(other)),
         (Some(known), None) | (None, Some(known)) => {
-            let all_report = known.cluster.as_ref().is_none_or(|it| it.version >= 2);
+            let all_report = known
+                .cluster
+                .as_ref()
+                .is_none_or(|it| Feature::BrokerIdentity.is_in(it.version));
             all_report.then_some(false)
         }
         (None, None) => None,

@@ -8,7 +8,7 @@ use tanda_model::manage::controls::{
 };
 use tanda_model::policy::arguments::refused;
 use tanda_model::settings::NEEDS_FINALIZE;
-use tanda_model::{Millis, QueueNotFound, TopologyCode, TopologyError};
+use tanda_model::{Feature, Millis, QueueNotFound, TopologyCode, TopologyError};
 
 use super::validate::DURATION_MS_MAX;
 use crate::leader::context::Cx;
@@ -42,7 +42,7 @@ impl ControlAdmin<'_> {
         let missing =
             || TopologyError::new(TopologyCode::NotFound, format!("no queue '{}'", it.name));
         let index = self.0.find_in(it.vhost, &it.name).ok_or_else(missing)?;
-        if !self.0.config.has_all_settings() {
+        if !self.0.config.supports(Feature::QueueControls) {
             return Err(refused(format!(
                 "a pause or a key's limit {NEEDS_FINALIZE}"
             )));

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::settings::DefineQueue;
 use tanda_model::settings::{QueueDefinition, Setting, SettingError, Values};
-use tanda_model::{AdminReply, CheckScriptsError, CreateQueueError, QueueId, QueueSpec, ReplyTo};
+use tanda_model::{
+    AdminReply, CheckScriptsError, CreateQueueError, Feature, QueueId, QueueSpec, ReplyTo,
+};
 
 use super::validate::{check_name, check_spec, script_bytes, storable};
 use crate::leader::consumers::Consumers;
@@ -116,7 +118,7 @@ impl Creator<'_> {
     ) -> QueueIndex {
         let (id, mut definition) = (self.store.state.queues.next_id(), new.definition);
         // The older layout would give the scripts the runtime configuration of `fila.vhost`.
-        if self.store.config.has_all_settings() && definition.reads_fila_config {
+        if self.store.config.supports(Feature::AllSettings) && definition.reads_fila_config {
             (definition.is_legacy, definition.reads_fila_config) = (false, false);
         }
         let home = definition

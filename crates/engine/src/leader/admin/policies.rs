@@ -2,7 +2,7 @@
 
 use tanda_model::manage::policy::{ListPolicies, PolicyEntry, Reply, Request};
 use tanda_model::settings::NEEDS_FINALIZE;
-use tanda_model::{PolicyKind, ReplyTo, TopologyError, VhostId};
+use tanda_model::{Feature, PolicyKind, ReplyTo, TopologyError, VhostId};
 
 use crate::leader::catalog::Catalog;
 use crate::leader::consumers::Consumers;
@@ -100,7 +100,7 @@ impl PolicyAdmin<'_> {
         entries: &[PolicyEntry],
         reply: fn(Result<bool, TopologyError>) -> Reply,
     ) -> Option<(ReplyTo, Reply)> {
-        if !self.store.config.has_all_settings()
+        if !self.store.config.supports(Feature::AllSettings)
             && let Some(it) = entries.iter().find(|it| it.policy.needs_settings_version())
         {
             let problem = format!("its apply-to or one of its keys {NEEDS_FINALIZE}");

@@ -2,8 +2,8 @@
 
 use tanda_model::settings::{NEEDS_FINALIZE, QueueDefinition, Setting, SettingError, Values};
 use tanda_model::{
-    CreateQueueError, EngineConfig, KeyKind, KeyPart, Limits, Ordering, QueueChanges, QueueSpec,
-    UpdateQueueError,
+    CreateQueueError, EngineConfig, Feature, KeyKind, KeyPart, Limits, Ordering, QueueChanges,
+    QueueSpec, UpdateQueueError,
 };
 
 use crate::record::queue::DEAD_LETTER_SUFFIX;
@@ -98,7 +98,7 @@ pub(crate) fn storable(
     given: impl Iterator<Item = Setting>,
     engine: &EngineConfig,
 ) -> Result<QueueDefinition, SettingError> {
-    if queue.is_legacy || engine.has_all_settings() {
+    if queue.is_legacy || engine.supports(Feature::AllSettings) {
         return Ok(queue);
     }
     queue.to_legacy(&engine.defaults).ok_or_else(|| {

@@ -7,15 +7,13 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use tanda_model::ids::{ExchangeId, QueueIndex};
-use tanda_model::{ParameterKey, ReplyTo, VhostId};
+use tanda_model::{Feature, ParameterKey, ReplyTo, VhostId};
 
 use super::remove::slice_queues;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::parameter::ParameterRecord;
 
-/// The cluster version from which every leader completes the deletion of a marked virtual host.
-const DELETION_MARK_VERSION: u16 = 3;
 /// Queues or exchanges that one slice examines.
 const SLICE_VISITS: usize = 4096;
 /// The memory of the exchanges and bindings that one step may delete with their virtual host.
@@ -51,7 +49,7 @@ impl VhostDeletions {
     ) -> bool {
         let is_large = store.state.queues.sources().of(&vhost) > slice_queues(&store.config)
             || store.state.topology.memory_bytes_of(vhost) > TOPOLOGY_BYTES_MAX;
-        if is_large && store.config.cluster_version >= DELETION_MARK_VERSION {
+        if is_large && store.config.supports(Feature::VhostDeletionMarks) {
             let (key, value) = (ParameterKey::of_deletion(vhost), Some(Bytes::new()));
             store.catalog_lsn = store.commit(cx, ParameterRecord { key, value }.into());
             self.follow_marks(store);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tanda_model::Feature;
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::consumers::Consumers;
@@ -9,7 +10,7 @@ use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::record::clients::{QueueClients, SoleConsumer};
-use crate::record::declared_throttles::{DECLARED_THROTTLES_VERSION, DeclaredThrottles};
+use crate::record::declared_throttles::DeclaredThrottles;
 use crate::record::queue::QueueRecord;
 
 /// Logs each queue's clients when they change.
@@ -68,7 +69,7 @@ impl ClientLog<'_> {
     }
 
     fn throttles_of_pair(&self, source: QueueIndex) -> Option<Arc<[DeclaredThrottles; 2]>> {
-        if self.store.config.cluster_version < DECLARED_THROTTLES_VERSION {
+        if !self.store.config.supports(Feature::DeclaredThrottles) {
             return None;
         }
         let both = [Some(source), self.store.dead_letters_of(source)]

@@ -17,7 +17,7 @@ use tanda_model::ids::ExchangeId;
 use tanda_model::manage::quotas::{ChangeQuota, Reply, Request};
 use tanda_model::typed::DataType;
 use tanda_model::{
-    AdminReply, BindingSpec, ConfigRequest, PublishError, Quota, ReplyTo, TopologyCode,
+    AdminReply, BindingSpec, ConfigRequest, Feature, PublishError, Quota, ReplyTo, TopologyCode,
     TopologyError, VhostId,
 };
 use tanda_routing::{Topology, TopologyRecord};
@@ -219,7 +219,7 @@ impl Catalog<'_> {
 
     pub(crate) const fn binding_admin(&self) -> BindingAdmin<'_> {
         BindingAdmin {
-            has_all_settings: self.store.config.has_all_settings(),
+            has_all_settings: self.store.config.supports(Feature::AllSettings),
             topology: &self.store.state.topology,
             queues: &self.store.state.queues,
             pressure: &self.store.pressure,

@@ -6,12 +6,10 @@
 use std::collections::BTreeSet;
 
 use tanda_model::cluster::call::{Arrival, Message};
-use tanda_model::dead_letter::relay::{
-    BatchStamp, LetterOptions, Obstacle, Outcome, RECEIPTS_VERSION, Wait,
-};
+use tanda_model::dead_letter::relay::{BatchStamp, LetterOptions, Obstacle, Outcome, Wait};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Load;
-use tanda_model::{DeadLetterProblem, Limit, PublishError, idempotency_hash};
+use tanda_model::{DeadLetterProblem, Feature, Limit, PublishError, idempotency_hash};
 
 use crate::leader::agenda::receipts::QueuePair;
 use crate::leader::consumers::Consumers;
@@ -254,7 +252,7 @@ impl Receiver<'_> {
 
     /// A redrive must cost no message: it causes no overflow, and cannot become a duplicate.
     fn check_redrive(&self, queue: &Queue, new: &Incoming<'_>) -> Result<(), PublishError> {
-        if self.store.config.cluster_version < RECEIPTS_VERSION
+        if !self.store.config.supports(Feature::Receipts)
             && queue.holds_publishes()
             && queue.settings().dedup_needs_script()
         {

@@ -4,7 +4,7 @@ use tanda_model::cluster::call::{Address, Arrival, Letter, Message};
 use tanda_model::content::claims::claimed_weight;
 use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome};
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Content, DeadLetterProblem, VhostId};
+use tanda_model::{Content, DeadLetterProblem, Feature, VhostId};
 
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
@@ -177,7 +177,9 @@ impl DeadLetter {
         found: &mut Vec<QueueIndex>,
     ) -> Option<DeadLetterProblem> {
         let queues = &store.state.queues;
-        found.retain(|it| store.config.has_all_settings() || !queues.at(*it).is_dead_letter());
+        found.retain(|it| {
+            store.config.supports(Feature::AllSettings) || !queues.at(*it).is_dead_letter()
+        });
         let routed = found.len();
         found.retain(|index| !self.is_cycle(reason, &queues.at(*index).identity().name));
         let forwards = |index: &QueueIndex| {

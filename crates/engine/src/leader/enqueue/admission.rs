@@ -1,9 +1,8 @@
 //! Applies limits to a publisher: blocks it, or refuses its message with a text.
 
-use tanda_model::dead_letter::relay::RECEIPTS_VERSION;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
-    DeadLetterFate, DeadLetterProblem, DepartureReason, Limit, MessageId, PublishBatch,
+    DeadLetterFate, DeadLetterProblem, DepartureReason, Feature, Limit, MessageId, PublishBatch,
     PublishError, PublishResult, QueueId, Reasons,
 };
 
@@ -186,7 +185,7 @@ impl Admitter<'_> {
             queues.at(owner).dedup.is_held(key) && !may_be_holder
         });
         // Without a `dedup-key`, release 0.1.2 would take the exemption for a key.
-        let may_exempt = self.store.config.cluster_version >= RECEIPTS_VERSION
+        let may_exempt = self.store.config.supports(Feature::Receipts)
             || queues.at(index).settings().dedup_key.is_some();
         if let Some(parked) = target.parked.as_mut().filter(|_| may_exempt) {
             parked.known = Unclassified::exempt();

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::DeadLetterProblem;
 use tanda_model::cluster::call::{Letter, ReturnKind};
-use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
+use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{Load, Skip};
+use tanda_model::{DeadLetterProblem, Feature};
 
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
@@ -87,7 +87,7 @@ impl Relayed {
         if self.letters.is_empty() {
             return None;
         }
-        self.is_logged = store.config.cluster_version >= RECEIPTS_VERSION;
+        self.is_logged = store.config.supports(Feature::Receipts);
         for run in self.held.chunk_by(|a, b| a.destination == b.destination) {
             let (entries, waiters) = (
                 &store.queue(from).entries,

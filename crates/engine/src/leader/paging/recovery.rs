@@ -2,7 +2,7 @@
 //! to the log, and counts the messages of mixed pages into the schedule.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{DepartureReason, LEDGER_VERSION, ReplayError};
+use tanda_model::{DepartureReason, Feature, ReplayError};
 
 use super::pager::Pager;
 use crate::leader::context::Cx;
@@ -77,8 +77,9 @@ impl PageRecovery<'_> {
             record,
             config,
         } = &mut self.pager;
-        let reason =
-            (config.cluster_version >= LEDGER_VERSION).then_some(DepartureReason::NotRecovered);
+        let reason = config
+            .supports(Feature::Ledger)
+            .then_some(DepartureReason::NotRecovered);
         let queue = state.queues.at(self.index);
         let (spilled, rest): (Vec<_>, _) = slots.into_iter().partition(|it| queue.is_spilled(*it));
         for slots in spilled.chunks(POSITIONS_MAX) {

@@ -1,8 +1,7 @@
 //! The time during which a data group may act on its copy of the policies
 //! ([ADR 28](../../../../../docs/adr/0028-policy-leases.md)).
 
-use tanda_model::cluster::call::POLICY_LEASE_VERSION;
-use tanda_model::{EngineConfig, Millis, NODE_LEASE_MS};
+use tanda_model::{EngineConfig, Feature, Millis, NODE_LEASE_MS};
 
 /// A data group outlasts every meta election that its clients' connections outlast.
 pub(crate) const LEASE_MS: u64 = NODE_LEASE_MS + 2 * RENEW_MS;
@@ -21,7 +20,7 @@ pub(crate) struct PolicyLease {
 
 impl PolicyLease {
     pub(crate) const fn is_in_use(config: &EngineConfig) -> bool {
-        config.has_policy_leases && config.cluster_version >= POLICY_LEASE_VERSION
+        config.has_policy_leases && config.supports(Feature::PolicyLeases)
     }
 
     /// Whether the engine may have missed a confirmed change, and so must not touch a message.

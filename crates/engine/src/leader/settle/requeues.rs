@@ -1,8 +1,8 @@
 //! Requeues messages, with a delay if their queue sets one, and logs them together.
 
-use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
+use tanda_model::{Feature, Millis};
 
 use crate::leader::context::Cx;
 use crate::leader::queue::leases::retry::RetryRules;
@@ -45,7 +45,7 @@ impl Requeues {
                 self.ready.extend(position);
                 LeaseChange::Requeued
             }
-            Some(due) if !is_failure && store.config.cluster_version >= 2 => {
+            Some(due) if !is_failure && store.config.supports(Feature::ExtendedSettlements) => {
                 self.postponed.push(position, due);
                 LeaseChange::Postponed(due)
             }

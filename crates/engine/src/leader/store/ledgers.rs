@@ -2,7 +2,7 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::stats::expired_queues::ExpiredQueue;
-use tanda_model::{DepartureReason, LEDGER_VERSION, PublishError, PublishResult};
+use tanda_model::{DepartureReason, Feature, PublishError, PublishResult};
 
 use super::QueueStore;
 use crate::leader::context::Cx;
@@ -137,6 +137,6 @@ impl Ledgers<'_> {
     }
 
     const fn is_enabled(&self) -> bool {
-        self.store.config.cluster_version >= LEDGER_VERSION
+        self.store.config.supports(Feature::Ledger)
     }
 }

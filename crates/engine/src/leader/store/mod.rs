@@ -14,8 +14,7 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
 use tanda_model::{
-    ConfigScope, DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, QueueId,
-    VHOST_SCOPE_VERSION, VhostId,
+    ConfigScope, DeadLetterReports, EngineConfig, Feature, Lsn, MessageId, Millis, QueueId, VhostId,
 };
 use tanda_routing::TopologyRecord;
 
@@ -186,7 +185,7 @@ impl QueueStore {
     pub(crate) fn config_scope(&self, vhost: Option<VhostId>) -> ConfigScope {
         let fila = self.state.topology.find_vhost(&self.config.fila_vhost);
         // Release 0.1.1 has one table, and a script must read the same under every leader.
-        let is_own = vhost != fila && self.config.cluster_version >= VHOST_SCOPE_VERSION;
+        let is_own = vhost != fila && self.config.supports(Feature::VhostScopes);
         vhost
             .filter(|_| is_own)
             .map_or(ConfigScope::Default, ConfigScope::Vhost)

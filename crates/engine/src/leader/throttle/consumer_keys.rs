@@ -2,8 +2,10 @@
 //! because its meaning depends on the cluster version.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::keys::syntax::{KEY_SYNTAX_VERSION, KeySyntax};
-use tanda_model::{KeyKind, KeyPart, LeaseMode, SubscribeError, SubscribeSpec, ThrottleSpec};
+use tanda_model::keys::syntax::KeySyntax;
+use tanda_model::{
+    Feature, KeyKind, KeyPart, LeaseMode, SubscribeError, SubscribeSpec, ThrottleSpec,
+};
 
 use super::namespace;
 use crate::leader::store::QueueStore;
@@ -20,7 +22,7 @@ pub(crate) fn resolve(
     spec: &SubscribeSpec,
 ) -> Result<Vec<ThrottleSpec>, SubscribeError> {
     // Fila's frames have the kind of each part.
-    if spec.lease == LeaseMode::Timed || store.config.cluster_version < KEY_SYNTAX_VERSION {
+    if spec.lease == LeaseMode::Timed || !store.config.supports(Feature::KeySyntax) {
         return Ok(spec.throttles.clone());
     }
     let fits = |it: &ThrottleSpec| {

@@ -1,7 +1,7 @@
 //! Chooses the namespace of a queue's throttles: its virtual host, or `None` for the whole broker.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{EngineConfig, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
+use tanda_model::{EngineConfig, Feature, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
@@ -22,7 +22,7 @@ pub(crate) fn current(
 }
 
 pub(crate) fn configured(config: &EngineConfig, queue: &Queue) -> Option<VhostId> {
-    let is_per_vhost = !config.has_broker_wide_throttles && config.cluster_version >= 2;
+    let is_per_vhost = !config.has_broker_wide_throttles && config.supports(Feature::VhostScopes);
     is_per_vhost.then_some(queue.identity().vhost)
 }
 

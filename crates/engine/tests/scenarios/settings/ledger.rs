@@ -4,7 +4,7 @@ use tanda_engine::record_kind;
 use tanda_model::manage::import::ImportMessages;
 use tanda_model::manage::monitor::{ReadLedger, ReadLedgerTotals};
 use tanda_model::{
-    DepartureReason, EngineConfig, LEDGER_VERSION, LeaseMode, PublishTarget, QueueId, QueueLedger,
+    DepartureReason, EngineConfig, Feature, LeaseMode, PublishTarget, QueueId, QueueLedger,
     QueueRequest, Request, SettleBatch, Settlement, Span,
 };
 
@@ -229,7 +229,7 @@ fn the_ledger_opens_with_the_messages_of_an_earlier_release() {
     let mut b = Broker::with_settings("dead-letter-queue=true");
     b.h.engine
         .conditions()
-        .set_cluster_version(LEDGER_VERSION - 1);
+        .set_cluster_version(Feature::Ledger.version() - 1);
     b.send(&jobs(["a", "b", "c"]));
     b.publish(&["d", "again"].map(|it| job(it).idempotency("k")));
     b.take("jobs", Settlement::Ack);
@@ -239,7 +239,9 @@ fn the_ledger_opens_with_the_messages_of_an_earlier_release() {
     b.h.engine.begin_snapshot(b.h.now, &b.h.journal);
     while !b.h.engine.snapshot_slice(100, &mut records) {}
     assert!(records.iter().all(|it| record_kind(it) != "Ledger"));
-    b.h.engine.conditions().set_cluster_version(LEDGER_VERSION);
+    b.h.engine
+        .conditions()
+        .set_cluster_version(Feature::Ledger.version());
     b.take("jobs", Settlement::Ack);
     b.assert_lasting_ledger("jobs", "arrived=2 length=1 acknowledged=1");
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::{
-    PolicyKind, VhostId,
+    Feature, PolicyKind, VhostId,
     manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX},
 };
 use tanda_runtime::client::ClientError;
@@ -167,8 +167,7 @@ impl<'a> PolicyImport<'a> {
         client: &mut impl Admin,
         vhost: VhostId,
     ) -> Result<Vec<PolicyEntry>, ClientError> {
-        let one_by_one =
-            client.cluster_version() < store::ENTRIES_VERSION && self.is_safe_in_order();
+        let one_by_one = !client.supports(Feature::PolicyEntries) && self.is_safe_in_order();
         let mut accepted = Vec::new();
         while !self.changes.is_empty() {
             let count = if one_by_one { 1 } else { self.changes.len() };

@@ -1,16 +1,13 @@
 //! Reads and writes policies with the requests that the cluster's version allows.
 
 use tanda_model::{
-    PolicyKind, TopologyCode, TopologyError, VhostId,
+    Feature, PolicyKind, TopologyCode, TopologyError, VhostId,
     manage::policy::{ListPolicies, ListPolicyEntries, PolicyEntry, SetPolicies, SetPolicy},
-    settings::{KeyTable, NEEDS_FINALIZE, SETTINGS_VERSION, Values},
+    settings::{KeyTable, NEEDS_FINALIZE, Values},
 };
 use tanda_runtime::client::ClientError;
 
 use crate::{definitions::target::Admin, settings};
-
-/// The cluster version that stores queue types, and several policies at once.
-pub(super) const ENTRIES_VERSION: u16 = 2;
 
 /// The policies and operator policies of a virtual host.
 ///
@@ -20,7 +17,7 @@ pub(crate) async fn list(
     client: &mut impl Admin,
     vhost: VhostId,
 ) -> Result<Vec<PolicyEntry>, ClientError> {
-    if client.cluster_version() >= ENTRIES_VERSION {
+    if client.supports(Feature::PolicyEntries) {
         return client.ask(ListPolicyEntries { vhost }).await;
     }
     let (mut all, vhost) = (Vec::new(), Some(vhost));
@@ -64,8 +61,7 @@ pub(crate) async fn check(
 ) -> Result<Result<(), String>, ClientError> {
     let policy = &entry.policy;
     let values = settings::of_policy(&policy.definition);
-    let outcome = if client.cluster_version() < SETTINGS_VERSION && policy.needs_settings_version()
-    {
+    let outcome = if !client.supports(Feature::AllSettings) && policy.needs_settings_version() {
         let keys: Vec<_> = values.iter().map(|it| it.0.name()).collect();
         let (keys, objects) = (keys.join(", "), policy.apply_to.name());
         Err(format!(
@@ -86,7 +82,7 @@ pub(crate) async fn set(
     vhost: VhostId,
     entries: Vec<PolicyEntry>,
 ) -> Result<Result<bool, TopologyError>, ClientError> {
-    if client.cluster_version() >= ENTRIES_VERSION {
+    if client.supports(Feature::PolicyEntries) {
         return client.ask(SetPolicies { vhost, entries }).await;
     }
     let feature = match <[_; 1]>::try_from(entries) {

@@ -1,14 +1,10 @@
 //! Creates the queue of an entry, or compares the entry with the existing queue.
 
 use tanda_model::{
-    DeclareQueue, Defaults, QueueSpec, VhostId,
+    DeclareQueue, Defaults, Feature, QueueSpec, VhostId,
     admin::admin_call,
-    keys::syntax::KEY_SYNTAX_VERSION,
     manage::settings::ChangeSettings,
-    settings::{
-        Changes, KeyTable, NEEDS_FINALIZE, QueueDefinition, Resolver, SETTINGS_VERSION, Setting,
-        Values,
-    },
+    settings::{Changes, KeyTable, NEEDS_FINALIZE, QueueDefinition, Resolver, Setting, Values},
 };
 use tanda_runtime::client::ClientError;
 
@@ -40,7 +36,7 @@ impl<T: Admin> QueueImport<'_, T> {
         if settings.0.is_empty() && dead_letter_queue_settings.0.is_empty() {
             return self.create().await;
         }
-        if self.target.cluster_version() < SETTINGS_VERSION {
+        if !self.target.supports(Feature::AllSettings) {
             return Ok(invalid(format!("an entry with settings {NEEDS_FINALIZE}")));
         }
         let is_new = self.definition(name).await?.is_none();
@@ -74,7 +70,8 @@ impl<T: Admin> QueueImport<'_, T> {
                     ..it.clone()
                 };
                 // A leader of an earlier release does not convert keys.
-                if let version @ ..KEY_SYNTAX_VERSION = self.target.cluster_version() {
+                if !self.target.supports(Feature::KeySyntax) {
+                    let version = self.target.cluster_version();
                     match KeyTable::Arguments(&it.args).stored(&Values::default(), version) {
                         Ok(args) => spec.args = args,
                         Err(error) => return Ok(invalid(error.problem)),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tanda_api::{attention::AttentionSubject, controls::Pause};
 use tanda_model::{
-    Content, DeadLetterReason, HeldGroup, MessageId, MessageStatus, Millis, QueueExplanation,
-    QueueId, VhostId,
+    Content, DeadLetterReason, Feature, HeldGroup, MessageId, MessageStatus, Millis,
+    QueueExplanation, QueueId, VhostId,
     admin::admin_call,
     manage::{
         browse::{Filter, Peek},
@@ -15,7 +15,7 @@ use tanda_model::{
         monitor::ServedKeys,
         settings::SettingsReport,
     },
-    settings::{SETTINGS_VERSION, Setting, SettingValue},
+    settings::{Setting, SettingValue},
 };
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
@@ -309,7 +309,7 @@ impl Inspector<'_> {
     async fn holds_scheduled_task(&self) -> Option<bool> {
         let client = &self.state.client;
         if self.oldest_lease_ms()? < self.state.attention.threshold_ms
-            || client.cluster_version() < SETTINGS_VERSION
+            || !client.supports(Feature::MessageRequests)
         {
             return None;
         }

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
-use tanda_model::settings::SETTINGS_VERSION;
+use tanda_model::Feature;
 use tanda_runtime::config::Compatibility;
 use tokio::{sync::watch, time::sleep};
 
@@ -41,7 +41,7 @@ impl CompatibilityCheck {
 async fn compare(state: &ApiState) -> Option<String> {
     let view = super::view(state).filter(|it| !it.nodes.is_empty())?;
     let own = state.config.compatibility.name();
-    if view.version < SETTINGS_VERSION {
+    if !view.supports(Feature::NodeCalls) {
         return (state.config.compatibility != Compatibility::Tanda).then(|| {
             format!(
                 "compatibility = {own} does not apply to nodes of release 0.1.1, and may refuse \

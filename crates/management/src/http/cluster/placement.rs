@@ -5,10 +5,8 @@ use std::time::Duration;
 use axum::{extract::Path, http::StatusCode};
 use tanda_api::cluster::{MoveProgress, PlacedQueue, Placement};
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, ClusterChangeError, GroupReply, GroupRequest, NodeId,
-    QueueKey, VhostInfo,
-    admin::admin_call::InspectQueue,
-    cluster::copy::{self, COPY_VERSION},
+    AdminCall, AdminReply, AdminRequest, ClusterChangeError, Feature, GroupReply, GroupRequest,
+    NodeId, QueueKey, VhostInfo, admin::admin_call::InspectQueue, cluster::copy,
 };
 use tokio::time::sleep;
 
@@ -69,7 +67,7 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
 }
 
 async fn copies(state: &ApiState) -> Result<Vec<copy::MoveProgress>, Problem> {
-    if state.client.cluster_version() < COPY_VERSION {
+    if !state.client.supports(Feature::CopyBeforePause) {
         return Ok(Vec::new());
     }
     let GroupReply::MoveProgress(all) = state.client.ask(GroupRequest::MoveProgress).await? else {

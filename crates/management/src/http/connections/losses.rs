@@ -3,7 +3,7 @@
 use axum::extract::{Query, rejection::QueryRejection};
 use serde::Deserialize;
 use tanda_api::connection::ConnectionLosses;
-use tanda_model::{ConnId, settings::SETTINGS_VERSION};
+use tanda_model::{ConnId, Feature};
 
 use super::{Clients, find::find, selection::Owner};
 use crate::http::{
@@ -48,7 +48,7 @@ async fn count(
             ));
         }
     };
-    if state.client.cluster_version() < SETTINGS_VERSION {
+    if !state.client.supports(Feature::NodeCalls) {
         return Err(Problem::needs_finalize(
             "counting the messages of connections",
         ));

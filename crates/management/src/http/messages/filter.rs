@@ -2,9 +2,8 @@
 
 use tanda_api::message::{Filter, State};
 use tanda_model::{
-    MessageId,
+    Feature, MessageId,
     manage::browse::{self, MessageState},
-    settings::SETTINGS_VERSION,
 };
 
 use crate::http::{ApiState, body::bad, problem::Problem};
@@ -49,7 +48,7 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
     }
     check_cause(&filter)?;
     let has_new_field = filter.error.is_some() || filter.id.is_some();
-    if has_new_field && state.client.cluster_version() < SETTINGS_VERSION {
+    if has_new_field && !state.client.supports(Feature::MessageRequests) {
         return Err(Problem::needs_finalize("selecting messages by error or ID"));
     }
     let headers = filter.header.iter().map(|header| {
@@ -84,11 +83,10 @@ fn origin(state: &ApiState, filter: &Filter) -> Result<Option<(String, String)>,
 }
 
 pub(super) fn require_origins(state: &ApiState) -> Result<(), Problem> {
-    let version = browse::Filter::ORIGIN_VERSION;
-    if state.client.cluster_version() < version {
+    if !state.client.supports(Feature::OriginFilter) {
         return Err(Problem::needs_version(
             "selecting dead letters by origin",
-            version,
+            Feature::OriginFilter.version(),
         ));
     }
     Ok(())

@@ -7,9 +7,8 @@ use axum::{
 };
 use tanda_api::import::{ImportRefusal, Imported, MessageSize};
 use tanda_model::{
-    Limits, PublishError,
+    Feature, Limits, PublishError,
     manage::import::{CheckImport, ImportMessages, ImportOutcome},
-    settings::SETTINGS_VERSION,
 };
 use tanda_session::amqp::ImportBatch;
 
@@ -97,7 +96,7 @@ async fn open(
     path: QueuePath,
 ) -> Result<ReadableQueue, Problem> {
     auth.require_superadmin(ACTION)?;
-    if state.client.cluster_version() < SETTINGS_VERSION {
+    if !state.client.supports(Feature::MessageRequests) {
         return Err(Problem::needs_finalize("an import of messages"));
     }
     let (vhost, name) = (path.0.vhost, path.0.name);

@@ -7,13 +7,13 @@ use tanda_api::{
     removal::{Removal, RemovalList, StartRemoval},
 };
 use tanda_model::{
-    Ordering, QueueNotFound,
+    Feature, Ordering, QueueNotFound,
     manage::{
         browse::{BrowseError, Filter, MessageState},
         messages::{RemovalProgress, RemovalStep},
         settings::ShowSettings,
     },
-    settings::{SETTINGS_VERSION, Setting},
+    settings::Setting,
 };
 
 use super::{
@@ -49,7 +49,7 @@ async fn start(
     body: Bytes,
 ) -> Started<Removal> {
     let queue = ReadableQueue::open(&state, &auth, path, "removal").await?;
-    if state.client.cluster_version() < SETTINGS_VERSION {
+    if !state.client.supports(Feature::MessageRequests) {
         return Err(Problem::needs_finalize("removing messages by a filter"));
     }
     no_query(query)?;

@@ -3,12 +3,10 @@
 use axum::http::StatusCode;
 use tanda_api::policy::Loss;
 use tanda_model::{
-    CreateQueueError, Subject, UpdateQueueError, VhostId, VhostInfo,
+    CreateQueueError, Feature, Subject, UpdateQueueError, VhostId, VhostInfo,
     admin::admin_call,
     manage::settings::{ChangeSettings, DefineQueue},
-    settings::{
-        Changes, QueueDefinition, QueueType, SETTINGS_VERSION, Setting, SettingValue, Values,
-    },
+    settings::{Changes, QueueDefinition, QueueType, Setting, SettingValue, Values},
 };
 use tanda_session::{Permits, login::Permission};
 use tanda_wire::amqp::{Table, Value};
@@ -46,7 +44,7 @@ impl<'a> Edit<'a> {
                 it.authorize(Permission::Configure, "queue", name)
             })
             .await?;
-        if state.client.cluster_version() < SETTINGS_VERSION {
+        if !state.client.supports(Feature::AllSettings) {
             return Err(Problem::needs_finalize(
                 "creating or changing a queue by its settings",
             ));

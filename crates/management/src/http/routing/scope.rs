@@ -4,11 +4,8 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use tanda_model::{
-    Caller, Permission as Granted, TopologyError, VhostId,
-    manage::{
-        monitor::SampleQueue,
-        settings::{CREATOR_VERSION, ShowCreator},
-    },
+    Caller, Feature, Permission as Granted, TopologyError, VhostId,
+    manage::{monitor::SampleQueue, settings::ShowCreator},
 };
 use tanda_runtime::users::KeyIdentity;
 use tanda_session::{
@@ -93,7 +90,7 @@ impl Scope {
             return Ok(());
         }
         let name = queue.to_owned();
-        if client.cluster_version() >= CREATOR_VERSION
+        if client.supports(Feature::QueueCreator)
             && let Some(creator) = client.ask(ShowCreator { vhost, name }).await?
             && principal.subject() == Some(creator)
         {

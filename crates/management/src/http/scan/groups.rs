@@ -7,8 +7,7 @@ use std::{
 };
 
 use tanda_model::{
-    AdminCall, ClusterView, GroupId, GroupReply, GroupRequest, LEDGER_VERSION, QueueLedger,
-    VhostId,
+    AdminCall, ClusterView, Feature, GroupId, GroupReply, GroupRequest, QueueLedger, VhostId,
     manage::{
         controls::ControlSummary,
         monitor::{
@@ -16,7 +15,6 @@ use tanda_model::{
             SampleQueues, SampleTemporary, Slice, SumQueues, TemporaryQueue,
         },
     },
-    settings::SETTINGS_VERSION,
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::time::timeout;
@@ -100,7 +98,7 @@ impl<'a> QueueScan<'a> {
         &mut self,
         vhost: Option<VhostId>,
     ) -> Result<BTreeMap<(VhostId, Arc<str>), ControlSummary>, ClientError> {
-        if self.client.cluster_version() < SETTINGS_VERSION {
+        if !self.client.supports(Feature::QueueControls) {
             return Ok(BTreeMap::new());
         }
         let slices = self
@@ -114,7 +112,7 @@ impl<'a> QueueScan<'a> {
         &mut self,
         vhost: Option<VhostId>,
     ) -> Result<Option<BTreeMap<(VhostId, Arc<str>), QueueLedger>>, ClientError> {
-        if self.client.cluster_version() < LEDGER_VERSION {
+        if !self.client.supports(Feature::Ledger) {
             return Ok(None);
         }
         let slices = self.visit_despite_moves(move |from| SampleLedgers { vhost, from });
@@ -238,7 +236,7 @@ impl<'a> QueueScan<'a> {
 
 /// Whether the meta group's leader reports the settings of other groups' queues.
 pub(in crate::http) const fn has_directory(view: &ClusterView) -> bool {
-    view.version >= 2
+    view.supports(Feature::AllSettings)
 }
 
 fn without_leader(view: &ClusterView) -> impl Iterator<Item = GroupId> {

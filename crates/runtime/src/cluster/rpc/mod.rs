@@ -20,7 +20,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tanda_cluster::Packet;
-use tanda_model::{ClusterView, NodeId};
+use tanda_model::{ClusterView, Feature, NodeId};
 use tokio::{
     sync::{Semaphore, mpsc, watch},
     time::timeout,
@@ -32,8 +32,6 @@ pub(crate) use self::packet::RpcPacket;
 use self::{outgoing::OutgoingCall, packet::Step};
 use crate::random;
 
-/// The first cluster version that has calls.
-const VERSION_MIN: u16 = 2;
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 const REPLY_BYTES_MAX: usize = 64 << 20;
 /// As large as a fragment of the clients' requests, which share the traffic class.
@@ -98,7 +96,7 @@ impl Rpc {
 
     /// Whether the cluster version in force has calls.
     pub const fn is_supported(view: &ClusterView) -> bool {
-        view.version >= VERSION_MIN
+        view.supports(Feature::NodeCalls)
     }
 
     /// The calls of other nodes. Earlier requests are dropped, and their callers repeat them.

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::cluster::call::{CallKind, ReturnKind, SETTINGS_REPORT_VERSION, SettingsReport};
-use tanda_model::{GroupId, Millis, QueueId};
+use tanda_model::cluster::call::{CallKind, ReturnKind, SettingsReport};
+use tanda_model::{Feature, GroupId, Millis, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::{CallPurpose, Calls};
@@ -30,7 +30,7 @@ pub(crate) struct SettingsReports {
 impl SettingsReports {
     /// Call when a queue of a data group is updated or activated.
     pub(crate) fn add(&mut self, store: &QueueStore, id: QueueId) {
-        if store.is_data_group() && store.config.has_all_settings() {
+        if store.is_data_group() && store.config.supports(Feature::AllSettings) {
             self.unreported.insert(id);
         }
     }
@@ -44,7 +44,7 @@ impl SettingsReports {
     }
 
     pub(crate) fn send_due(&mut self, cx: &mut Cx<'_>, store: &QueueStore, calls: &mut Calls) {
-        let has_batches = store.config.cluster_version >= SETTINGS_REPORT_VERSION;
+        let has_batches = store.config.supports(Feature::SettingsReports);
         if has_batches && !core::mem::replace(&mut self.has_listed_all, true) {
             let sources = store
                 .state

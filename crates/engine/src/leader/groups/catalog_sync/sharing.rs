@@ -7,8 +7,8 @@ use tanda_model::cluster::call::{ByteLimit, Order, Return, ReturnKind, Shared, S
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::manage::{policy, quotas};
 use tanda_model::{
-    AdminReply, GroupHint, GroupId, GroupReply, Lsn, Millis, QueueId, ReplyTo, Subject,
-    VHOST_SCOPE_VERSION, manage,
+    AdminReply, Feature, GroupHint, GroupId, GroupReply, Lsn, Millis, QueueId, ReplyTo, Subject,
+    manage,
 };
 
 use super::confirmations::Confirmations;
@@ -164,7 +164,7 @@ impl Sharer<'_> {
             limits: self.byte_limits(group),
             throttles: self.grantor.throttles_outside(group),
         };
-        let order = if self.store.config.cluster_version >= VHOST_SCOPE_VERSION {
+        let order = if self.store.config.supports(Feature::VhostScopes) {
             let config = SharedConfig {
                 changes: changes.collect(),
                 is_complete,

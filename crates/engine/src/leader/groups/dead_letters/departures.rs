@@ -4,9 +4,9 @@
 //! once its targets have it. A queue has one batch in flight.
 
 use tanda_model::cluster::call::{CallKind, Letter, ReturnKind};
-use tanda_model::dead_letter::relay::{Batch, BatchStamp, LetterOptions, RECEIPTS_VERSION};
+use tanda_model::dead_letter::relay::{Batch, BatchStamp, LetterOptions};
 use tanda_model::ids::QueueIndex;
-use tanda_model::{GroupId, QueueId};
+use tanda_model::{Feature, GroupId, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departures, stamp};
@@ -76,8 +76,11 @@ impl DepartureSender<'_> {
             letters: batch.options.clone(),
             bytes: batch.items.iter().map(|it| it.message.content.len()).sum(),
         };
-        batch.stamp =
-            (self.store.config.cluster_version >= RECEIPTS_VERSION).then_some(departure.stamp);
+        batch.stamp = self
+            .store
+            .config
+            .supports(Feature::Receipts)
+            .then_some(departure.stamp);
         self.waiting(index).in_flight = Some(departure.stamp);
         self.departures.in_flight_bytes += departure.bytes;
         (self.calls).call(

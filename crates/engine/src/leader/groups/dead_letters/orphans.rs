@@ -6,10 +6,10 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::cluster::call::{Letter, ReturnKind};
-use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome, RECEIPTS_VERSION};
+use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
-    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Millis, QueueId,
+    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Feature, Millis, QueueId,
 };
 
 use crate::leader::context::Cx;
@@ -121,10 +121,11 @@ impl OrphanKeeper<'_> {
         let orphans = take_bytes(positions.filter_map(|it| read(cx, queue, it)), room);
         let (id, count) = (queue.identity().id, orphans.len());
         let bytes = orphans.iter().map(Orphan::memory_bytes).sum();
-        let may_log = self.store.config.cluster_version >= 2 && cx.journal.has_room_for(bytes);
+        let may_log =
+            self.store.config.supports(Feature::LoggedOrphans) && cx.journal.has_room_for(bytes);
         for mut orphan in orphans {
             // Release 0.1.2 cannot read the flag.
-            orphan.at_least_once &= self.store.config.cluster_version >= RECEIPTS_VERSION;
+            orphan.at_least_once &= self.store.config.supports(Feature::Receipts);
             let record = OrphanRecord::Added(Box::new(orphan));
             if may_log {
                 self.store.commit(cx, CatalogRecord::Orphan(record));
@@ -148,7 +149,7 @@ impl OrphanKeeper<'_> {
     }
 
     pub(crate) fn letters(&self, cx: &Cx<'_>, orphans: &[Orphan]) -> Batch<Letter> {
-        let has_stamp = self.store.config.cluster_version >= RECEIPTS_VERSION;
+        let has_stamp = self.store.config.supports(Feature::Receipts);
         Batch {
             stamp: has_stamp.then(|| stamp(cx, None)),
             blocked: BTreeSet::new(),

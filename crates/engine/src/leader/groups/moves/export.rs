@@ -1,6 +1,7 @@
 //! Encodes a frozen queue in chunks, for a move in cluster version 1.
 
 use bytes::Bytes;
+use tanda_model::Feature;
 use tanda_model::cluster::call::{ExportCursor, MoveChunk, ReturnKind};
 use tanda_model::ids::QueueIndex;
 
@@ -39,7 +40,7 @@ impl Exporter<'_> {
         let Some(chunk) = self.read_chunk(cx, index, from) else {
             return ReturnKind::Busy;
         };
-        let is_due = chunk.next.is_none() && self.store.config.cluster_version >= 2;
+        let is_due = chunk.next.is_none() && self.store.config.supports(Feature::GraceHandover);
         match is_due
             .then(|| graces(self.store, index, cx.now))
             .filter(|it| !it.is_empty())

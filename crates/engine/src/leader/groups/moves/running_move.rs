@@ -1,10 +1,10 @@
 //! What the meta group knows about one move.
 
 use tanda_model::cluster::call::{ExportCursor, Order, ReturnKind};
-use tanda_model::cluster::copy::{COPY_VERSION, CopyRequest};
+use tanda_model::cluster::copy::CopyRequest;
 use tanda_model::{
-    AdminReply, ClusterChangeError, EngineConfig, GroupId, GroupReply, Millis, NodeId, QueueId,
-    ReplyTo,
+    AdminReply, ClusterChangeError, EngineConfig, Feature, GroupId, GroupReply, Millis, NodeId,
+    QueueId, ReplyTo,
 };
 
 use super::copy::pace::{NextStep, Pace};
@@ -53,7 +53,9 @@ impl RunningMove {
             requesters: Vec::from_iter(requester.map(|it| it.0)),
             phase: Phase::Copying,
             is_cancelled: false,
-            pace: (config.cluster_version >= COPY_VERSION).then(|| Pace::new(config)),
+            pace: config
+                .supports(Feature::CopyBeforePause)
+                .then(|| Pace::new(config)),
             next: Some(ExportCursor::default()),
             retry_at: None,
         }

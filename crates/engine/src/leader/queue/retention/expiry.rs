@@ -10,12 +10,12 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::{EngineConfig, MessageId, Millis};
+use tanda_model::{EngineConfig, Feature, MessageId, Millis};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::lanes::oldest::Subset;
-use crate::record::lifetime::{Lifetime, TTL_START_VERSION};
+use crate::record::lifetime::Lifetime;
 use crate::state::queue::entries::{Flags, Location, Slot};
 
 /// A queue's expiry state.
@@ -158,7 +158,7 @@ impl Queue {
         config: &EngineConfig,
     ) -> Option<Lifetime> {
         let shortest = [ttl_ms, self.expiry.ttl_ms].into_iter().flatten().min()?;
-        if ttl_ms == Some(shortest) || config.cluster_version < TTL_START_VERSION {
+        if ttl_ms == Some(shortest) || !config.supports(Feature::TtlStart) {
             return Some(Lifetime::fixed(start.after_ms(shortest)));
         }
         Some(Lifetime {

@@ -12,9 +12,8 @@ use axum::{
 };
 use tanda_api::message::{MessageDetails, MessageEvent, MessageHistory};
 use tanda_model::{
-    MessageId, Permission,
+    Feature, MessageId, Permission,
     manage::messages::{Action, EventKind, HistoryEvent, MessageReport},
-    settings::SETTINGS_VERSION,
 };
 
 use self::{
@@ -109,7 +108,7 @@ impl<'a> MessageRequest<'a> {
         queue: ReadableQueue,
         options: Options,
     ) -> Result<Self, Problem> {
-        if state.client.cluster_version() < SETTINGS_VERSION {
+        if !state.client.supports(Feature::MessageRequests) {
             return Err(Problem::needs_finalize("a request about a single message"));
         }
         let lookup = Lookup::new(state, options.identifier.clone());

@@ -1,0 +1,91 @@
+//! What each cluster version adds (docs/formats/versions.md).
+
+/// The newest cluster version of this release.
+pub const CLUSTER_VERSION: u16 = 3;
+
+macro_rules! features {
+    ($($(#[$doc:meta])* $name:ident since $version:literal,)*) => {
+        /// Records or requests that an earlier release cannot read. Nodes use them only once the
+        /// cluster version includes them.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Feature {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Feature {
+            /// The first cluster version that has this feature.
+            #[inline]
+            pub const fn version(self) -> u16 {
+                match self {
+                    $(Self::$name => $version,)*
+                }
+            }
+        }
+
+        $(const _: () = assert!(Feature::$name.is_in(CLUSTER_VERSION), "raise CLUSTER_VERSION");)*
+    };
+}
+
+features! {
+    /// A queue can have any setting, and the meta group reports those of all queues.
+    AllSettings since 2,
+    /// A backup includes the engine's clock.
+    BackupClock since 2,
+    /// A blob keeps the chunks of its upload.
+    BlobChunks since 2,
+    /// Every node reports which broker it belongs to.
+    BrokerIdentity since 2,
+    /// A move copies a queue before it pauses it.
+    CopyBeforePause since 2,
+    /// A settlement can postpone or abandon a message, and is refused for a superseded lease.
+    ExtendedSettlements since 2,
+    /// A handover or move passes on the remaining reclaim graces.
+    GraceHandover since 2,
+    /// Each node routes the publishes of its own clients.
+    LocalRouting since 2,
+    /// The log keeps the waiting dead letters of a deleted queue.
+    LoggedOrphans since 2,
+    /// Messages can be imported, removed, changed, and selected by ID or error.
+    MessageRequests since 2,
+    /// The management of one node can call that of another.
+    NodeCalls since 2,
+    /// Policies have queue types, and one request stores several policies.
+    PolicyEntries since 2,
+    /// A queue has pauses, and limits of single fairness keys.
+    QueueControls since 2,
+    /// A data group reports the publishes that a quota has refused.
+    QuotaRefusals since 2,
+    /// A third node relays the packets of a failed link.
+    RelayedLinks since 2,
+    /// A virtual host has its own API keys, runtime configuration and throttles.
+    VhostScopes since 2,
+
+    /// A queue's record includes the declared throttles.
+    DeclaredThrottles since 3,
+    /// Any text can spell the parts of a key.
+    KeySyntax since 3,
+    /// Queues have a ledger.
+    Ledger since 3,
+    /// A filter can select dead letters by the queue that they left.
+    OriginFilter since 3,
+    /// A data group serves only under a policy lease.
+    PolicyLeases since 3,
+    /// A request can ask for the creator of a queue.
+    QueueCreator since 3,
+    /// Groups exchange letters in stamped batches, and targets keep receipts.
+    Receipts since 3,
+    /// A data group reports the settings of its queues in batches.
+    SettingsReports since 3,
+    /// Records have the time from which a message's TTL counts.
+    TtlStart since 3,
+    /// Every leader completes the deletion of a marked virtual host.
+    VhostDeletionMarks since 3,
+}
+
+impl Feature {
+    /// Whether a cluster of this version may use the feature.
+    #[inline]
+    pub const fn is_in(self, cluster_version: u16) -> bool {
+        cluster_version >= self.version()
+    }
+}
