@@ -536,12 +536,15 @@ pub enum UpdateQueueError {
 }
 
 impl UpdateQueueError {
+    /// The `setting` of [`Self::exclusive`], which names no real setting.
+    pub const EXCLUSIVE: &str = "exclusive";
+
     /// The queue is exclusive to another connection. This is not a separate variant, because nodes
     /// of every release must decode it.
     #[must_use]
     pub fn exclusive() -> Self {
         Self::InvalidSetting {
-            setting: "exclusive".to_owned(),
+            setting: Self::EXCLUSIVE.to_owned(),
             problem: "the queue is exclusive to another connection".to_owned(),
         }
     }

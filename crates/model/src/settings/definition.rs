@@ -88,7 +88,8 @@ pub struct QueueDefinition {
 }
 
 impl QueueDefinition {
-    /// Why an automatic dead-letter queue refuses a setting of its source.
+    /// Why an automatic dead-letter queue refuses a setting of its source. The wording is part of
+    /// the protocol between nodes, because release 0.1.2 recognizes this refusal by nothing else.
     pub const SOURCE_ONLY: &str = "does not apply to an automatic dead-letter queue; set it on the \
                                    source queue, or give that another 'dead-letter-queue'";
 

@@ -105,7 +105,11 @@ pub(super) const fn create_queue(error: &CreateQueueError) -> ErrorCode {
 /// arises only for dead-letter queues.
 pub(super) fn update_queue(error: &UpdateQueueError) -> ErrorCode {
     match error {
-        _ if *error == UpdateQueueError::exclusive() => ErrorCode::Forbidden,
+        UpdateQueueError::InvalidSetting { setting, .. }
+            if setting == UpdateQueueError::EXCLUSIVE =>
+        {
+            ErrorCode::Forbidden
+        }
         UpdateQueueError::NotFound => ErrorCode::QueueNotFound,
         UpdateQueueError::ReservedName => ErrorCode::ImmutableSetting,
         UpdateQueueError::InvalidSetting { problem, .. }

@@ -80,14 +80,20 @@ impl Creation {
             durable: true,
             ..ExchangeSpec::default()
         };
+        let lookup = DeclareExchange {
+            spec: ExchangeSpec {
+                passive: true,
+                ..spec.clone()
+            },
+        };
         ask_admin(DeclareExchange { spec }, |run, result| match result {
             Ok(()) => self.on_created(DataType::Pubsub),
-            // An exchange of another type has the name.
-            Err(error)
-                if error.text.starts_with("inequivalent")
-                    || error.code == TopologyCode::WrongType =>
-            {
-                Err(Refusal::new(Code::Exists, error.text))
+            // Either a different exchange has the name, or the new one would exceed a limit.
+            Err(error) if error.code == TopologyCode::PreconditionFailed => {
+                ask_admin(lookup, |run, found| match found {
+                    Ok(()) => Err(Refusal::new(Code::Exists, error.text)),
+                    Err(_) => Err(run.link.topology_failure(error).into()),
+                })
             }
             Err(error) => Err(run.link.topology_failure(error).into()),
         })
