@@ -115,7 +115,7 @@ impl RemainingGraces {
 
     /// An upper bound of the encoded size.
     pub fn weight_bytes(&self) -> usize {
-        let of_queues = self.queues.iter().map(|it| 1 + it.1.leases.len());
+        let of_queues = self.queues.iter().map(|(_, queue)| 1 + queue.leases.len());
         32 * (of_queues.sum::<usize>() + self.owners.len())
     }
 }

@@ -251,7 +251,7 @@ impl GroupRequest {
             Self::ResumeGraces(it) => it.weight_bytes(),
             Self::CountRouted(all) => all
                 .iter()
-                .map(|it| 128 + it.1.unroutable_keys.len() * 320)
+                .map(|(_, counts)| 128 + counts.unroutable_keys.len() * 320)
                 .sum(),
             Self::Call(call) => call.weight_bytes(),
             Self::Return(result) => result.as_ref().map_or(0, Return::weight_bytes),

@@ -41,12 +41,14 @@ const OF_BROKER: [&str; 8] = [
 pub fn of(content: Content<'_>, fairness_key: &str) -> String {
     let mut marker = digest(KeyKind::Payload, b"", content.payload().unwrap_or_default());
     marker += &digest(KeyKind::FairnessKey, b"", fairness_key.as_bytes());
-    let headers = content.headers().filter(|it| *it.0 != *HEADER.as_bytes());
-    marker.extend(headers.map(|it| digest(KeyKind::Header, &it.0, &it.1)));
+    let headers = content
+        .headers()
+        .filter(|(name, _)| **name != *HEADER.as_bytes());
+    marker.extend(headers.map(|(name, value)| digest(KeyKind::Header, &name, &value)));
     marker.extend(
         content
             .attributes()
-            .map(|it| digest(KeyKind::Attribute, it.0, it.1)),
+            .map(|(name, value)| digest(KeyKind::Attribute, name, value)),
     );
     marker
 }

@@ -117,8 +117,8 @@ impl fmt::Display for KeyPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = WORDS
             .iter()
-            .find(|it| it.1 == self.kind)
-            .map_or("", |it| it.0);
+            .find(|(_, kind)| *kind == self.kind)
+            .map_or("", |(word, _)| word);
         let colon = if self.kind.is_named() { ":" } else { "" };
         write!(f, "{word}{colon}{}", self.public_name())
     }
@@ -127,6 +127,8 @@ impl fmt::Display for KeyPart {
 /// Amaquet spells the words with underscores.
 fn kind_of(word: &str) -> Option<KeyKind> {
     let word = word.trim().replace('_', "-");
-    let found = WORDS.iter().find(|it| it.0.eq_ignore_ascii_case(&word));
-    found.map(|it| it.1)
+    let found = WORDS
+        .iter()
+        .find(|(known, _)| known.eq_ignore_ascii_case(&word));
+    found.map(|(_, kind)| *kind)
 }

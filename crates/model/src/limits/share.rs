@@ -61,7 +61,7 @@ impl SharedLimit {
         let free = free.ok_or(LimitReached::Total)?;
         let fits = |reserved: usize| reserved + used.div_ceil(SHARE_OF_FREE) <= free;
         let reserved = reserve * (self.vhosts - 1);
-        let others = counts.by_vhost.iter().filter(|it| it.0 != vhost);
+        let others = counts.by_vhost.iter().filter(|(other, _)| *other != vhost);
         let taken = others.map(|(_, used)| reserve.min(*used));
         // The first test saves the sum while the limit is far away.
         if fits(reserved) || fits(reserved.saturating_sub(taken.sum())) {

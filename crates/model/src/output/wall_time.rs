@@ -151,7 +151,9 @@ impl Times for crate::ExplanationDetails {
         self.consumers.convert(by);
         self.oldest_lease.convert(by);
         self.groups.convert(by);
-        self.buckets.iter_mut().for_each(|it| it.1.convert(by));
+        self.buckets
+            .iter_mut()
+            .for_each(|(_, bucket)| bucket.convert(by));
         self.unreadable_page_retry_at.convert(by);
         self.unroutable.convert(by);
     }

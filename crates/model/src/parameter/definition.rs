@@ -98,8 +98,8 @@ impl Definition {
     pub fn capped_by(&self, operator: &Self) -> (Bytes, Vec<&'static str>) {
         let caps: Vec<_> = operator.keys.iter().zip(operator.entries()).collect();
         let winners = self.keys.iter().zip(self.entries()).filter(|(key, it)| {
-            let cap = caps.iter().find(|cap| cap.0 == *key);
-            cap.is_none_or(|cap| is_within_cap(key, &it.value, &cap.1.value))
+            let cap = caps.iter().find(|(capped, _)| capped == key);
+            cap.is_none_or(|(_, cap)| is_within_cap(key, &it.value, &cap.value))
         });
         let (mut table, mut keys) = (Vec::new(), Vec::new());
         for (key, entry) in winners.chain(caps.iter().copied()) {

@@ -94,7 +94,7 @@ impl DeclareQueue {
             (!self.durable, "non-durable"),
         ];
         if queue_type == QueueType::Quorum
-            && let Some((_, property)) = temporary.into_iter().find(|it| it.0)
+            && let Some((_, property)) = temporary.into_iter().find(|(is_set, _)| *is_set)
         {
             return Err(refused(format!("invalid property '{property}' for {text}")));
         }
@@ -143,9 +143,11 @@ impl<'a> Args<'a> {
         let entries = self.table.iter().map_while(Result::ok);
         let known =
             entries.filter_map(|it| Some((Setting::from_argument(it.key.as_bytes())?, it.value)));
-        let mut all: Vec<_> = known.filter(|it| it.0 != Setting::QueueType).collect();
-        all.sort_by_key(|it| it.0);
-        all.dedup_by_key(|it| it.0);
+        let mut all: Vec<_> = known
+            .filter(|(setting, _)| *setting != Setting::QueueType)
+            .collect();
+        all.sort_by_key(|(setting, _)| *setting);
+        all.dedup_by_key(|(setting, _)| *setting);
         all
     }
 

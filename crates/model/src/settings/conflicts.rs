@@ -3,8 +3,14 @@
 use super::{QueueDefinition, Setting, SettingError, SettingValue, Values};
 use crate::topology::args::quoted;
 
-/// The conflicts among the values of a queue or a policy, each with its second setting.
-pub(super) fn among(values: &Values) -> Vec<(SettingError, Setting)> {
+/// The setting of `error` contradicts the `other`.
+pub(super) struct Conflict {
+    pub(super) error: SettingError,
+    pub(super) other: Setting,
+}
+
+/// The conflicts among the values of a queue or a policy.
+pub(super) fn among(values: &Values) -> Vec<Conflict> {
     use Setting::{
         DeadLetterExchange, DeadLetterQueue, DeadLetterRoutingKey, DelayedRetryMax,
         DelayedRetryMin, DelayedRetryType, Ordering, OrderingKey,
@@ -36,11 +42,15 @@ pub(super) fn among(values: &Values) -> Vec<(SettingError, Setting)> {
                 true => format!("needs '{name}' if it is {value}; set both or neither"),
                 false => format!("is {value}, which rules out '{name}'; remove one of them"),
             };
-            found.push((SettingError::new(setting, rest), other));
+            let error = SettingError::new(setting, rest);
+            found.push(Conflict { error, other });
         }
     }
     let delays = check_order(values, DelayedRetryMin, DelayedRetryMax);
-    found.extend(delays.err().map(|it| (it, DelayedRetryMin)));
+    found.extend(delays.err().map(|error| Conflict {
+        error,
+        other: DelayedRetryMin,
+    }));
     found
 }
 
@@ -51,7 +61,7 @@ pub(super) fn check_lifetime(queue: &QueueDefinition) -> Result<(), SettingError
         (queue.auto_delete, "'auto-delete'"),
         (!queue.durable, "'durable' set to false"),
     ];
-    let Some((_, property)) = temporary.into_iter().find(|it| it.0) else {
+    let Some((_, property)) = temporary.into_iter().find(|(is_set, _)| *is_set) else {
         return Ok(());
     };
     let is = |setting, value: SettingValue| queue.values.get(setting) == Some(&value);
@@ -86,7 +96,7 @@ pub(super) fn check_delays(values: &Values) -> Result<(), SettingError> {
 
 fn check_order(values: &Values, low: Setting, high: Setting) -> Result<(), SettingError> {
     let number = |setting| values.get(setting)?.as_integer();
-    let Some((min, max)) = number(low).zip(number(high)).filter(|it| it.0 > it.1) else {
+    let Some((min, max)) = number(low).zip(number(high)).filter(|(min, max)| min > max) else {
         return Ok(());
     };
     let rest = format!("is {max}, but must be at least '{}', {min}", low.name());
@@ -103,6 +113,9 @@ impl Values {
         check_delays(self)?;
         // The exchange may be the queue's own.
         let conflicts = among(&self.filtered(|it| it != Setting::DeadLetterRoutingKey));
-        conflicts.into_iter().next().map_or(Ok(()), |it| Err(it.0))
+        conflicts
+            .into_iter()
+            .next()
+            .map_or(Ok(()), |it| Err(it.error))
     }
 }

@@ -160,7 +160,7 @@ impl QueueDefinition {
         next.script_version = self
             .script_version
             .saturating_add(changes.has(Setting::OnEnqueue).into());
-        next.reads_fila_config &= !changes.0.iter().any(|it| it.0.is_script());
+        next.reads_fila_config &= !changes.0.iter().any(|(setting, _)| setting.is_script());
         next.check(|it| changes.has(it))?;
         next.keep_defaults(defaults);
         next.raise_retry_max(changes);
@@ -181,7 +181,11 @@ impl QueueDefinition {
             is_legacy: false,
             ..self.clone()
         };
-        for (setting, value) in changes.0.iter().filter(|it| !it.0.spec().is_fixed) {
+        for (setting, value) in changes
+            .0
+            .iter()
+            .filter(|(setting, _)| !setting.spec().is_fixed)
+        {
             next.dead_letter_values.set(*setting, value.clone());
         }
         if let Some(max) = next.of_dead_letter_queue().raised_retry_max(changes) {
@@ -244,7 +248,7 @@ impl QueueDefinition {
             KeyValue(setting, value).stored(&Values::default(), Feature::KeySyntax.version());
         let keys = [exact(value), as_new.ok().as_ref().and_then(exact)];
         let all = self.values.iter().chain(self.replaced.iter());
-        all.filter(|it| it.0 == setting).any(|(_, own)| {
+        all.filter(|(own, _)| *own == setting).any(|(_, own)| {
             own == value
                 || KeyValue(setting, own).written() == *value
                 || exact(own).is_some_and(|it| keys.contains(&Some(it)))
@@ -264,7 +268,7 @@ impl QueueDefinition {
                 let all = &self.replaced.0;
                 let is_repeated = |at: &usize| {
                     all.iter()
-                        .filter(|it| all.get(*at).is_some_and(|own| own.0 == it.0))
+                        .filter(|(other, _)| all.get(*at).is_some_and(|(own, _)| own == other))
                         .count()
                         > 1
                 };
@@ -308,9 +312,10 @@ impl QueueDefinition {
     /// Skips conflicts among unchanged values, which an earlier release may have stored.
     fn check(&self, is_changed: impl Fn(Setting) -> bool) -> Result<(), SettingError> {
         let mut conflicts = conflicts::among(&self.values).into_iter();
-        if let Some((error, _)) = conflicts.find(|it| is_changed(it.0.setting) || is_changed(it.1))
+        if let Some(conflict) =
+            conflicts.find(|it| is_changed(it.error.setting) || is_changed(it.other))
         {
-            return Err(error);
+            return Err(conflict.error);
         }
         let setting = Setting::DeadLetterQueue;
         if !self.is_paired && self.values.get(setting) == Some(&SettingValue::Flag(true)) {

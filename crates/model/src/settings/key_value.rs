@@ -95,15 +95,14 @@ impl<'a> KeyValue<'a> {
 
     /// What a stored value means, if its written form does not tell.
     pub fn meaning(self) -> Option<String> {
-        let texts = self.texts();
+        let (Self(setting, value), texts) = (self, self.texts());
         if texts.iter().all(Found::is_plain_name) {
             return None;
         }
-        if self.0 != Setting::Throttles {
-            return Some(describe(&self.1.to_key()?));
+        if setting != Setting::Throttles {
+            return Some(describe(&value.to_key()?));
         }
-        let throttles = self
-            .1
+        let throttles = value
             .to_throttles()
             .into_iter()
             .map(|it| match it.key.is_empty() {
@@ -134,12 +133,13 @@ impl<'a> KeyValue<'a> {
     }
 
     fn convert(self, mut choose: impl FnMut(Found<'a>) -> Reading) -> SettingValue {
-        let (value, mut out) = (self.1.to_amqp(), Vec::new());
-        if let (Setting::Throttles, Value::Array(items)) = (self.0, value) {
+        let Self(setting, original) = self;
+        let (value, mut out) = (original.to_amqp(), Vec::new());
+        if let (Setting::Throttles, Value::Array(items)) = (setting, value) {
             for item in items.iter().map_while(Result::ok) {
                 convert_throttle(item.value, &mut choose, &mut out);
             }
-        } else if let Some(syntax) = self.0.spec().value_type.key_syntax()
+        } else if let Some(syntax) = setting.spec().value_type.key_syntax()
             && let Some(key) = KeyText::of_setting(value)
         {
             match choose(Found {
@@ -153,7 +153,7 @@ impl<'a> KeyValue<'a> {
                 }
             }
         } else {
-            return self.1.clone();
+            return original.clone();
         }
         SettingValue::List(out.into())
     }

@@ -220,7 +220,7 @@ impl From<&QueueChanges> for Changes {
         ];
         Self(
             all.into_iter()
-                .filter_map(|it| Some((it.0, it.1?)))
+                .filter_map(|(setting, value)| Some((setting, value?)))
                 .collect(),
         )
     }

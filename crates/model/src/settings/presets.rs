@@ -10,8 +10,9 @@ pub struct Presets(pub Vec<(QueueType, Setting, SettingValue)>);
 impl Presets {
     /// The settings that [`Self::apply`] would add.
     pub fn missing_in(&self, queue: &QueueDefinition) -> impl Iterator<Item = Setting> {
-        let of_type = self.0.iter().filter(|it| it.0 == queue.queue_type);
-        of_type.map(|it| it.1).filter(|it| !queue.values.has(*it))
+        self.0.iter().filter_map(|&(queue_type, setting, _)| {
+            (queue_type == queue.queue_type && !queue.values.has(setting)).then_some(setting)
+        })
     }
 
     /// Adds the values that the queue's creator has left open.

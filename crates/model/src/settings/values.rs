@@ -37,7 +37,8 @@ impl Values {
 
     /// The value of a setting.
     pub fn get(&self, setting: Setting) -> Option<&SettingValue> {
-        self.0.iter().find(|it| it.0 == setting).map(|it| &it.1)
+        let found = self.0.iter().find(|(own, _)| *own == setting);
+        found.map(|(_, value)| value)
     }
 
     /// Whether the setting has a value.
@@ -47,11 +48,11 @@ impl Values {
 
     /// Sets or removes a value, and returns the previous one.
     pub fn set(&mut self, setting: Setting, value: Option<SettingValue>) -> Option<SettingValue> {
-        let old = self.0.iter().position(|it| it.0 == setting);
+        let old = self.0.iter().position(|(own, _)| *own == setting);
         let old = old.map(|at| self.0.remove(at).1);
         if let Some(value) = value {
             self.0.insert(
-                self.0.partition_point(|it| it.0 < setting),
+                self.0.partition_point(|(own, _)| *own < setting),
                 (setting, value),
             );
         }
@@ -66,13 +67,20 @@ impl Values {
     /// The values of the settings that `keep` accepts.
     #[must_use]
     pub fn filtered(&self, keep: impl Fn(Setting) -> bool) -> Self {
-        Self(self.0.iter().filter(|it| keep(it.0)).cloned().collect())
+        Self(
+            self.0
+                .iter()
+                .filter(|(own, _)| keep(*own))
+                .cloned()
+                .collect(),
+        )
     }
 
     /// Without scripts, which the queue's hooks count.
     pub(super) fn memory_bytes(&self) -> usize {
-        let values = self.iter().filter(|it| !it.0.is_script());
-        size_of_val(self.0.as_slice()) + values.map(|it| it.1.memory_bytes()).sum::<usize>()
+        let values = self.iter().filter(|(setting, _)| !setting.is_script());
+        let value_bytes: usize = values.map(|(_, value)| value.memory_bytes()).sum();
+        size_of_val(self.0.as_slice()) + value_bytes
     }
 }
 
@@ -116,7 +124,7 @@ impl Changes {
 
     /// Whether the setting is set or reset.
     pub fn has(&self, setting: Setting) -> bool {
-        self.0.iter().any(|it| it.0 == setting)
+        self.0.iter().any(|(own, _)| *own == setting)
     }
 
     /// The values that are set.
@@ -131,7 +139,8 @@ impl Changes {
 
 impl From<Values> for Changes {
     fn from(values: Values) -> Self {
-        Self(values.0.into_iter().map(|it| (it.0, Some(it.1))).collect())
+        let all = values.0.into_iter();
+        Self(all.map(|(setting, value)| (setting, Some(value))).collect())
     }
 }
 

@@ -121,7 +121,14 @@ pub struct Ledger {
     /// Publishes that the queue did not store because it knew their deduplication key.
     pub duplicates: u64,
     /// The reasons that have occurred, sorted by number. A new reason does not change the format.
-    departures: Vec<(u8, u64)>,
+    departures: Vec<Departures>,
+}
+
+/// The messages that have left for the reason with this code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Departures {
+    code: u8,
+    count: u64,
 }
 
 impl Ledger {
@@ -136,7 +143,7 @@ impl Ledger {
     /// The number of messages that left for this reason.
     #[must_use]
     pub fn departed(&self, reason: DepartureReason) -> u64 {
-        let counts = self.departures().filter(|it| it.0 == reason);
+        let counts = self.departures().filter(|(own, _)| *own == reason);
         counts.fold(0, |sum, (_, count)| sum.saturating_add(count))
     }
 
@@ -150,24 +157,25 @@ impl Ledger {
     /// The reasons that have occurred, with their counts.
     pub fn departures(&self) -> impl ExactSizeIterator<Item = (DepartureReason, u64)> {
         let entries = self.departures.iter();
-        entries.map(|&(code, count)| (DepartureReason::from_code(code), count))
+        entries.map(|it| (DepartureReason::from_code(it.code), it.count))
     }
 
     /// Counts messages that have left.
     #[inline]
     pub fn add_departures(&mut self, reason: DepartureReason, count: u64) {
-        match self.departures.iter_mut().find(|it| it.0 == reason as u8) {
-            Some((_, total)) => *total = total.saturating_add(count),
-            None => self.add_reason(reason, count),
+        let code = reason as u8;
+        match self.departures.iter_mut().find(|it| it.code == code) {
+            Some(known) => known.count = known.count.saturating_add(count),
+            None => self.add_reason(code, count),
         }
     }
 
     #[cold]
-    fn add_reason(&mut self, reason: DepartureReason, count: u64) {
+    fn add_reason(&mut self, code: u8, count: u64) {
         if count > 0 {
-            let at = self.departures.partition_point(|it| it.0 < reason as u8);
+            let at = self.departures.partition_point(|it| it.code < code);
             self.departures.reserve_exact(1);
-            self.departures.insert(at, (reason as u8, count));
+            self.departures.insert(at, Departures { code, count });
         }
     }
 }

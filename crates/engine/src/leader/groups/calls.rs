@@ -66,9 +66,9 @@ impl Calls {
 
     /// Whether a redrive of this queue waits for a call.
     pub(crate) fn has_job_of(&self, id: QueueId) -> bool {
-        self.open
-            .values()
-            .any(|it| matches!(&it.1, CallPurpose::Redrive(job) if job.queue == Some(id)))
+        self.open.values().any(
+            |(_, purpose)| matches!(purpose, CallPurpose::Redrive(job) if job.queue == Some(id)),
+        )
     }
 
     pub(crate) fn call(

@@ -30,29 +30,42 @@ const TOKENS_MAX: u32 = 64 << 10;
 pub(crate) struct Grantor {
     declared: BTreeMap<GroupId, Vec<ThrottleSpec>>,
     /// By id, which is in the order of their ends.
-    open: BTreeMap<u64, (Millis, Vec<u32>)>,
+    open: BTreeMap<u64, OpenGrant>,
     next_id: u64,
-    /// The groups that wait for a bucket, in order, each with the time at which it loses its turn.
-    lines: BTreeMap<u32, VecDeque<(GroupId, Millis)>>,
+    /// The groups that wait for a bucket, in order.
+    lines: BTreeMap<u32, VecDeque<Turn>>,
     sweep_at: Millis,
+}
+
+#[derive(Debug)]
+struct OpenGrant {
+    ends_at: Millis,
+    permits: Vec<u32>,
+}
+
+/// A group's place in a line, which it loses unless it asks again before `until`.
+#[derive(Debug)]
+struct Turn {
+    group: GroupId,
+    until: Millis,
 }
 
 impl Grantor {
     pub(crate) fn next_time(&self) -> Option<Millis> {
-        self.open.first_key_value().map(|(_, it)| it.0)
+        self.open.first_key_value().map(|(_, grant)| grant.ends_at)
     }
 
     /// Whether a group that would have to wait for `wait_ms` gets tokens now. Otherwise it keeps
     /// its place in the bucket's line.
     fn take_turn(&mut self, now: Millis, bucket: u32, group: GroupId, wait_ms: u64) -> bool {
         let line = self.lines.entry(bucket).or_default();
-        line.retain(|it| now < it.1);
-        let is_served = wait_ms == 0 && line.front().is_none_or(|it| it.0 == group);
+        line.retain(|it| now < it.until);
+        let is_served = wait_ms == 0 && line.front().is_none_or(|it| it.group == group);
         let until = now.after_ms(wait_ms.saturating_add(TURN_MS));
-        match line.iter_mut().find(|it| it.0 == group) {
+        match line.iter_mut().find(|it| it.group == group) {
             _ if is_served => _ = line.pop_front(),
-            Some(place) => place.1 = until,
-            None => line.push_back((group, until)),
+            Some(turn) => turn.until = until,
+            None => line.push_back(Turn { group, until }),
         }
         if line.is_empty() {
             self.lines.remove(&bucket);
@@ -62,7 +75,7 @@ impl Grantor {
 
     /// The names and keys that other data groups declare.
     pub(super) fn throttles_outside(&self, group: GroupId) -> Vec<(String, Vec<KeyPart>)> {
-        let others = self.declared.iter().filter(|it| *it.0 != group);
+        let others = self.declared.iter().filter(|(other, _)| **other != group);
         let specs = others.flat_map(|(_, specs)| specs);
         specs.map(|it| (it.name.clone(), it.key.clone())).collect()
     }
@@ -172,12 +185,13 @@ impl Granting<'_> {
         let grantor = &mut self.grantor;
         grantor.next_id += 1;
         let id = (self.calls.epoch << 32).wrapping_add(grantor.next_id);
-        grantor.open.insert(id, (cx.now.after_ms(OPEN_MS), permits));
+        let ends_at = cx.now.after_ms(OPEN_MS);
+        grantor.open.insert(id, OpenGrant { ends_at, permits });
         id
     }
 
     fn end_grant(&mut self, cx: &mut Cx<'_>, id: u64, used: u32) {
-        let Some((_, permits)) = self.grantor.open.remove(&id) else {
+        let Some(OpenGrant { permits, .. }) = self.grantor.open.remove(&id) else {
             return;
         };
         let (throttles, mut permits) = (&mut self.throttles, permits.into_iter());
@@ -190,15 +204,15 @@ impl Granting<'_> {
     }
 
     pub(crate) fn run_grantor(&mut self, cx: &mut Cx<'_>) {
-        while let Some((id, (until, _))) = self.grantor.open.first_key_value()
-            && *until <= cx.now
+        while let Some((id, grant)) = self.grantor.open.first_key_value()
+            && grant.ends_at <= cx.now
         {
             self.end_grant(cx, *id, u32::MAX);
         }
         let grantor = &mut self.grantor;
         if grantor.sweep_at <= cx.now {
             grantor.sweep_at = cx.now.after_ms(OPEN_MS);
-            (grantor.lines).retain(|_, line| line.iter().any(|it| cx.now < it.1));
+            (grantor.lines).retain(|_, line| line.iter().any(|it| cx.now < it.until));
         }
     }
 

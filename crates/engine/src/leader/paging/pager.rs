@@ -46,6 +46,14 @@ pub(crate) struct LoadedPage {
     messages: Vec<(Slot, u64)>,
 }
 
+/// Finds a mixed page by its `id`, and any other by its `lane` and `first` position.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PageKey {
+    pub(crate) lane: u32,
+    pub(crate) id: u64,
+    pub(crate) first: u64,
+}
+
 impl Pager<'_> {
     /// Loads the page with the next message of a subset of a lane. If the page cannot be read, the
     /// lane loses its turns for a while. False if `reads` does not allow the read now.
@@ -174,7 +182,7 @@ impl Pager<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        (lane, id, first): (u32, u64, u64),
+        PageKey { lane, id, first }: PageKey,
     ) -> Option<Vec<Slot>> {
         let queue = self.state.queues.at(index);
         let Some(page) = queue.mixed.get(id).cloned() else {

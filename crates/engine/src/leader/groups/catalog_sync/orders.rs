@@ -54,7 +54,7 @@ impl Orders<'_> {
                 .state
                 .queues
                 .iter()
-                .filter(|it| !it.1.is_dead_letter());
+                .filter(|(_, queue)| !queue.is_dead_letter());
             let entries = sources.map(|(_, it)| (it.identity().id, it.placement().is_frozen()));
             let mut all: Vec<_> = entries.collect();
             all.sort_unstable();
@@ -90,8 +90,7 @@ impl Orders<'_> {
             .filter(|key| !wanted.contains(key))
             .map(|key| (key.clone(), None));
         let mut changes: Vec<_> = gone.collect();
-        let differs =
-            |it: &(ParameterKey, Bytes)| self.store.state.parameters.get(&it.0) != Some(&it.1);
+        let differs = |(key, value): &_| self.store.state.parameters.get(key) != Some(value);
         let changed = shared.parameters.into_iter().filter(differs);
         changes.extend(changed.map(|(key, value)| (key, Some(value))));
         let vhosts: BTreeSet<_> = changes.iter().filter_map(|(key, _)| key.vhost).collect();
@@ -124,7 +123,9 @@ impl Orders<'_> {
                 .map(|it| (it.scope, &it.key))
                 .collect();
             let own = self.store.state.runtime_config.keys(None);
-            let gone: Vec<_> = own.filter(|it| !wanted.contains(&(it.0, &it.1))).collect();
+            let gone: Vec<_> = own
+                .filter(|(scope, key)| !wanted.contains(&(*scope, key)))
+                .collect();
             for (scope, key) in gone {
                 let value = None;
                 self.adopt_entry(cx, ConfigChange { scope, key, value });
@@ -170,7 +171,7 @@ impl Orders<'_> {
         let wanted: BTreeSet<_> = shared
             .vhosts
             .iter()
-            .map(|it| (it.0, it.1.as_str()))
+            .map(|(id, name)| (*id, name.as_str()))
             .collect();
         let own = self.store.state.topology.vhosts().iter();
         let stale = own.filter(|(id, name)| !wanted.contains(&(**id, name)));

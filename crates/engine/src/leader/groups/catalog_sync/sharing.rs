@@ -317,7 +317,7 @@ impl Sharer<'_> {
         let expected =
             own.filter(|it| it.placement() == QueuePlacement::In(group) && !it.is_dead_letter());
         let ids = expected.map(|it| it.identity().id);
-        let missing = ids.filter(|id| queues.binary_search_by_key(id, |it| it.0).is_err());
+        let missing = ids.filter(|id| queues.binary_search_by_key(id, |(own, _)| *own).is_err());
         for id in missing.collect::<Vec<_>>() {
             Locator::new(self.store, self.calls, self.directory).check_queue(cx, id, group);
         }

@@ -69,7 +69,7 @@ impl OrphanSchedule {
         now: Millis,
         logged: &Orphans,
     ) -> Option<(QueueId, Vec<Orphan>)> {
-        while let Some((_, id)) = self.paused.pop_front_if(|it| it.0 <= now) {
+        while let Some((_, id)) = self.paused.pop_front_if(|(until, _)| *until <= now) {
             self.ready.push_back(id);
         }
         while self.in_flight < BATCHES_IN_FLIGHT_MAX {

@@ -15,7 +15,7 @@ use tanda_model::{
 
 use super::balance::Balancer;
 use super::copy::pace::NextStep;
-use super::running_move::{Phase, RunningMove, failed, refused};
+use super::running_move::{MoveRequest, Phase, RunningMove, failed, refused};
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::groups::catalog_sync::sharing::{Sharer, Sharing};
@@ -134,7 +134,9 @@ impl Mover<'_> {
             Some(_) if cx.now < self.moves.held_until => {
                 refused("a backup is starting; try again".to_owned())
             }
-            Some(to) => return self.begin_move(cx, index, to.group, Some((reply, node))),
+            Some(to) => {
+                return self.begin_move(cx, index, to.group, Some(MoveRequest { reply, node }));
+            }
             None => GroupReply::MoveGroup(from, node).into(),
         };
         cx.answer(reply, answer);
@@ -145,13 +147,13 @@ impl Mover<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         to: GroupId,
-        requester: Option<(ReplyTo, NodeId)>,
+        request: Option<MoveRequest>,
     ) {
         let (id, from) = (
             self.store.lookup().source_id(index),
             self.store.placement(index).group(GroupId::META),
         );
-        let it = RunningMove::new(&self.store.config, (from, to), requester);
+        let it = RunningMove::new(&self.store.config, (from, to), request);
         let copies_first = it.pace.is_some();
         self.moves.running.insert(id, it);
         self.sharer().share_with(cx, to);
@@ -363,7 +365,8 @@ impl Mover<'_> {
     /// See [`GroupReply::Held`].
     fn move_stamp(&self) -> Option<u64> {
         let (moves, directory) = (&self.moves, &self.directory);
-        let is_activating = |it: &(GroupId, CallPurpose)| matches!(it.1, CallPurpose::Activate(_));
+        let is_activating =
+            |(_, purpose): &(_, CallPurpose)| matches!(purpose, CallPurpose::Activate(_));
         let is_moving = moves.running.values().any(RunningMove::is_paused)
             || !self.store.agenda.discards.is_empty()
             || self.calls.open.values().any(is_activating)
@@ -392,7 +395,7 @@ impl Mover<'_> {
     pub(crate) fn place_due(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..PASS_ORDERS {
             let due = &mut self.directory.due;
-            let Some((at, id)) = due.first().copied().filter(|it| it.0 <= cx.now) else {
+            let Some((at, id)) = due.first().copied().filter(|(at, _)| *at <= cx.now) else {
                 break;
             };
             due.remove(&(at, id));

@@ -40,17 +40,24 @@ pub(super) struct RunningMove {
     pub(super) retry_at: Option<Millis>,
 }
 
+/// An operator's request to move a queue to `node`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MoveRequest {
+    pub(super) reply: ReplyTo,
+    pub(super) node: NodeId,
+}
+
 impl RunningMove {
     pub(super) fn new(
         config: &EngineConfig,
         (from, to): (GroupId, GroupId),
-        requester: Option<(ReplyTo, NodeId)>,
+        request: Option<MoveRequest>,
     ) -> Self {
         Self {
             from,
             to,
-            node: requester.map(|it| it.1),
-            requesters: Vec::from_iter(requester.map(|it| it.0)),
+            node: request.map(|it| it.node),
+            requesters: Vec::from_iter(request.map(|it| it.reply)),
             phase: Phase::Copying,
             is_cancelled: false,
             pace: config

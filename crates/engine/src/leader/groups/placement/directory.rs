@@ -14,7 +14,7 @@ use crate::leader::groups::moves::frozen::graces;
 use crate::leader::store::QueueStore;
 
 /// How long a request waits for a queue to be created or moved.
-pub(super) const WAIT_MS: u64 = 5_000;
+const WAIT_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
@@ -27,7 +27,7 @@ pub(crate) struct Directory {
     /// The target of each running copy, which must not be dropped there.
     pub(in crate::leader::groups) copying: BTreeMap<QueueId, GroupId>,
     /// By their deadline.
-    pub(super) waiting: VecDeque<(Millis, ReplyTo, HeldRequest)>,
+    pub(super) waiting: VecDeque<WaitingRequest>,
     /// A queue has reached its home or is gone, so a waiter may be answered.
     pub(super) has_changed: bool,
     pub(crate) hints: Vec<GroupHint>,
@@ -40,7 +40,22 @@ pub(super) enum HeldRequest {
     Reply(QueueId, Box<AdminReply>),
 }
 
+#[derive(Debug)]
+pub(super) struct WaitingRequest {
+    pub(super) deadline: Millis,
+    pub(super) to: ReplyTo,
+    pub(super) request: HeldRequest,
+}
+
 impl Directory {
+    pub(super) fn hold(&mut self, now: Millis, to: ReplyTo, request: HeldRequest) {
+        self.waiting.push_back(WaitingRequest {
+            deadline: now.after_ms(WAIT_MS),
+            to,
+            request,
+        });
+    }
+
     pub(super) fn on_added(&mut self, id: QueueId, home: QueuePlacement) {
         self.count(home);
         if !matches!(home, QueuePlacement::Here { .. } | QueuePlacement::In(_)) {
@@ -121,9 +136,9 @@ impl Directory {
     }
 
     pub(crate) fn next_time(&self) -> Option<Millis> {
-        let due = self.due.first().map(|it| it.0);
-        let times = due.into_iter().chain(self.waiting.front().map(|it| it.0));
-        times.min()
+        let due = self.due.first().map(|(at, _)| *at);
+        let deadline = self.waiting.front().map(|it| it.deadline);
+        due.into_iter().chain(deadline).min()
     }
 
     /// The home of a new durable queue.
@@ -203,8 +218,7 @@ impl Placements<'_> {
             return Some(reply);
         };
         let waiter = HeldRequest::Reply(self.store.queue(index).identity().id, Box::new(reply));
-        let waiting = &mut self.directory.waiting;
-        waiting.push_back((now.after_ms(WAIT_MS), to, waiter));
+        self.directory.hold(now, to, waiter);
         None
     }
 }

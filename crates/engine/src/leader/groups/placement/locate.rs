@@ -9,7 +9,7 @@ use tanda_model::{
     AdminReply, GroupId, GroupReply, Located, Outcome, Place, QueueId, QueueKey, ReplyTo, VhostId,
 };
 
-use super::directory::{Directory, HeldRequest, Placements, WAIT_MS};
+use super::directory::{Directory, HeldRequest, Placements};
 use crate::leader::context::{Cx, give_up};
 use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::store::QueueStore;
@@ -44,8 +44,7 @@ impl Locator<'_> {
         match self.located(cx, &keys) {
             Some(reply) => cx.answer(to, reply),
             None => {
-                let waiter = (cx.now.after_ms(WAIT_MS), to, HeldRequest::Locate(keys));
-                self.directory.waiting.push_back(waiter);
+                self.directory.hold(cx.now, to, HeldRequest::Locate(keys));
             }
         }
     }
@@ -167,17 +166,17 @@ impl Locator<'_> {
     /// Answers the requests whose queues have settled, and fails those that have waited too long.
     pub(crate) fn answer_waiting(&mut self, cx: &mut Cx<'_>) {
         let waiting = &mut self.directory.waiting;
-        while let Some((_, to, waiter)) = waiting.pop_front_if(|it| it.0 <= cx.now) {
-            match waiter {
-                HeldRequest::Locate(_) => give_up(cx, to, Outcome::NotExecuted),
-                HeldRequest::Reply(..) => give_up(cx, to, Outcome::Unknown),
+        while let Some(overdue) = waiting.pop_front_if(|it| it.deadline <= cx.now) {
+            match overdue.request {
+                HeldRequest::Locate(_) => give_up(cx, overdue.to, Outcome::NotExecuted),
+                HeldRequest::Reply(..) => give_up(cx, overdue.to, Outcome::Unknown),
             }
         }
         if core::mem::take(&mut self.directory.has_changed) {
             let mut waiting = core::mem::take(&mut self.directory.waiting);
-            waiting.retain(|(_, to, waiter)| {
-                let reply = self.reply_for(cx, waiter);
-                reply.map(|it| cx.answer(*to, it)).is_none()
+            waiting.retain(|waiter| {
+                let reply = self.reply_for(cx, &waiter.request);
+                reply.map(|it| cx.answer(waiter.to, it)).is_none()
             });
             self.directory.waiting = waiting;
         }

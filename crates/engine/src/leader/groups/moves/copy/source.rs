@@ -153,7 +153,9 @@ impl CopySource<'_> {
             return Some(ReturnKind::Unreadable);
         };
         copy.ends_at = cx.now.after_ms(IDLE_MS);
-        copy.walks.iter().for_each(|it| self.store.touch(it.0));
+        for &(index, _) in &copy.walks {
+            self.store.touch(index);
+        }
         if open.chunk.awaited.is_some() && (cx.now < open.send_at || open.chunk.is_empty()) {
             open.id = Some(copy.next);
             self.copies.waiting.push(open);
@@ -184,7 +186,8 @@ impl CopySource<'_> {
 
     /// Ends a copy whose meta leader has failed.
     pub(crate) fn end_idle(&mut self, now: Millis) {
-        if let Some((&id, _)) = self.copies.running.iter().find(|it| it.1.ends_at <= now) {
+        let mut running = self.copies.running.iter();
+        if let Some((&id, _)) = running.find(|(_, copy)| copy.ends_at <= now) {
             self.end(id);
         }
     }

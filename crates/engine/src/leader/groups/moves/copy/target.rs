@@ -13,6 +13,7 @@ use super::updates;
 use crate::leader::context::Cx;
 use crate::leader::groups::moves::frozen::reset_view;
 use crate::leader::groups::moves::import::{Importer, decode_queue, shift_due};
+use crate::leader::paging::pager::PageKey;
 use crate::leader::store::QueueStore;
 use crate::record::page::{PageWritten, PagedLane};
 use crate::record::reader::{Header, Reader};
@@ -37,8 +38,8 @@ struct Incoming {
     ahead_ms: u64,
     /// The messages in memory, by queue and position.
     slots: BTreeMap<(QueueIndex, u64), Slot>,
-    /// By the source's id of a page: its lane, its id here, and its first position.
-    pages: BTreeMap<u64, (u32, u64, u64)>,
+    /// By the source's id of a page.
+    pages: BTreeMap<u64, PageKey>,
 }
 
 impl IncomingCopies {
@@ -161,11 +162,8 @@ impl ChunkWriter<'_> {
             }
             Kind::PageWritten => self.page_out(cx, index, &PageWritten::decode(reader).ok()?)?,
             Kind::PageLoaded => {
-                let (lane, id, first) = self.copy.pages.remove(&reader.u64().ok()?)?;
-                let slots = self
-                    .store
-                    .pager()
-                    .load_unscheduled(cx, index, (lane, id, first))?;
+                let page = self.copy.pages.remove(&reader.u64().ok()?)?;
+                let slots = self.store.pager().load_unscheduled(cx, index, page)?;
                 self.index_slots(index, slots);
             }
             _ => {
@@ -220,7 +218,14 @@ impl ChunkWriter<'_> {
         for position in it.positions.iter().take(slots.len()) {
             self.copy.slots.remove(&(index, *position));
         }
-        self.copy.pages.insert(it.id, (lane, page.id, page.first));
+        self.copy.pages.insert(
+            it.id,
+            PageKey {
+                lane,
+                id: page.id,
+                first: page.first,
+            },
+        );
         self.store.queue_mut(index).state.page_out(&slots, page);
         Some(())
     }
