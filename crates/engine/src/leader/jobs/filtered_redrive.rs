@@ -1,7 +1,7 @@
 //! One step of a redrive with a filter.
 //!
 //! A Fila dead letter that returns to its own queue keeps its id and may pass through the queue's
-//! script ([`crate::leader::script::redrive`]). Any other message becomes a letter.
+//! script ([`super::redrive`]). Any other message becomes a letter.
 
 use std::collections::BTreeSet;
 

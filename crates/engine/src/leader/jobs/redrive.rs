@@ -1,4 +1,8 @@
 //! Redrives dead letters to their source queue, optionally through its script.
+//!
+//! [`super::filtered_redrive`] moves its dead letters through here too, but selects them by
+//! position and skips those that do not fit. Fila's redrive takes the ready ones first, then the
+//! delayed ones by due time, and ends at the first that does not fit.
 
 use tanda_base::collections::ChunkedDeque;
 use tanda_model::content::claims::reclassified;
