@@ -10,7 +10,7 @@ export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks bench-workers fuzz soak test-upgrade
 .PHONY: test-rabbitmq bench-migrate bench-attention
-.PHONY: test-build test-crates test-processes test-clients lint lint-broker lint-sdks lint-containers verify fix
+.PHONY: test-build test-crates test-processes test-clients lint lint-broker lint-sdks lint-containers lint-dependencies verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
 	$(CARGO) run --profile quick -- serve
@@ -218,6 +218,9 @@ lint-containers: ## the Helm chart and the Compose files; needs helm and Docker 
 	packaging/helm/check.sh
 	RABBITMQ_DEFAULT_PASS=x $(COMPOSE) -f compose.yaml config --quiet
 	RABBITMQ_DEFAULT_PASS=x $(COMPOSE) -f packaging/compose.cluster.yaml config --quiet
+
+lint-dependencies: ## the licences, bans and sources of deny.toml; needs cargo-deny
+	$(CARGO) deny --locked --log-level error check licenses bans sources
 
 verify: lint test ## what CI runs
 
