@@ -1,10 +1,33 @@
-//! Checks that every crate inherits the workspace lints, and that the crates below `server` share
-//! one `clippy.toml` that includes the root's settings.
+//! Checks that every crate inherits the workspace lints and says whether it is internal, and that
+//! the crates below `server` share one `clippy.toml` that includes the root's settings.
 
 use crate::Finding;
 use crate::layers::is_deterministic;
 use crate::tree::SourceFile;
 use crate::workspace::Package;
+
+/// The crates that users may depend on or install, as `docs/sdks.md` lists them.
+const PUBLIC: &[&str] = &["tanda-cli", "tanda-client", "tanda-server", "tanda-wire"];
+const INTERNAL_NOTICE: &str = "Internal: no stable API.";
+
+/// A crate's description says that it is internal, unless the crate is public.
+#[must_use]
+pub fn internal_notices(packages: &[Package], files: &[SourceFile]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for package in packages {
+        let path = format!("{}/Cargo.toml", package.folder);
+        let mut lines = text_at(files, &path).unwrap_or_default().lines();
+        let has_notice =
+            lines.any(|line| line.starts_with("description") && line.contains(INTERNAL_NOTICE));
+        let what = match (PUBLIC.contains(&package.name.as_str()), has_notice) {
+            (true, true) => format!("is public; remove `{INTERNAL_NOTICE}` from its description"),
+            (false, false) => format!("is internal; add `{INTERNAL_NOTICE}` to its description"),
+            (true, false) | (false, true) => continue,
+        };
+        findings.push(Finding::whole(&path, what));
+    }
+    findings
+}
 
 /// Every crate's manifest has `[lints] workspace = true`.
 #[must_use]
@@ -84,6 +107,18 @@ mod tests {
             roots: Vec::new(),
         };
         vec![package("tanda-wire"), package("tanda-wal")]
+    }
+
+    #[test]
+    fn a_missing_or_misplaced_internal_notice_is_found() {
+        let (wire, wal) = ("crates/wire/Cargo.toml", "crates/wal/Cargo.toml");
+        for (notice, wrong) in [("", wal), (INTERNAL_NOTICE, wire)] {
+            let text = format!("description = \"A crate. {notice}\"\n");
+            let files = [wire, wal].map(|path| SourceFile::new(path, &text));
+            let findings = internal_notices(&packages(), &files);
+            assert_eq!(findings.len(), 1);
+            assert_eq!(findings[0].path, wrong);
+        }
     }
 
     #[test]

@@ -104,6 +104,11 @@ fn every_crate_inherits_the_lints() {
 }
 
 #[test]
+fn internal_crates_say_that_they_are_internal() {
+    assert_none(&manifest::internal_notices(&packages(), &files()));
+}
+
+#[test]
 fn crates_below_server_share_one_clippy_toml() {
     assert_none(&manifest::clippy_settings(&packages(), &files()));
 }
