@@ -9,7 +9,7 @@ WORKSPACE := --workspace --all-features
 export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run cluster dist test conformance check sim clients sdks ui bench bench-peers bench-sdks bench-workers fuzz soak test-upgrade
-.PHONY: test-rabbitmq bench-migrate bench-attention
+.PHONY: test-released test-rabbitmq bench-migrate bench-attention
 .PHONY: test-build test-crates test-processes test-clients lint lint-broker lint-sdks lint-containers lint-dependencies verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
@@ -99,8 +99,12 @@ soak: ## three nodes under load and faults: make soak DURATION=30m; needs Linux
 PREVIOUS_COMMIT := 4da516a2
 PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
 
-test-upgrade: $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary
+test-upgrade: test-released $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary
 	TANDA_PREVIOUS="$(abspath $(PREVIOUS))" $(call long_test,cluster::upgrade::a_cluster)
+
+test-released: clients ## the previous release's Rust examples, SDK drivers and scenarios with today's libraries
+	$(call in_each,python typescript conformance,setup)
+	$(if $(BROKER),TANDA="$(abspath $(BROKER))") CARGO="$(CARGO)" tests/released-programs.sh $(PREVIOUS_COMMIT) $(OPTIONS)
 
 target/releases/%/tanda:
 	CARGO="$(CARGO)" tests/build-release.sh $* $@
@@ -194,7 +198,7 @@ bench-attention: $(CLIENTS)/installed ## the attention list and deliveries with 
 
 SCRIPTS := .ci/run sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
-	tests/build-release.sh crates/cli/tests/cluster/upgrade/workload.sh
+	tests/build-release.sh tests/released-programs.sh crates/cli/tests/cluster/upgrade/workload.sh
 
 lint: lint-broker lint-sdks ## format, linters and documentation, warnings are errors
 

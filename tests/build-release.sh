@@ -5,8 +5,7 @@ set -eu
 commit=$1 binary=$2
 
 if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
-    echo "error: this copy of the repository lacks commit $commit; run 'git fetch --unshallow' in a" \
-        "shallow clone, or name a binary of that release: make test-upgrade PREVIOUS=FILE" >&2
+    echo "error: this copy of the repository lacks commit $commit; run 'git fetch --unshallow'" >&2
     exit 1
 fi
 source=$binary.source
