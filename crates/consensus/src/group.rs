@@ -217,14 +217,37 @@ impl Group {
             return Step::Done;
         }
         let first = stepped.index.saturating_add(1);
+        let is_resent = self.confirms_resent_entries(from, message);
         // An error means that the sender is no member.
         drop(self.raw.step(stepped));
+        if is_resent && let Some(progress) = self.raw.raft.mut_prs().get_mut(from) {
+            progress.resume();
+            self.raw.raft.send_append(from);
+        }
         self.settle(first, heads);
         if message.term == self.vote.term {
             step
         } else {
             Step::Done
         }
+    }
+
+    /// A late rejection can lower `next_idx` to `matched` or below. `raft` then resends confirmed
+    /// entries, and waits for a heartbeat after each message unless it is resumed. Raising
+    /// `next_idx` instead would make a member that has lost those entries reject every append.
+    fn confirms_resent_entries(&self, from: u64, message: &Message) -> bool {
+        let Body::Appended {
+            index,
+            rejection: None,
+            ..
+        } = message.body
+        else {
+            return false;
+        };
+        let progress = self.raw.raft.prs().get(from);
+        self.is_leader()
+            && message.term == self.vote.term
+            && progress.is_some_and(|it| (it.next_idx..=it.matched).contains(&index))
     }
 
     /// `raft` requires that a new leader's log is durable. A correct vote implies that, because its

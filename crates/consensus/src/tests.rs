@@ -9,6 +9,11 @@ const ENTRY: EntryHead = EntryHead {
     len: 10,
     changes_members: false,
 };
+/// An entry that fills a message.
+const LARGE_ENTRY: EntryHead = EntryHead {
+    len: 16 << 20,
+    ..ENTRY
+};
 
 /// Three members. Those in `slow` never sync, and those in `cut` get no messages.
 struct Net {
@@ -20,17 +25,7 @@ struct Net {
 
 impl Net {
     fn new(seed: u64) -> Self {
-        let members = Members {
-            voters: [1, 2, 3].into(),
-            ..Members::default()
-        };
-        let recovered = Recovered {
-            base: BASE,
-            applied: 1,
-            members,
-            ..Recovered::default()
-        };
-        let groups = (1..=3).map(|id| Group::new(id, seed * 3 + id, recovered.clone()).unwrap());
+        let groups = (1..=3).map(|id| Group::new(id, seed * 3 + id, recovered_at(BASE)).unwrap());
         let mut net = Self {
             groups: groups.collect(),
             slow: vec![],
@@ -96,6 +91,32 @@ impl Net {
         assert_eq!(self.at(leader).propose([ENTRY].into_iter()), 1);
         self.settle();
     }
+
+    /// Takes the messages of `from`, and returns the last one for `to`.
+    fn intercept(&mut self, from: u64, to: u64) -> Message {
+        self.sync(from);
+        let sent = std::iter::from_fn(|| self.at(from).take_message());
+        let wanted = sent.filter_map(|(recipient, message)| (recipient == to).then_some(message));
+        wanted.last().unwrap()
+    }
+
+    /// Delivers a message, and returns the response without delivering it.
+    fn respond(&mut self, from: u64, to: u64, message: &Message) -> Message {
+        self.at(to).step(from, message);
+        self.intercept(to, from)
+    }
+}
+
+fn recovered_at(base: Position) -> Recovered {
+    Recovered {
+        base,
+        applied: base.index,
+        members: Members {
+            voters: [1, 2, 3].into(),
+            ..Members::default()
+        },
+        ..Recovered::default()
+    }
 }
 
 #[test]
@@ -140,6 +161,45 @@ fn a_member_behind_the_compacted_log_needs_a_snapshot() {
     net.tick(6);
     assert!(net.steps.contains(&Step::NeedsSnapshot));
     assert_eq!(net.at(followers[0]).last().index, 2);
+}
+
+#[test]
+fn a_late_rejection_of_a_confirmed_entry_does_not_pause_replication() {
+    let mut net = Net::new(3);
+    let (leader, followers, _) = net.elect();
+    let follower = followers[0];
+    let [third, fourth, fifth] = [(); 3].map(|()| {
+        net.at(leader).propose([LARGE_ENTRY].into_iter());
+        net.intercept(leader, follower)
+    });
+    let late_rejection = net.respond(leader, follower, &fourth);
+    let confirmation = net.respond(leader, follower, &third);
+    let rejection = net.respond(leader, follower, &fifth);
+    net.at(leader).step(follower, &confirmation);
+    assert_eq!(net.at(leader).matched(follower), 3);
+    // The leader begins to probe, and its first probe is lost.
+    net.respond(follower, leader, &rejection);
+
+    net.at(leader).step(follower, &late_rejection);
+    net.settle();
+    assert_eq!(net.at(leader).matched(follower), 5);
+}
+
+#[test]
+fn a_member_that_lost_confirmed_entries_gets_them_again() {
+    let mut net = Net::new(4);
+    let (leader, followers, _) = net.elect();
+    let (follower, base) = (followers[0], net.at(leader).last());
+    for _ in 0..5 {
+        net.at(leader).propose([LARGE_ENTRY].into_iter());
+        net.settle();
+    }
+    assert_eq!(net.at(leader).matched(follower), 7);
+    *net.at(follower) = Group::new(follower, 0, recovered_at(base)).unwrap();
+
+    net.propose(leader);
+    net.propose(leader);
+    assert_eq!(net.at(leader).matched(follower), 9);
 }
 
 #[test]
