@@ -21,6 +21,9 @@ pub(crate) enum BenchError {
     /// The server violated the protocol.
     #[error("{0}")]
     Protocol(String),
+    /// The server violated AMQP, or closed the channel.
+    #[error(transparent)]
+    Amqp(#[from] tanda_amqp_client::Error),
     /// The server rejected a request that a workload needs.
     #[error("the server rejected {what}: {} ({message})", .code.name())]
     Refused {

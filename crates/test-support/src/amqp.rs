@@ -1,23 +1,23 @@
 //! A minimal AMQP client that sends given methods and returns the replies as text.
 
 use std::{
-    io::{ErrorKind, Read, Write},
+    io::{ErrorKind, Write},
     net::TcpStream,
 };
 
+use bytes::BytesMut;
+use tanda_amqp_client::{FRAME_MAX, Frame, Handshake, Login};
 use tanda_wire::amqp::{
-    ContentHeader, LongStr, Method, Properties, Property, PropertyValues, ShortStr, Split, Table,
-    TableWriter, Value, basic, channel, connection, encode, exchange, queue, split_frame,
+    ContentHeader, Method, Properties, Property, PropertyValues, ShortStr, TableWriter, Value,
+    basic, channel, encode, exchange, queue,
 };
 
 use crate::{TestServer, socket::try_dial};
 
-const FRAME_MAX: u32 = 131_072;
-
 #[derive(Debug)]
 pub struct AmqpPeer {
     pub socket: TcpStream,
-    input: Vec<u8>,
+    input: BytesMut,
 }
 
 /// A delivered message, whose body is text.
@@ -72,35 +72,29 @@ impl AmqpPeer {
     ) -> Result<Self, String> {
         let mut peer = Self {
             socket: try_dial(addr).map_err(|error| error.to_string())?,
-            input: Vec::new(),
+            input: BytesMut::new(),
         };
         peer.write(b"AMQP\0\0\x09\x01");
         peer.try_expect("Start(")?;
-        let response = format!("\0{user}\0{password}");
-        let start_ok = connection::StartOk {
-            client_properties: Table::new(properties).unwrap(),
-            mechanism: short("PLAIN"),
-            response: LongStr::new(response.as_bytes()).unwrap(),
-            locale: short("en_US"),
-        };
-        peer.say(0, start_ok);
-        peer.try_expect("Tune(")?;
-        let tune_ok = connection::TuneOk {
+        let login = Login {
+            user,
+            password,
+            vhost,
+            properties,
             channel_max: 100,
-            frame_max: FRAME_MAX,
-            heartbeat: 0,
+            ..Login::GUEST
         };
-        peer.say(0, tune_ok);
-        let virtual_host = short(vhost);
-        peer.say(0, connection::Open { virtual_host });
-        peer.try_expect("OpenOk")?;
-        peer.open_channel()?;
-        Ok(peer)
-    }
-
-    fn open_channel(&mut self) -> Result<(), String> {
-        self.say(1, channel::Open {});
-        self.try_expect("OpenOk")
+        let mut output = Vec::new();
+        let mut handshake = Handshake::start(login, &mut output);
+        loop {
+            peer.write(&std::mem::take(&mut output));
+            let frame = peer.frame()?;
+            match handshake.on_method(&frame.payload, &mut output) {
+                Ok(true) => return Ok(peer),
+                Ok(false) => {}
+                Err(_) => return Err(text_of(&frame)),
+            }
+        }
     }
 
     pub fn say<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>) {
@@ -139,7 +133,7 @@ impl AmqpPeer {
     /// The next publisher confirm, or else the method that came in its place.
     pub fn confirm(&mut self) -> Result<basic::Ack, String> {
         let frame = self.frame()?;
-        let Ok(Method::Basic(basic::Method::Ack(ack))) = Method::decode(&frame.1) else {
+        let Ok(Method::Basic(basic::Method::Ack(ack))) = Method::decode(&frame.payload) else {
             return Err(text_of(&frame));
         };
         Ok(ack)
@@ -164,10 +158,11 @@ impl AmqpPeer {
     /// The next delivery, or else the method that came in its place.
     pub fn delivery(&mut self) -> Result<Delivered, String> {
         let frame = self.frame()?;
-        let Ok(Method::Basic(basic::Method::Deliver(deliver))) = Method::decode(&frame.1) else {
+        let Ok(Method::Basic(basic::Method::Deliver(deliver))) = Method::decode(&frame.payload)
+        else {
             return Err(text_of(&frame));
         };
-        let (_, header) = self.frame()?;
+        let header = self.frame()?.payload;
         let reply_to = ContentHeader::decode(&header)
             .unwrap()
             .properties
@@ -176,28 +171,16 @@ impl AmqpPeer {
             tag: deliver.delivery_tag,
             is_redelivered: deliver.redelivered,
             reply_to: reply_to.map(|name| name.to_str().unwrap().to_owned()),
-            body: String::from_utf8(self.frame()?.1).unwrap(),
+            body: String::from_utf8(self.frame()?.payload.to_vec()).unwrap(),
         })
     }
 
-    /// The channel and payload of the next frame.
-    fn frame(&mut self) -> Result<(u16, Vec<u8>), String> {
-        loop {
-            if let Split::Frame(frame) = split_frame(&self.input, FRAME_MAX).unwrap() {
-                let (found, consumed) = ((frame.channel, frame.payload.to_vec()), frame.consumed());
-                self.input.drain(..consumed);
-                return Ok(found);
-            }
-            let mut buffer = [0; 4096];
-            match self.socket.read(&mut buffer) {
-                Ok(0) => return Err("gone".to_owned()),
-                Ok(count) => self.input.extend_from_slice(&buffer[..count]),
-                Err(error) if error.kind() == ErrorKind::ConnectionReset => {
-                    return Err("gone".to_owned());
-                }
-                Err(error) => panic!("{error}"),
-            }
-        }
+    fn frame(&mut self) -> Result<Frame, String> {
+        Frame::read(&mut self.socket, &mut self.input).map_err(|error| {
+            let closed = [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset];
+            assert!(closed.contains(&error.kind()), "{error}");
+            "gone".to_owned()
+        })
     }
 
     /// Fails with the next method, unless it contains `what`.
@@ -312,16 +295,16 @@ impl AmqpPeer {
             no_ack: true,
         };
         self.say(1, get);
-        let (_, payload) = self.frame().unwrap();
+        let payload = self.frame().unwrap().payload;
         let Method::Basic(basic::Method::GetOk(got)) = Method::decode(&payload).unwrap() else {
             panic!("{payload:?}")
         };
         let (exchange, key) = (got.exchange.to_string(), got.routing_key.to_string());
-        let (_, payload) = self.frame().unwrap();
+        let payload = self.frame().unwrap().payload;
         let header = ContentHeader::decode(&payload).unwrap();
         let content_type = header.properties.values().content_type;
         let content_type = content_type.map(|it| it.to_string()).unwrap_or_default();
-        let (_, body) = self.frame().unwrap();
+        let body = self.frame().unwrap().payload.to_vec();
         Message {
             exchange,
             key,
@@ -344,11 +327,12 @@ impl AmqpPeer {
             return Ok(());
         }
         self.say(1, channel::CloseOk {});
-        self.open_channel().unwrap();
+        self.ask(1, channel::Open {}, "OpenOk");
         Err(answer)
     }
 }
 
-fn text_of((channel, payload): &(u16, Vec<u8>)) -> String {
-    format!("{channel} {:?}", Method::decode(payload).unwrap())
+fn text_of(frame: &Frame) -> String {
+    let method = Method::decode(&frame.payload).unwrap();
+    format!("{} {method:?}", frame.channel)
 }

@@ -68,6 +68,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-forward",
         ],
     ),
+    outer("tanda-amqp-client", &["tanda-wire"]),
     outer("tanda-script", &[]),
     outer("tanda-http", &[]),
     outer("tanda-text", &[]),
@@ -124,6 +125,7 @@ pub const LAYERS: &[Layer] = &[
         "tanda-cli",
         &[
             "tanda-wire",
+            "tanda-amqp-client",
             "tanda-model",
             "tanda-text",
             "tanda-http",
@@ -132,11 +134,15 @@ pub const LAYERS: &[Layer] = &[
             "tanda-client",
         ],
     ),
-    outer("tanda-test-support", &["tanda-wire", "tanda-server"]),
+    outer(
+        "tanda-test-support",
+        &["tanda-wire", "tanda-amqp-client", "tanda-server"],
+    ),
     outer(
         "tanda-bench",
         &[
             "tanda-wire",
+            "tanda-amqp-client",
             "tanda-model",
             "tanda-engine",
             "tanda-wal",

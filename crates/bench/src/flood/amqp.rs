@@ -1,13 +1,15 @@
 //! AMQP 0-9-1 for the load generator, on one channel.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+use bytes::{Bytes, BytesMut};
+use tanda_amqp_client::{CHANNEL, FRAME_MAX, Frame, Handshake, Login, decode_method, decode_reply};
 use tanda_wire::amqp::frame::PROTOCOL_HEADER;
 use tanda_wire::amqp::{
-    Arguments, FrameType, LongStr, Method, Properties, Property, ShortStr, Split, Table,
-    TableWriter, Value, basic, channel, confirm, connection, encode, queue, split_frame,
+    Arguments, FrameType, Method, MethodId, Properties, Property, ShortStr, Table, TableWriter,
+    Value, basic, confirm, connection, encode, queue,
 };
 
 use super::{Dialect, QueueShape, Seen, Settling};
@@ -15,9 +17,6 @@ use crate::error::BenchError;
 
 /// Timeout for setup methods.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-pub(crate) const CHANNEL: u16 = 1;
-pub(crate) const FRAME_MAX: u32 = 128 << 10;
-const READ_BYTES: usize = 64 << 10;
 
 /// The class and method IDs at the start of a payload.
 const DELIVER: [u8; 4] = basic::Deliver::ID.to_bytes();
@@ -28,7 +27,7 @@ const ACK: [u8; 4] = basic::Ack::ID.to_bytes();
 pub(crate) struct Amqp {
     stream: TcpStream,
     /// Bytes read and not yet parsed.
-    rest: Vec<u8>,
+    rest: BytesMut,
 }
 
 impl Amqp {
@@ -39,48 +38,29 @@ impl Amqp {
             .set_nodelay(true)
             .and_then(|()| stream.set_read_timeout(Some(RESPONSE_TIMEOUT)));
         set.map_err(BenchError::io("connecting"))?;
-        let mut it = Self {
+        let mut amqp = Self {
             stream,
-            rest: Vec::new(),
+            rest: BytesMut::new(),
         };
-        it.send(&PROTOCOL_HEADER)?;
-        it.await_answer(|method| {
-            matches!(method, Method::Connection(connection::Method::Start(_))).then_some(())
-        })?;
+        amqp.send(&PROTOCOL_HEADER)?;
+        decode_reply::<connection::Start<'_>>(&amqp.next_frame()?.payload)?;
         let mut properties = Vec::new();
         TableWriter::new(&mut properties).table(ShortStr::clip("capabilities"), |table| {
             table.value(ShortStr::clip("connection.blocked"), &Value::Bool(true));
         });
-        let start = connection::StartOk {
-            client_properties: Table::new(&properties).unwrap_or_default(),
-            mechanism: ShortStr::clip("PLAIN"),
-            response: LongStr::clip("\0guest\0guest"),
-            locale: ShortStr::clip("en_US"),
+        let login = Login {
+            vhost,
+            properties: &properties,
+            ..Login::GUEST
         };
-        let tune = it.call(0, &start, |method| {
-            if let Method::Connection(connection::Method::Tune(tune)) = method {
-                return Some(*tune);
+        let mut output = Vec::new();
+        let mut handshake = Handshake::start(login, &mut output);
+        loop {
+            amqp.send(&std::mem::take(&mut output))?;
+            if handshake.on_method(&amqp.next_frame()?.payload, &mut output)? {
+                return Ok(amqp);
             }
-            None
-        })?;
-        let mut out = Vec::new();
-        let tune = connection::TuneOk {
-            channel_max: tune.channel_max,
-            frame_max: FRAME_MAX,
-            heartbeat: 0,
-        };
-        encode::write_method(&mut out, 0, &tune);
-        it.send(&out)?;
-        let open = connection::Open {
-            virtual_host: ShortStr::clip(vhost),
-        };
-        it.call(0, &open, |method| {
-            matches!(method, Method::Connection(connection::Method::OpenOk(_))).then_some(())
-        })?;
-        it.call(CHANNEL, &channel::Open {}, |method| {
-            matches!(method, Method::Channel(channel::Method::OpenOk(_))).then_some(())
-        })?;
-        Ok(it)
+        }
     }
 
     /// Declares a durable queue. A later call reports a failure.
@@ -91,12 +71,10 @@ impl Amqp {
     ) -> Result<(), BenchError> {
         self.send_method(&queue::Declare {
             queue: ShortStr::clip(name),
-            passive: false,
             durable: true,
-            exclusive: false,
-            auto_delete: false,
             no_wait: true,
             arguments,
+            ..queue::Declare::default()
         })
     }
 
@@ -116,82 +94,36 @@ impl Amqp {
             .map_err(BenchError::io("sending"))
     }
 
-    /// Sends a method and waits for one that `take` accepts. Other frames are dropped.
-    fn call<'a, M: Arguments<'a>, T>(
+    /// Sends a method, and returns the payload of its reply. Other frames are dropped.
+    fn call<'a>(
         &mut self,
-        channel: u16,
-        method: &M,
-        take: impl Fn(&Method<'_>) -> Option<T>,
-    ) -> Result<T, BenchError> {
-        let mut out = Vec::new();
-        encode::write_method(&mut out, channel, method);
-        self.send(&out)?;
-        self.await_answer(take)
-    }
-
-    fn await_answer<T>(
-        &mut self,
-        take: impl Fn(&Method<'_>) -> Option<T>,
-    ) -> Result<T, BenchError> {
+        method: &impl Arguments<'a>,
+        reply: MethodId,
+    ) -> Result<Bytes, BenchError> {
+        self.send_method(method)?;
         loop {
-            let Some((answer, taken)) = first_method(&self.rest, &take)? else {
-                let mut room = vec![0; READ_BYTES];
-                let count = self.stream.read(&mut room);
-                let count = count.map_err(BenchError::io("receiving"))?;
-                if count == 0 {
-                    let text = "the server closed the connection".to_owned();
-                    return Err(BenchError::Protocol(text));
-                }
-                self.rest
-                    .extend_from_slice(room.get(..count).unwrap_or_default());
-                continue;
-            };
-            self.rest.drain(..taken);
-            if let Some(answer) = answer {
-                return Ok(answer);
+            let frame = self.next_frame()?;
+            if frame.kind == FrameType::Method && decode_unless_nack(&frame.payload)?.id() == reply
+            {
+                return Ok(frame.payload);
             }
         }
     }
-}
 
-/// If the first frame is complete, returns the result of `take` and the frame's length.
-fn first_method<T>(
-    bytes: &[u8],
-    take: impl Fn(&Method<'_>) -> Option<T>,
-) -> Result<Option<(Option<T>, usize)>, BenchError> {
-    let protocol = |text: String| BenchError::Protocol(text);
-    let split = split_frame(bytes, FRAME_MAX).map_err(|e| protocol(e.to_string()))?;
-    let Split::Frame(frame) = split else {
-        return Ok(None);
-    };
-    if frame.frame_type != FrameType::Method {
-        return Ok(Some((None, frame.consumed())));
+    fn next_frame(&mut self) -> Result<Frame, BenchError> {
+        Frame::read(&mut self.stream, &mut self.rest).map_err(BenchError::io("receiving"))
     }
-    let method = decode_method(frame.payload)?;
-    refuse_close(&method)?;
-    Ok(Some((take(&method), frame.consumed())))
 }
 
-pub(crate) fn decode_method(payload: &[u8]) -> Result<Method<'_>, BenchError> {
-    Method::decode(payload).map_err(|error| BenchError::Protocol(error.to_string()))
-}
-
-/// Fails if the method closes the channel or the connection, or rejects a message.
-pub(crate) fn refuse_close(method: &Method<'_>) -> Result<(), BenchError> {
-    let (code, text) = if let Method::Connection(connection::Method::Close(it)) = method {
-        (it.reply_code, it.reply_text)
-    } else if let Method::Channel(channel::Method::Close(it)) = method {
-        (it.reply_code, it.reply_text)
-    } else if let Method::Basic(basic::Method::Nack(_)) = method {
+/// Like [`decode_method`], but also fails if the server rejects a message.
+#[inline]
+pub(crate) fn decode_unless_nack(payload: &[u8]) -> Result<Method<'_>, BenchError> {
+    let method = decode_method(payload)?;
+    if let Method::Basic(basic::Method::Nack(_)) = method {
         let text = "the server rejected a message".to_owned();
         return Err(BenchError::Protocol(text));
-    } else {
-        return Ok(());
-    };
-    let text = String::from_utf8_lossy(text.as_bytes());
-    Err(BenchError::Protocol(format!(
-        "the server closed with {code}: {text}"
-    )))
+    }
+    Ok(method)
 }
 
 impl Dialect for Amqp {
@@ -202,65 +134,43 @@ impl Dialect for Amqp {
     fn declare(&mut self, queue: &QueueShape) -> Result<(), BenchError> {
         let declare = queue::Declare {
             queue: ShortStr::clip(&queue.name),
-            passive: false,
             durable: queue.durable,
-            exclusive: false,
-            auto_delete: false,
-            no_wait: false,
-            arguments: Table::default(),
+            ..queue::Declare::default()
         };
-        self.call(CHANNEL, &declare, |method| {
-            matches!(method, Method::Queue(queue::Method::DeclareOk(_))).then_some(())
-        })
+        self.call(&declare, queue::DeclareOk::ID).map(drop)
     }
 
     fn count(&mut self, queue: &str) -> Result<u64, BenchError> {
         let declare = queue::Declare {
             queue: ShortStr::clip(queue),
             passive: true,
-            durable: false,
-            exclusive: false,
-            auto_delete: false,
-            no_wait: false,
-            arguments: Table::default(),
+            ..queue::Declare::default()
         };
-        self.call(CHANNEL, &declare, |method| {
-            if let Method::Queue(queue::Method::DeclareOk(it)) = method {
-                return Some(u64::from(it.message_count));
-            }
-            None
-        })
+        let reply = self.call(&declare, queue::DeclareOk::ID)?;
+        let declared: queue::DeclareOk<'_> = decode_reply(&reply)?;
+        Ok(declared.message_count.into())
     }
 
     fn confirm(&mut self) -> Result<(), BenchError> {
-        self.call(CHANNEL, &confirm::Select { no_wait: false }, |method| {
-            matches!(method, Method::Confirm(confirm::Method::SelectOk(_))).then_some(())
-        })
+        self.call(&confirm::Select { no_wait: false }, confirm::SelectOk::ID)
+            .map(drop)
     }
 
     fn consume(&mut self, queue: &str, settling: Settling) -> Result<(), BenchError> {
         if let Settling::Window(prefetch_count) = settling {
             let qos = basic::Qos {
-                prefetch_size: 0,
                 prefetch_count,
-                global: false,
+                ..basic::Qos::default()
             };
-            self.call(CHANNEL, &qos, |method| {
-                matches!(method, Method::Basic(basic::Method::QosOk(_))).then_some(())
-            })?;
+            self.call(&qos, basic::QosOk::ID)?;
         }
         let consume = basic::Consume {
             queue: ShortStr::clip(queue),
             consumer_tag: ShortStr::clip("c"),
-            no_local: false,
             no_ack: settling == Settling::None,
-            exclusive: false,
-            no_wait: false,
-            arguments: Table::default(),
+            ..basic::Consume::default()
         };
-        self.call(CHANNEL, &consume, |method| {
-            matches!(method, Method::Basic(basic::Method::ConsumeOk(_))).then_some(())
-        })?;
+        self.call(&consume, basic::ConsumeOk::ID)?;
         // A consumer may wait indefinitely.
         self.stream
             .set_read_timeout(None)
@@ -318,7 +228,7 @@ impl Dialect for Amqp {
     }
 
     fn take_rest(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.rest)
+        std::mem::take(&mut self.rest).into()
     }
 }
 
@@ -335,7 +245,7 @@ fn scan_method(payload: &[u8], seen: &mut Seen) -> Result<(), BenchError> {
         let tag = rest.first_chunk().map(|tag| u64::from_be_bytes(*tag));
         seen.confirmed_to = seen.confirmed_to.max(tag.unwrap_or_default());
     } else {
-        refuse_close(&decode_method(payload)?)?;
+        decode_unless_nack(payload)?;
     }
     Ok(())
 }

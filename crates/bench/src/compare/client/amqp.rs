@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Buf;
+use bytes::{Buf, Bytes};
+use tanda_amqp_client::{CHANNEL, Error, FRAME_MAX, Frame, Handshake, Login, decode_reply};
 use tanda_wire::amqp::frame::PROTOCOL_HEADER;
 use tanda_wire::amqp::{
-    Arguments, Frame, FrameType, LongStr, Method, Properties, Property, ShortStr, Split, Table,
-    TableWriter, Value, basic, channel, confirm, connection, encode, queue, split_frame,
+    Arguments, FrameType, Method, Properties, Property, ShortStr, Split, Table, TableWriter, Value,
+    basic, confirm, encode, queue, split_frame,
 };
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
 };
 use crate::compare::broker::Broker;
 use crate::error::BenchError;
-use crate::flood::amqp::{CHANNEL, FRAME_MAX, decode_method, refuse_close};
+use crate::flood::amqp::decode_unless_nack;
 
 const REPLY_QUEUE: &str = "replies";
 
@@ -43,7 +44,7 @@ impl Amqp {
             exclusive: true,
             ..declaration(name)
         };
-        self.call(CHANNEL, &declare).await?;
+        self.call(&declare).await?;
         self.bind(name, "amq.direct", name).await
     }
 
@@ -52,41 +53,31 @@ impl Amqp {
             queue: ShortStr::clip(queue),
             exchange: ShortStr::clip(exchange),
             routing_key: ShortStr::clip(key),
-            no_wait: false,
-            arguments: Table::default(),
+            ..queue::Bind::default()
         };
-        self.call(CHANNEL, &bind).await.map(drop)
+        self.call(&bind).await.map(drop)
     }
 
     async fn subscribe(&mut self, queue: &str) -> Result<(), BenchError> {
         let consume = basic::Consume {
             queue: ShortStr::clip(queue),
             consumer_tag: ShortStr::clip("c"),
-            no_local: false,
             no_ack: !self.acknowledges,
-            exclusive: false,
-            no_wait: false,
-            arguments: Table::default(),
+            ..basic::Consume::default()
         };
-        self.call(CHANNEL, &consume).await.map(drop)
+        self.call(&consume).await.map(drop)
     }
 
-    async fn call<'a>(
-        &mut self,
-        channel: u16,
-        method: &impl Arguments<'a>,
-    ) -> Result<Vec<u8>, BenchError> {
-        encode::write_method(&mut self.socket.output, channel, method);
+    async fn call<'a>(&mut self, method: &impl Arguments<'a>) -> Result<Bytes, BenchError> {
+        encode::write_method(&mut self.socket.output, CHANNEL, method);
         self.next_method().await
     }
 
-    async fn next_method(&mut self) -> Result<Vec<u8>, BenchError> {
+    async fn next_method(&mut self) -> Result<Bytes, BenchError> {
         loop {
-            if let Some(frame) = first_frame(&self.socket.input)? {
-                refuse_close(&decode_method(frame.payload)?)?;
-                let (payload, length) = (frame.payload.to_vec(), frame.consumed());
-                self.socket.input.advance(length);
-                return Ok(payload);
+            if let Some(frame) = Frame::take(&mut self.socket.input, FRAME_MAX)? {
+                decode_unless_nack(&frame.payload)?;
+                return Ok(frame.payload);
             }
             self.socket.exchange().await?;
         }
@@ -129,7 +120,7 @@ impl Amqp {
 
 impl Client for Amqp {
     async fn connect(endpoint: &Endpoint, topology: Topology) -> Result<Self, BenchError> {
-        let mut it = Self {
+        let mut amqp = Self {
             socket: Socket::connect(endpoint).await?,
             broker: endpoint.broker,
             topology,
@@ -150,25 +141,11 @@ impl Client for Amqp {
             body: Vec::new(),
             properties: Vec::new(),
         };
-        it.socket.output.extend(PROTOCOL_HEADER);
-        it.next_method().await?;
-        let start = connection::StartOk {
-            client_properties: Table::default(),
-            mechanism: ShortStr::clip("PLAIN"),
-            response: LongStr::clip("\0guest\0guest"),
-            locale: ShortStr::clip("en_US"),
-        };
-        it.call(0, &start).await?;
-        let tune = connection::TuneOk {
-            channel_max: CHANNEL,
-            frame_max: FRAME_MAX,
-            heartbeat: 0,
-        };
-        encode::write_method(&mut it.socket.output, 0, &tune);
-        let virtual_host = ShortStr::clip("/");
-        it.call(0, &connection::Open { virtual_host }).await?;
-        it.call(CHANNEL, &channel::Open {}).await?;
-        Ok(it)
+        amqp.socket.output.extend(PROTOCOL_HEADER);
+        amqp.next_method().await?;
+        let mut handshake = Handshake::start(Login::GUEST, &mut amqp.socket.output);
+        while !handshake.on_method(&amqp.next_method().await?, &mut amqp.socket.output)? {}
+        Ok(amqp)
     }
 
     /// Both brokers replicate a queue to three nodes, and the first node leads its first queue.
@@ -184,7 +161,7 @@ impl Client for Amqp {
                 arguments: Table::new(&arguments).unwrap_or_default(),
                 ..declaration(&name)
             };
-            self.call(CHANNEL, &declare).await?;
+            self.call(&declare).await?;
             if !self.route.0.is_empty() {
                 self.bind(&name, self.route.0, &format!("jobs.{queue}.*"))
                     .await?;
@@ -197,11 +174,9 @@ impl Client for Amqp {
         let name = format!("q{queue}");
         let delete = queue::Delete {
             queue: ShortStr::clip(&name),
-            if_unused: false,
-            if_empty: false,
-            no_wait: false,
+            ..queue::Delete::default()
         };
-        self.call(CHANNEL, &delete).await.map(drop)
+        self.call(&delete).await.map(drop)
     }
 
     async fn depth(&mut self, queue: u64) -> Result<u64, BenchError> {
@@ -210,20 +185,17 @@ impl Client for Amqp {
             passive: true,
             ..declaration(&name)
         };
-        let reply = self.call(CHANNEL, &declare).await?;
-        let Method::Queue(queue::Method::DeclareOk(found)) = decode_method(&reply)? else {
-            return Err(super::unexpected(&reply));
-        };
+        let reply = self.call(&declare).await?;
+        let found: queue::DeclareOk<'_> = decode_reply(&reply)?;
         Ok(found.message_count.into())
     }
 
     async fn consume(&mut self, queue: u64, prefetch: u16) -> Result<(), BenchError> {
         let qos = basic::Qos {
-            prefetch_size: 0,
             prefetch_count: prefetch,
-            global: false,
+            ..basic::Qos::default()
         };
-        self.call(CHANNEL, &qos).await?;
+        self.call(&qos).await?;
         self.acknowledges = true;
         self.subscribe(&format!("q{queue}")).await
     }
@@ -262,7 +234,8 @@ impl Client for Amqp {
     ) -> Result<Option<Event>, BenchError> {
         let mut event = None;
         while event.is_none()
-            && let Some(frame) = first_frame(&self.socket.input)?
+            && let Split::Frame(frame) =
+                split_frame(&self.socket.input, FRAME_MAX).map_err(Error::Frame)?
         {
             if frame.frame_type == FrameType::Body {
                 let stamp = stamp_of(frame.payload)?;
@@ -281,13 +254,11 @@ impl Client for Amqp {
                 }
                 event = Some(Event::Delivered { stamp });
             } else if frame.frame_type == FrameType::Method {
-                let method = decode_method(frame.payload)?;
+                let method = decode_unless_nack(frame.payload)?;
                 if let Method::Basic(basic::Method::Deliver(it)) = method {
                     self.delivery_tag = it.delivery_tag;
                 } else if let Method::Basic(basic::Method::Ack(it)) = method {
                     event = Some(Event::Confirmed(self.confirms.count(it)));
-                } else {
-                    refuse_close(&method)?;
                 }
             }
             let length = frame.consumed();
@@ -333,12 +304,8 @@ impl Confirms {
 fn declaration(name: &str) -> queue::Declare<'_> {
     queue::Declare {
         queue: ShortStr::clip(name),
-        passive: false,
         durable: true,
-        exclusive: false,
-        auto_delete: false,
-        no_wait: false,
-        arguments: Table::default(),
+        ..queue::Declare::default()
     }
 }
 
@@ -349,14 +316,6 @@ fn publication<'a>(exchange: &'a str, routing_key: &'a str) -> basic::Publish<'a
         mandatory: false,
         immediate: false,
     }
-}
-
-fn first_frame(bytes: &[u8]) -> Result<Option<Frame<'_>>, BenchError> {
-    let split = split_frame(bytes, FRAME_MAX).map_err(|it| BenchError::Protocol(it.to_string()))?;
-    let Split::Frame(frame) = split else {
-        return Ok(None);
-    };
-    Ok(Some(frame))
 }
 
 fn ascii(bytes: &[u8]) -> &str {

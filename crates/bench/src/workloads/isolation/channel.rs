@@ -4,11 +4,12 @@ use std::io::{ErrorKind, Read, Write};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use tanda_amqp_client::FRAME_MAX;
 use tanda_wire::amqp::{Frame, Split, split_frame};
 
 use crate::error::BenchError;
 use crate::flood::Dialect;
-use crate::flood::amqp::{Amqp, FRAME_MAX};
+use crate::flood::amqp::Amqp;
 
 /// The longest wait of one call to [`Channel::exchange`].
 const WAIT: Duration = Duration::from_millis(20);

@@ -1,11 +1,12 @@
 //! A consumer that reports the number of each message that it receives.
 
+use tanda_amqp_client::{CHANNEL, decode_method};
 use tanda_wire::amqp::{Frame, FrameType, Method, ShortStr, Table, basic, encode};
 
 use super::channel::Channel;
 use crate::error::BenchError;
 use crate::flood::Dialect;
-use crate::flood::amqp::{Amqp, CHANNEL, decode_method, refuse_close};
+use crate::flood::amqp::Amqp;
 
 /// The name of the queue with this number.
 pub(super) fn queue_name(queue: u32) -> String {
@@ -49,11 +50,8 @@ impl Consumer {
             let consume = basic::Consume {
                 queue: ShortStr::clip(&name),
                 consumer_tag: ShortStr::clip(&tag),
-                no_local: false,
-                no_ack: false,
-                exclusive: false,
                 no_wait: true,
-                arguments: Table::default(),
+                ..basic::Consume::default()
             };
             encode::write_method(&mut channel.output, CHANNEL, &consume);
         }
@@ -95,7 +93,6 @@ impl Assembly {
     fn on_frame(&mut self, frame: Frame<'_>) -> Result<Option<Delivery>, BenchError> {
         if frame.frame_type == FrameType::Method {
             let method = decode_method(frame.payload)?;
-            refuse_close(&method)?;
             if let Method::Basic(basic::Method::Deliver(it)) = method {
                 let tag = str::from_utf8(it.consumer_tag.as_bytes());
                 let queue = tag.ok().and_then(|it| it.parse().ok());

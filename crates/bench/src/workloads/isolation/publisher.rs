@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use tanda_amqp_client::{CHANNEL, FRAME_MAX, decode_method};
 use tanda_wire::amqp::{
     Frame, FrameType, Method, Properties, Property, ShortStr, Table, TableWriter, Value, basic,
     connection, encode,
@@ -11,7 +12,7 @@ use super::channel::Channel;
 use super::scenario::{Header, Scenario};
 use crate::error::BenchError;
 use crate::flood::Dialect;
-use crate::flood::amqp::{Amqp, CHANNEL, FRAME_MAX, decode_method, refuse_close};
+use crate::flood::amqp::Amqp;
 
 /// The header that holds the ordering key.
 pub(super) const GROUP_HEADER: &str = "group";
@@ -127,8 +128,6 @@ impl Answers {
             self.blocked = Some(String::from_utf8_lossy(it.reason.as_bytes()).into_owned());
         } else if let Method::Connection(connection::Method::Unblocked(_)) = method {
             self.blocked = None;
-        } else {
-            refuse_close(&method)?;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use tanda_amqp_client::{Frame, decode_method};
 use tanda_wire::amqp::{FrameType, Method, ShortStr, basic};
 use tokio::time::sleep;
 
@@ -14,7 +15,7 @@ use super::{
     batch::BatchBuilder,
     error::Error,
     sink::{Sink, check_size},
-    source::connection::{Connection, REPLY_TIMEOUT, invalid, lost, method},
+    source::connection::{Connection, REPLY_TIMEOUT, invalid, lost},
 };
 
 const CONSUMER_TAG: ShortStr<'_> = ShortStr::clip("tanda-migrate");
@@ -184,10 +185,10 @@ impl<'a> Pass<'a> {
     fn read_frames(&mut self) -> Result<(), Error> {
         let mut is_active = false;
         while self.has_room()
-            && let Some((kind, payload)) = self.connection.next_frame()?
+            && let Some(Frame { kind, payload, .. }) = self.connection.next_frame()?
         {
             match kind {
-                FrameType::Method => self.on_method(method(&payload)?)?,
+                FrameType::Method => self.on_method(decode_method(&payload)?)?,
                 FrameType::Header => {
                     let size = self
                         .batch

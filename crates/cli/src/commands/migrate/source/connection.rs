@@ -1,5 +1,4 @@
-//! An AMQP connection with one channel. It uses `tanda-wire`, because a client library would
-//! decode the properties, and so reorder headers or change their types.
+//! An AMQP connection to the source, with timeouts and heartbeats.
 
 use std::{
     fmt, io,
@@ -7,12 +6,13 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
+use tanda_amqp_client::{
+    self as amqp, CHANNEL, Frame, Handshake, Login, decode_method, decode_reply,
+};
 use tanda_api::identity::{self, Identity};
 use tanda_wire::amqp::{
-    Arguments, FrameType, LongStr, Method, ReplyCode, ShortStr, Split, Table, TableWriter, Value,
-    channel, connection, encode,
-    frame::{FRAME_HEADER_BYTES, PROTOCOL_HEADER},
-    queue, split_frame,
+    Arguments, FrameType, ReplyCode, ShortStr, TableWriter, Value, connection, encode,
+    frame::PROTOCOL_HEADER, queue,
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
@@ -30,7 +30,6 @@ pub(in crate::commands::migrate) const REPLY_TIMEOUT: Duration = Duration::from_
 /// RabbitMQ exceeds the negotiated frame size for large headers.
 const FRAME_BYTES_MAX: u32 = 32 << 20;
 const READ_BYTES: usize = 128 << 10;
-const CHANNEL: u16 = 1;
 
 trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
@@ -101,9 +100,7 @@ impl Connection {
     pub(super) async fn greet(&mut self) -> Result<Greeting, Error> {
         self.output.extend(PROTOCOL_HEADER);
         let reply = self.reply().await?;
-        let Method::Connection(connection::Method::Start(start)) = method(&reply)? else {
-            return Err(invalid("connection.start is missing"));
-        };
+        let start: connection::Start<'_> = decode_reply(&reply)?;
         let text = |key: &[u8]| start.server_properties.find(key).ok()??.as_long_string();
         let cluster_name = text(b"cluster_name").unwrap_or_default();
         Ok(Greeting {
@@ -112,7 +109,7 @@ impl Connection {
         })
     }
 
-    pub(super) async fn log_in(&mut self, login: &Listener, vhost: &str) -> Result<(), Error> {
+    pub(super) async fn log_in(&mut self, listener: &Listener, vhost: &str) -> Result<(), Error> {
         let mut properties = Vec::new();
         TableWriter::new(&mut properties)
             .value(
@@ -124,29 +121,19 @@ impl Connection {
                     table.value(ShortStr::clip(name), &Value::Bool(true));
                 }
             });
-        let response = format!("\0{}\0{}", login.user, login.password.reveal());
-        let start_ok = connection::StartOk {
-            client_properties: Table::new(&properties).unwrap_or_default(),
-            mechanism: ShortStr::clip("PLAIN"),
-            response: LongStr::clip(&response),
-            locale: ShortStr::clip("en_US"),
-        };
-        encode::write_method(&mut self.output, 0, &start_ok);
-        let Method::Connection(connection::Method::Tune(tune)) = method(&self.reply().await?)?
-        else {
-            return Err(invalid("connection.tune is missing"));
-        };
-        let tune_ok = connection::TuneOk {
+        let login = Login {
+            user: &listener.user,
+            password: listener.password.reveal(),
+            vhost,
+            properties: &properties,
             channel_max: CHANNEL,
-            frame_max: tune.frame_max,
-            heartbeat: HEARTBEAT_S,
+            frame_max: None,
+            heartbeat_s: HEARTBEAT_S,
         };
-        encode::write_method(&mut self.output, 0, &tune_ok);
-        let virtual_host = ShortStr::clip(vhost);
-        encode::write_method(&mut self.output, 0, &connection::Open { virtual_host });
-        self.reply().await?;
+        let mut handshake = Handshake::start(login, &mut self.output);
+        while !handshake.on_method(&self.reply().await?, &mut self.output)? {}
         vhost.clone_into(&mut self.vhost);
-        self.call(&channel::Open {}).await.map(drop)
+        Ok(())
     }
 
     pub(in crate::commands::migrate) async fn counts(
@@ -159,12 +146,10 @@ impl Connection {
             ..queue::Declare::default()
         };
         let reply = self.call(&declare).await?;
-        let Method::Queue(queue::Method::DeclareOk(it)) = method(&reply)? else {
-            return Err(invalid("queue.declare-ok is missing"));
-        };
+        let declared: queue::DeclareOk<'_> = decode_reply(&reply)?;
         Ok(Counts {
-            ready: it.message_count.into(),
-            consumers: it.consumer_count,
+            ready: declared.message_count.into(),
+            consumers: declared.consumer_count,
         })
     }
 
@@ -176,7 +161,7 @@ impl Connection {
         };
         encode::write_method(&mut self.output, 0, &close);
         while let Ok(reply) = self.reply().await {
-            if let Ok(Method::Connection(connection::Method::CloseOk(_))) = method(&reply) {
+            if decode_reply::<connection::CloseOk>(&reply).is_ok() {
                 break;
             }
         }
@@ -200,7 +185,10 @@ impl Connection {
         let next = async {
             loop {
                 match self.next_frame()? {
-                    Some((FrameType::Method, it)) => return method(&it).map(|_| it.clone()),
+                    Some(frame) if frame.kind == FrameType::Method => {
+                        decode_method(&frame.payload)?;
+                        return Ok(frame.payload);
+                    }
                     Some(_) => {}
                     None => self.fill().await?,
                 }
@@ -209,16 +197,8 @@ impl Connection {
         timeout(REPLY_TIMEOUT, next).await.map_err(lost)?
     }
 
-    pub(in crate::commands::migrate) fn next_frame(
-        &mut self,
-    ) -> Result<Option<(FrameType, Bytes)>, Error> {
-        let Split::Frame(frame) = split_frame(&self.input, FRAME_BYTES_MAX).map_err(invalid)?
-        else {
-            return Ok(None);
-        };
-        let (kind, len) = (frame.frame_type, frame.consumed());
-        let frame = self.input.split_to(len).freeze();
-        Ok(Some((kind, frame.slice(FRAME_HEADER_BYTES..len - 1))))
+    pub(in crate::commands::migrate) fn next_frame(&mut self) -> Result<Option<Frame>, Error> {
+        Ok(Frame::take(&mut self.input, FRAME_BYTES_MAX)?)
     }
 
     /// Reads once. Cancel safe.
@@ -251,38 +231,28 @@ impl Connection {
     }
 }
 
-/// Decodes a method. One that closes the channel or the connection is an error.
-pub(in crate::commands::migrate) fn method(payload: &[u8]) -> Result<Method<'_>, Error> {
-    use ReplyCode::{AccessRefused, ConnectionForced, InternalError, NotAllowed, NotFound};
-    let method = Method::decode(payload).map_err(invalid)?;
-    let (Method::Channel(channel::Method::Close(channel::Close {
-        reply_code,
-        reply_text,
-        ..
-    }))
-    | Method::Connection(connection::Method::Close(connection::Close {
-        reply_code,
-        reply_text,
-        ..
-    }))) = method
-    else {
-        return Ok(method);
-    };
-    let is = |code: ReplyCode| code.to_wire() == reply_code;
-    let text = format!("the source answered {reply_code} {reply_text}");
-    Err(if is(NotFound) {
-        Error::NotFound(text)
-    } else if is(AccessRefused) || is(NotAllowed) {
-        Error::Permanent(format!(
-            "{text}; the source's user needs the configure and read permissions, and no consumer \
-             may be exclusive"
-        ))
-    } else if is(ConnectionForced) || is(InternalError) || is(ReplyCode::PreconditionFailed) {
-        // 406 reports a consumer timeout, or an election in a Tanda cluster.
-        Error::Unavailable(text)
-    } else {
-        Error::Permanent(text)
-    })
+impl From<amqp::Error> for Error {
+    fn from(error: amqp::Error) -> Self {
+        use ReplyCode::{AccessRefused, ConnectionForced, InternalError, NotAllowed, NotFound};
+        let amqp::Error::Closed { code, text } = error else {
+            return invalid(error);
+        };
+        let is = |known: ReplyCode| known.to_wire() == code;
+        let text = format!("the source answered {code} {text}");
+        if is(NotFound) {
+            Self::NotFound(text)
+        } else if is(AccessRefused) || is(NotAllowed) {
+            Self::Permanent(format!(
+                "{text}; the source's user needs the configure and read permissions, and no \
+                 consumer may be exclusive"
+            ))
+        } else if is(ConnectionForced) || is(InternalError) || is(ReplyCode::PreconditionFailed) {
+            // 406 reports a consumer timeout, or an election in a Tanda cluster.
+            Self::Unavailable(text)
+        } else {
+            Self::Permanent(text)
+        }
+    }
 }
 
 pub(in crate::commands::migrate) fn invalid(problem: impl fmt::Display) -> Error {
