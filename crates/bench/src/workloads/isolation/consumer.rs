@@ -1,7 +1,7 @@
 //! A consumer that reports the number of each message that it receives.
 
 use tanda_amqp_client::{CHANNEL, decode_method};
-use tanda_wire::amqp::{Frame, FrameType, Method, ShortStr, Table, basic, encode};
+use tanda_wire::amqp::{Frame, FrameType, Method, ShortStr, basic, encode};
 
 use super::channel::Channel;
 use crate::error::BenchError;
