@@ -85,7 +85,7 @@ impl Activator<'_> {
                 .on_received(QueuePair { target, source }, cx.now);
         }
         // Messages that moved here, or that preceded an update, have no logged body length.
-        if queue.limits_bytes() && !queue.definition().is_legacy && queue.messages() > 0 {
+        if queue.limits().counts_bytes() && !queue.definition().is_legacy && queue.messages() > 0 {
             self.store.agenda.measure_later(queue);
         }
         if self.store.config.is_replicated {
@@ -100,7 +100,7 @@ impl Activator<'_> {
     /// Starts to serve a queue that was frozen, and its dead-letter queue.
     pub(crate) fn thaw(&mut self, cx: &mut Cx<'_>, index: QueueIndex, graces: RemainingGraces) {
         for index in self.store.lookup().with_dead_letters(index) {
-            self.store.queue_mut(index).awaited = None;
+            self.store.queue_mut(index).consumers.awaited = None;
             self.store.queue_mut(index).state.reset_for_schedule();
             if let Err(error) = self.schedule_queue(cx, index, 0) {
                 // The queue would appear empty. Startup refuses the same state.
@@ -156,7 +156,7 @@ fn schedule_all(
         queue.lanes.count_paged(lane, count);
         queue.lanes.schedule_paged(&queue.state.entries, lane);
     };
-    for (scheduled, slot) in queue.slots_in_order().into_iter().enumerate() {
+    for (scheduled, slot) in queue.entries.slots_in_order().into_iter().enumerate() {
         let position = queue.entries.at(slot).position;
         while let Some(page) = pages.next_if(|(first, ..)| *first < position) {
             schedule_page(queue, page);
@@ -172,7 +172,7 @@ fn schedule_all(
             continue;
         }
         match inherited_lease(queue, slot, (now, serves_at), engine) {
-            Some(lease) => queue.admit_leased(slot, lease),
+            Some(lease) => queue.admit_leased(lease),
             None => queue.schedule(slot, now),
         }
     }

@@ -115,7 +115,7 @@ impl Reconfigurer<'_> {
         if (&before.on_enqueue, &before.on_failure) != (&after.on_enqueue, &after.on_failure) {
             agenda.new_scripts.insert(id);
         }
-        if queue.consumers.is_empty() && queue.cancelled.is_empty() {
+        if queue.consumers.live().is_empty() && queue.consumers.cancelled().is_empty() {
             return;
         }
         self.store.note_clients(index);

@@ -6,6 +6,7 @@ use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::delivery::evict::Evictor;
+use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::settle::Settlements;
 use crate::leader::settle::outcome::SettleScratch;
 use crate::leader::store::QueueStore;
@@ -52,7 +53,7 @@ impl Timers<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Option<QueueIndex> {
-        if self.store.state.queues.get(index)?.is_closed() {
+        if self.store.state.queues.get(index)?.consumers.is_closed() {
             return Some(index);
         }
         // The dead-letter queue would be deleted too.
@@ -60,7 +61,7 @@ impl Timers<'_> {
             .store
             .dead_letters_of(index)
             .map(|it| self.store.queue(it));
-        let is_needed = partner.is_some_and(|it| it.messages() > 0 || it.has_consumers());
+        let is_needed = partner.is_some_and(|it| it.messages() > 0 || it.consumers.has_any());
         let queue = self.store.queue_mut(index);
         if queue.unused_until().is_some_and(|at| at <= cx.now) {
             if !*self.is_preparing && !is_needed {
@@ -73,7 +74,7 @@ impl Timers<'_> {
         let queue = self.store.queue_mut(index);
         queue.end_stalls(cx.now);
         queue.parking.release_timed(cx.now, TIMER_STEPS);
-        queue.end_holds(cx.now);
+        Waker::new(queue).end_holds(cx.now);
         if let Some(due) = instant {
             self.store.agenda.note_instant(index, due);
         }

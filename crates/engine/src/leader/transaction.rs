@@ -207,9 +207,9 @@ impl Transaction<'_> {
             // Count earlier messages of this transaction, which are not stored yet.
             let before = coming.entry(index).or_default();
             let queue = self.store.queue(index);
-            let rejects = queue.overflow() == Some(Overflow::Reject);
-            if (rejects && queue.is_full_for(new.form, new.content, *before))
-                || queue.is_full_of_dead_letters(&new, *before)
+            let rejects = queue.settings().overflow() == Some(Overflow::Reject);
+            if (rejects && queue.limits().is_full_for(new.form, new.content, *before))
+                || queue.limits().is_full_of_dead_letters(&new, *before)
             {
                 self.store.ledgers().on_refused(&[index], 1);
                 return Err(PublishError::QueueFull);
@@ -310,7 +310,8 @@ impl Transaction<'_> {
             let index = index
                 .filter(|_| missing != SettleError::Elsewhere)
                 .ok_or(missing)?;
-            let lease = self.store.queue(index).lease_for(item);
+            let queue = self.store.queue(index);
+            let lease = queue.leases.settled_by(&queue.entries, item);
             let is_new = seen.insert((index, item.id));
             match lease.filter(|_| is_new) {
                 Some(_) => Ok(Default::default()),

@@ -84,9 +84,9 @@ impl ClosedQueues {
     ) {
         for id in &queues {
             if let Some(index) = store.index_of(*id)
-                && let Some(owner) = &mut store.queue_mut(index).owner
+                && store.queue(index).consumers.owner().is_some()
             {
-                **owner = CLOSED;
+                store.queue_mut(index).consumers.set_owner(CLOSED);
             }
         }
         let mut owner = ClosedOwner {
@@ -170,7 +170,9 @@ impl ClosedQueues {
             .into_iter()
             .flatten()
             .map(|it| store.state.queues.dedup_owner(it));
-        sources.filter(|it| store.queue(*it).is_closed()).collect()
+        sources
+            .filter(|it| store.queue(*it).consumers.is_closed())
+            .collect()
     }
 
     fn pop_in(&mut self, store: &QueueStore, scope: &LimitScope) -> Option<QueueIndex> {
@@ -258,7 +260,7 @@ pub(crate) fn closed_exchanges(store: &QueueStore, request: &Request) -> Option<
         for (binding, _) in exchange.bindings().rev() {
             match binding.target {
                 Target::Exchange(id) => pending.extend(exchanges.insert(id).then_some(id)),
-                Target::Queue(id) if store.queue(store.index_of(id)?).is_closed() => {
+                Target::Queue(id) if store.queue(store.index_of(id)?).consumers.is_closed() => {
                     _ = queues.insert(id)
                 }
                 Target::Queue(_) => return None,

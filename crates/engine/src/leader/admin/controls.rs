@@ -13,6 +13,7 @@ use tanda_model::{Feature, Millis, QueueNotFound, TopologyCode, TopologyError};
 use super::validate::DURATION_MS_MAX;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::store::QueueStore;
 use crate::record::control::{Control, Pause};
 
@@ -157,7 +158,7 @@ fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
                 pause: pause(control),
                 limit: control.limit,
                 weight: control.weight,
-                max_in_flight: queue.key_limit(key),
+                max_in_flight: TenantLimits(queue).key_limit(key),
                 in_flight,
                 waiting: queue.keys.held_by(key).0.saturating_sub(in_flight),
             }
@@ -167,7 +168,7 @@ fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
         in_flight: queue.leases.len() as u64,
         max_in_flight: queue.settings().max_in_flight,
         max_key_in_flight: queue.settings().max_key_in_flight,
-        held: queue.held_messages(),
+        held: TenantLimits(queue).held_messages(),
         cancelled: queue.activity.as_ref().map_or(0, |it| it.cancelled),
         keys: keys.collect(),
     }

@@ -93,7 +93,7 @@ impl Declarer<'_> {
             return false;
         }
         let index = self.store.find_in(it.spec.vhost, &it.spec.name);
-        let owner = index.and_then(|it| self.store.queue(it).owner());
+        let owner = index.and_then(|it| self.store.queue(it).consumers.owner());
         let process = |conn| {
             self.consumers
                 .origin_of(conn)
@@ -129,8 +129,8 @@ impl Declarer<'_> {
                 let declared = DeclaredQueue {
                     name: queue.identity().name.to_string(),
                     messages: queue.depth(),
-                    consumers: (u32::try_from(queue.consumers.len()).unwrap_or(u32::MAX))
-                        .saturating_add(queue.awaited_subscriptions()),
+                    consumers: (u32::try_from(queue.consumers.live().len()).unwrap_or(u32::MAX))
+                        .saturating_add(queue.consumers.awaited_subscriptions()),
                 };
                 (queue.last_lsn, Ok(declared))
             }
@@ -217,7 +217,7 @@ impl Declarer<'_> {
     ) -> Result<(), TopologyError> {
         let queue = self.store.queue(index);
         let owner = declare.exclusive.then_some(conn);
-        if queue.owner() != owner {
+        if queue.consumers.owner() != owner {
             return Err(self.store.lookup().locked(index));
         }
 
@@ -251,7 +251,7 @@ impl Declarer<'_> {
         .add(cx, new, owner);
         if declare.exclusive {
             let queue = self.store.queue_mut(index);
-            queue.owner = Some(Box::new(conn));
+            queue.consumers.set_owner(conn);
             if let Some(conn) = self.consumers.conn_mut(conn) {
                 conn.owned.insert(queue.identity().id);
             }

@@ -13,6 +13,7 @@ use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
 use crate::leader::delivery::Scheduler;
 use crate::leader::enqueue::Inbound;
+use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
 use crate::leader::store::QueueStore;
 use crate::record::POSITIONS_MAX;
 use crate::record::catalog::CatalogRecord;
@@ -87,13 +88,13 @@ impl Remover<'_> {
             );
             return Err(TopologyError::new(precondition, text));
         }
-        if only.unused && queue.has_consumers() {
+        if only.unused && queue.consumers.has_any() {
             let text = format!("{} in use", self.store.lookup().text_of(index));
             return Err(TopologyError::new(precondition, text));
         }
         // Letters in transit outlive their queue, but then no longer wait for a full target.
         let waiting = &queue.pending_dead_letters.waiting;
-        let letters = match queue.keeps_dead_letters() {
+        let letters = match keeps_dead_letters(queue.settings()) {
             true => waiting.len() as u64,
             false => waiting.held_up().messages,
         };
@@ -146,8 +147,8 @@ impl Remover<'_> {
     fn disown(&mut self, index: QueueIndex) {
         let queue = self.store.queue_mut(index);
         let id = queue.identity().id;
-        if let Some(owner) = queue.owner.take()
-            && let Some(conn) = self.consumers.conn_mut(*owner)
+        if let Some(owner) = queue.consumers.take_owner()
+            && let Some(conn) = self.consumers.conn_mut(owner)
         {
             conn.owned.remove(&id);
         }

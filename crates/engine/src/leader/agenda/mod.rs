@@ -92,9 +92,9 @@ impl Agenda {
     /// Adds a queue to the script work list if it has work.
     #[inline]
     pub(super) fn list_for_scripts(&mut self, index: QueueIndex, queue: &mut Queue) {
-        if queue.hooks.as_ref().is_some_and(|it| !it.listed)
-            && queue.wants_script()
-            && let Some(hooks) = &mut queue.hooks
+        if let Some(hooks) = &mut queue.hooks
+            && !hooks.listed
+            && hooks.has_work(&queue.parking)
         {
             hooks.listed = true;
             self.scripts.push_back(index);
@@ -162,7 +162,7 @@ impl Agenda {
 
     /// Call when a script's results have made messages ready.
     pub(crate) fn check_overflow_later(&mut self, queue: &mut Queue) {
-        if queue.settings().always_checks_overflow && queue.is_over(0, 0) {
+        if queue.settings().always_checks_overflow && queue.limits().is_over(0, 0) {
             self.scan_later(queue);
         }
     }

@@ -50,20 +50,24 @@ impl ClientLog<'_> {
             queue.definition().auto_delete || settings.expires_ms.is_some();
         // Each change writes the record again, and scripts can be large.
         if ends_without_consumers || queue.hooks.is_none() {
-            let attached = (queue.consumers.iter()).filter_map(|it| self.consumers.at(*it));
+            let live = queue.consumers.live().iter();
+            let attached = live.filter_map(|it| self.consumers.at(*it));
             // Consumers with timed leases subscribe again instead of being attached.
             let attached = attached.filter(|it| {
                 ends_without_consumers || it.options.lease != tanda_model::LeaseMode::Timed
             });
             let attached = attached.filter(|it| it.options.once.is_none()).count();
-            subscriptions = (queue.awaited_subscriptions())
+            subscriptions = (queue.consumers.awaited_subscriptions())
                 .saturating_add(u32::try_from(attached).unwrap_or(u32::MAX));
         }
         QueueClients {
             owner: queue.clients().owner,
             home: queue.placement(),
             subscriptions,
-            sole: queue.awaited_sole().or_else(|| self.sole_consumer(index)),
+            sole: queue
+                .consumers
+                .awaited_sole()
+                .or_else(|| self.sole_consumer(index)),
             throttles: self.throttles_of_pair(index),
         }
     }
@@ -79,10 +83,15 @@ impl ClientLog<'_> {
 
     fn throttles_of(&self, index: QueueIndex) -> DeclaredThrottles {
         let queue = self.store.queue(index);
-        let kept = queue.awaited.as_ref().map(|it| it.throttles.clone());
+        let kept = queue
+            .consumers
+            .awaited
+            .as_ref()
+            .map(|it| it.throttles.clone());
         let mut all = kept.unwrap_or_default();
         let attached = queue
             .consumers
+            .live()
             .iter()
             .filter_map(|it| self.consumers.at(*it));
         for spec in attached.flat_map(|it| &it.options.throttles) {
@@ -93,11 +102,13 @@ impl ClientLog<'_> {
 
     pub(super) fn sole_consumer(&self, index: QueueIndex) -> Option<SoleConsumer> {
         let queue = self.store.queue(index);
-        let it = self.consumers.at(queue.exclusive.or(queue.active)?)?;
+        let it = self
+            .consumers
+            .at(queue.consumers.exclusive().or(queue.consumers.active())?)?;
         it.options.once.is_none().then_some(SoleConsumer {
             origin: self.consumers.origin_of(it.sub.conn)?,
             number: it.number,
-            is_exclusive: queue.exclusive.is_some(),
+            is_exclusive: queue.consumers.exclusive().is_some(),
         })
     }
 }

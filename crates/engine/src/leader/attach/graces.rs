@@ -9,6 +9,7 @@ use crate::leader::consumers::Consumers;
 use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::consumers::awaited::remaining_grace;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::throttle::registry::Throttles;
@@ -65,7 +66,7 @@ impl Graces<'_> {
     fn end_grace(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<QueueIndex> {
         KeptThrottles::new(self.store, self.throttles, index).end(cx.now, cx.now);
         let queue = self.store.queue_mut(index);
-        if queue.end_grace(cx.now) {
+        if queue.consumers.end_grace(cx.now) {
             queue.used_at = cx.now;
             if self.store.queue(index).is_abandoned() {
                 return Some(index);
@@ -88,7 +89,7 @@ impl Graces<'_> {
             };
             let queue = self.store.queue_mut(index);
             if queue.placement().is_frozen() {
-                queue.awaited.get_or_insert_default().suspended = left;
+                queue.consumers.awaited.get_or_insert_default().suspended = left;
             } else {
                 self.grace.resume(now, &left, queue);
                 self.store.touch(index);
@@ -113,7 +114,7 @@ pub(crate) fn graces_of_queues<'a>(
     queues: impl Iterator<Item = &'a Queue>,
     now: Millis,
 ) -> RemainingGraces {
-    let queues = queues.filter_map(|it| Some((it.identity().id, it.remaining_grace(now)?)));
+    let queues = queues.filter_map(|it| Some((it.identity().id, remaining_grace(it, now)?)));
     RemainingGraces {
         queues: queues.collect(),
         owners: Vec::new(),

@@ -60,7 +60,7 @@ impl Connections<'_> {
             if let Some(index) = self.store.index_of(id)
                 && let Some(owner) = self.consumers.conn_mut(conn)
             {
-                self.store.queue_mut(index).owner = Some(Box::new(conn));
+                self.store.queue_mut(index).consumers.set_owner(conn);
                 owner.owned.insert(id);
             }
         }
@@ -129,13 +129,17 @@ impl Connections<'_> {
         }
         let queue = self.store.queue_mut(index);
         if queue
+            .consumers
             .awaited_sole()
             .is_some_and(|sole| sole.number == it.number)
         {
             self.subscriptions().restore_sole(index, consumer);
         }
         if is_live {
-            self.store.queue_mut(index).on_subscription_attached();
+            self.store
+                .queue_mut(index)
+                .consumers
+                .on_subscription_attached();
             self.subscriptions()
                 .start_subscription(cx.now, index, consumer, &it.spec);
             // Such a consumer may be sent to another node next, and needs time to subscribe there.
@@ -145,7 +149,10 @@ impl Connections<'_> {
                     .on_attached(cx.now, &declared);
             }
         } else {
-            self.store.queue_mut(index).cancelled.push(consumer);
+            self.store
+                .queue_mut(index)
+                .consumers
+                .add_cancelled(consumer);
             self.flow().drop_idle_getter(index, consumer);
             self.flow().choose_active(index);
             self.store.touch(index);
@@ -157,8 +164,14 @@ impl Connections<'_> {
     fn claim(&mut self, now: Millis, index: QueueIndex, number: u64, held: &[HeldLease]) {
         for it in held {
             let queue = self.store.queue_mut(index);
-            if let Some(lease) = queue.unclaimed_lease(it) {
-                queue.lease(lease.slot, number, Holder::UNKNOWN, now, Millis::NEVER);
+            if let Some(lease) = queue.leases.unclaimed(&queue.entries, it) {
+                queue.lease(Lease {
+                    consumer: number,
+                    holder: Holder::UNKNOWN,
+                    since: now,
+                    expires_at: Millis::NEVER,
+                    ..lease
+                });
                 self.flow().hold(now, number, lease.slot);
             } else {
                 self.flow().hold_without_lease(now, number, it.id);
@@ -213,7 +226,7 @@ impl Connections<'_> {
         let queue = self.store.queue_mut(index);
         let mut held = it.holds.take();
         while let Some((since, slot)) = held.pop_front() {
-            if queue.is_held(it.number, since, slot) {
+            if queue.leases.is_held(&queue.entries, it.number, since, slot) {
                 let id = queue.entries.at(slot).id;
                 queue.leases.insert(id, Lease::unclaimed(slot, cx.now));
             }

@@ -26,7 +26,7 @@ pub(crate) struct Grace {
 
 impl Grace {
     pub(super) fn await_owner(&mut self, now: Millis, owner: Origin, queue: &mut Queue) {
-        queue.owner = Some(Box::new(DETACHED));
+        queue.consumers.set_owner(DETACHED);
         let until = self.arm(now, Timer::Owner(owner));
         let owned = self.owned.entry(owner).or_default();
         owned.0 = until;
@@ -35,21 +35,26 @@ impl Grace {
 
     pub(super) fn await_subscriptions(&mut self, now: Millis, count: u32, queue: &mut Queue) {
         let until = self.arm(now, Timer::Consumers(queue.identity().id));
-        let awaited = queue.awaited.get_or_insert_default();
+        let awaited = queue.consumers.awaited.get_or_insert_default();
         awaited.subscriptions = awaited.subscriptions.saturating_add(count);
         awaited.subscriptions_until = until;
     }
 
     pub(super) fn await_sole(&mut self, now: Millis, sole: SoleConsumer, queue: &mut Queue) {
         let until = self.arm(now, Timer::Consumers(queue.identity().id));
-        let awaited = queue.awaited.get_or_insert_default();
+        let awaited = queue.consumers.awaited.get_or_insert_default();
         (awaited.sole, awaited.sole_until) = (Some(sole), until);
     }
 
     /// Starts the grace of the queue's kept throttles, if it has any.
     pub(super) fn await_throttles(&mut self, now: Millis, queue: &mut Queue) {
         let timer = Timer::Consumers(queue.identity().id);
-        if let Some(awaited) = queue.awaited.as_mut().filter(|it| !it.throttles.is_empty()) {
+        if let Some(awaited) = queue
+            .consumers
+            .awaited
+            .as_mut()
+            .filter(|it| !it.throttles.is_empty())
+        {
             awaited.throttles_until = self.arm(now, timer);
         }
     }
@@ -57,7 +62,7 @@ impl Grace {
     /// Starts the grace of a consumer again, unless it has ended.
     pub(super) fn renew(&mut self, now: Millis, it: &AttachedConsumer, queue: &mut Queue) {
         for held in &it.held {
-            if let Some(lease) = queue.unclaimed_lease(held) {
+            if let Some(lease) = queue.leases.unclaimed(&queue.entries, held) {
                 let expires_at = lease.expires_at.max(now.after_ms(GRACE_MS));
                 queue.leases.insert(
                     held.id,
@@ -68,13 +73,17 @@ impl Grace {
                 );
             }
         }
-        if it.state == ConsumerState::Live && queue.awaited_subscriptions() > 0 {
+        if it.state == ConsumerState::Live && queue.consumers.awaited_subscriptions() > 0 {
             self.await_subscriptions(now, 0, queue);
         }
         if it.state == ConsumerState::Live && !it.spec.throttles.is_empty() {
             self.await_throttles(now, queue);
         }
-        if let Some(sole) = queue.awaited_sole().filter(|sole| sole.number == it.number) {
+        if let Some(sole) = queue
+            .consumers
+            .awaited_sole()
+            .filter(|sole| sole.number == it.number)
+        {
             self.await_sole(now, sole, queue);
         }
     }
@@ -94,7 +103,7 @@ impl Grace {
             }
         }
         let timer = Timer::Consumers(queue.identity().id);
-        let Some(it) = &mut queue.awaited else {
+        let Some(it) = &mut queue.consumers.awaited else {
             return;
         };
         for (until, ms) in [

@@ -218,7 +218,7 @@ impl BindingAdmin<'_> {
         };
         let queue = self.queues.at(index);
         let describe = || self.queue_text(queue.identity().vhost, &queue.identity().name);
-        if queue.owner().is_some_and(|owner| owner != conn) {
+        if queue.consumers.owner().is_some_and(|owner| owner != conn) {
             return Err(locked_error(&describe()));
         }
         if queue.is_dead_letter() && !self.has_all_settings {

@@ -29,12 +29,13 @@ impl FlowControl<'_> {
             return;
         }
         let queue = self.store.queue_mut(it.queue);
-        if !queue.may_serve(consumer) {
+        if !queue.consumers.may_serve(queue.settings(), consumer) {
             return;
         }
         (it.is_ready, it.shortage) = (true, None);
         let index = it.queue;
         queue
+            .consumers
             .turns
             .push(it.options.priority, it.options.frame_limit, consumer);
         self.store.touch(index);
@@ -131,27 +132,20 @@ impl FlowControl<'_> {
     /// the earliest with the highest priority.
     pub(crate) fn choose_active(&mut self, index: QueueIndex) {
         let queue = self.store.queue_mut(index);
-        queue.awaits_handover &= queue.leases.len() > 0;
-        if !queue.has_single_active()
-            || queue.active.is_some()
-            || queue.awaits_handover
-            || queue.awaited_sole().is_some()
-        {
+        if queue.leases.len() == 0 {
+            queue.consumers.end_handover();
+        }
+        if !queue.settings().single_active_consumer || !queue.consumers.may_activate() {
             return;
         }
-        let mut best: Option<(i32, u32)> = None;
-        for consumer in queue.consumers.iter() {
-            let priority = self
-                .consumers
-                .at(*consumer)
-                .map_or(0, |it| it.options.priority);
-            if best.is_none_or(|best| priority > best.0) {
-                best = Some((priority, *consumer));
-            }
+        let priority = |it| self.consumers.at(it).map_or(0, |it| it.options.priority);
+        let live = queue.consumers.live().iter().copied();
+        let best = live.min_by_key(|it| core::cmp::Reverse(priority(*it)));
+        if let Some(consumer) = best {
+            queue.consumers.activate(consumer);
         }
-        self.store.queue_mut(index).active = best.map(|(_, consumer)| consumer);
         self.store.note_clients(index);
-        if let Some((_, consumer)) = best {
+        if let Some(consumer) = best {
             self.refresh_consumer(consumer);
         }
     }
@@ -159,13 +153,14 @@ impl FlowControl<'_> {
     /// Call when a queue starts or ceases to have a single active consumer.
     pub(crate) fn reset_turns(&mut self, index: QueueIndex) {
         let queue = self.store.queue_mut(index);
-        (queue.active, queue.awaits_handover) = (None, false);
-        let all = queue.consumers.to_vec();
+        queue.consumers.deactivate();
+        let all = queue.consumers.live().to_vec();
         for &consumer in &all {
             if let Some(it) = self.consumers.at_mut(consumer)
                 && core::mem::take(&mut it.is_ready)
             {
                 queue
+                    .consumers
                     .turns
                     .remove(it.options.priority, it.options.frame_limit, consumer);
             }
@@ -236,7 +231,8 @@ impl FlowControl<'_> {
         let index = it.queue;
         if it.holds.remove(slot) {
             let queue = self.store.queue(index);
-            it.holds.sweep(|at, slot| queue.is_held(number, at, slot));
+            it.holds
+                .sweep(|at, slot| queue.leases.is_held(&queue.entries, number, at, slot));
         }
         if it.holds.len() == 0 && it.state != ConsumerState::Live {
             self.drop_consumer(index, consumer);
@@ -257,11 +253,7 @@ impl FlowControl<'_> {
         if let Some(gone) = self.consumers.remove(consumer) {
             self.cancel_ack_timer(&gone, consumer);
         }
-        let queue = self.store.queue_mut(index);
-        queue.active = queue.active.filter(|other| *other != consumer);
-        if let Some(at) = queue.cancelled.iter().position(|other| *other == consumer) {
-            queue.cancelled.swap_remove(at);
-        }
+        self.store.queue_mut(index).consumers.forget(consumer);
     }
 
     /// Schedules a consumer's timeout check.
@@ -281,7 +273,7 @@ impl FlowControl<'_> {
     /// Gives existing consumers the queue's new acknowledgement timeout.
     pub(crate) fn reset_ack_timeouts(&mut self, now: Millis, index: QueueIndex) {
         let queue = self.store.queue(index);
-        for consumer in [queue.consumers.as_slice(), &queue.cancelled].concat() {
+        for consumer in [queue.consumers.live(), queue.consumers.cancelled()].concat() {
             let it = self.consumers.at(consumer);
             let Some(default_ms) = it.and_then(|it| it.options.default_ack_timeout_ms) else {
                 continue;

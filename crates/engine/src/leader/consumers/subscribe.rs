@@ -44,7 +44,10 @@ impl Subscriptions<'_> {
         cx.emit(sub.conn, queue.last_lsn, event);
         // The reply to an earlier attempt was lost, so the connection could not attach it.
         if self.awaits_sole_of(index, sub.conn) {
-            self.store.queue_mut(index).on_subscription_attached();
+            self.store
+                .queue_mut(index)
+                .consumers
+                .on_subscription_attached();
             self.restore_sole(index, consumer);
         }
         self.start_subscription(cx.now, index, consumer, spec);
@@ -94,11 +97,9 @@ impl Subscriptions<'_> {
         let queue = self.store.queue_mut(index);
         // An attached consumer is older than those that have subscribed since.
         let number_of = |it: u32| self.consumers.at(it).map(|it| it.number);
-        let at = (queue.consumers).partition_point(|it| number_of(*it) < number_of(consumer));
-        queue.consumers.insert(at, consumer);
-        if spec.exclusive {
-            queue.exclusive = Some(consumer);
-        }
+        let live = queue.consumers.live();
+        let at = live.partition_point(|it| number_of(*it) < number_of(consumer));
+        queue.consumers.subscribe(at, consumer, spec);
         self.store.note_clients(index);
         self.flow().choose_active(index);
         self.flow().refresh_consumer(consumer);
@@ -107,7 +108,7 @@ impl Subscriptions<'_> {
 
     /// Whether the queue waits for an exclusive or active consumer of this connection.
     fn awaits_sole_of(&self, index: QueueIndex, conn: ConnId) -> bool {
-        let sole = self.store.queue(index).awaited_sole();
+        let sole = self.store.queue(index).consumers.awaited_sole();
         sole.is_some_and(|it| Some(it.origin) == self.consumers.origin_of(conn))
     }
 
@@ -147,12 +148,15 @@ impl Subscriptions<'_> {
         spec: &SubscribeSpec,
     ) -> Result<(), SubscribeError> {
         let queue = self.store.queue(index);
-        let is_reserved = queue.awaited_sole().is_some_and(|it| it.is_exclusive);
+        let is_reserved = queue
+            .consumers
+            .awaited_sole()
+            .is_some_and(|it| it.is_exclusive);
         if is_reserved && self.awaits_sole_of(index, conn) {
             return Ok(());
         }
-        let others = queue.has_single_active() || queue.has_consumers();
-        if is_reserved || queue.exclusive.is_some() || (spec.exclusive && others) {
+        let others = queue.settings().single_active_consumer || queue.consumers.has_any();
+        if is_reserved || queue.consumers.exclusive().is_some() || (spec.exclusive && others) {
             let text = format!("{} in exclusive use", self.store.lookup().text_of(index));
             return Err(SubscribeError::AccessRefused(text));
         }
@@ -173,9 +177,13 @@ impl Subscriptions<'_> {
     /// Gives a consumer the place that the queue has kept for its exclusive or active consumer.
     pub(crate) fn restore_sole(&mut self, index: QueueIndex, consumer: u32) {
         let queue = self.store.queue_mut(index);
-        if queue.take_awaited_sole().is_some_and(|it| !it.is_exclusive) && queue.has_single_active()
+        if queue
+            .consumers
+            .take_awaited_sole()
+            .is_some_and(|it| !it.is_exclusive)
+            && queue.settings().single_active_consumer
         {
-            queue.active = Some(consumer);
+            queue.consumers.activate(consumer);
         }
         self.store.note_clients(index);
     }
@@ -190,13 +198,13 @@ impl Subscriptions<'_> {
         it.is_ready = false;
         let throttles = core::mem::take(&mut it.options.throttles);
         let queue = self.store.queue_mut(index);
-        if let Some(at) = queue.consumers.iter().position(|other| *other == consumer) {
-            queue.consumers.remove(at);
-        }
+        queue.consumers.leave(consumer);
         if was_ready {
-            queue.turns.remove(priority, frame_limit, consumer);
+            queue
+                .consumers
+                .turns
+                .remove(priority, frame_limit, consumer);
         }
-        queue.exclusive = queue.exclusive.filter(|other| *other != consumer);
         queue.used_at = cx.now;
         self.gate().withdraw(cx.now, index, &throttles);
         if !throttles.is_empty() {
@@ -238,9 +246,7 @@ impl Subscriptions<'_> {
     /// Removes all consumers of a queue whose schedule ends, and leaves their leases as they are.
     fn remove_consumers(&mut self, now: Millis, index: QueueIndex) -> Vec<Consumer> {
         KeptThrottles::new(self.store, self.throttles, index).end(now, Millis::NEVER);
-        let queue = self.store.queue_mut(index);
-        let mut all = core::mem::take(&mut *queue.consumers);
-        all.append(&mut queue.cancelled);
+        let all = self.store.queue_mut(index).consumers.take_all();
         let remove = |consumer| {
             let it = self.consumers.remove(consumer)?;
             self.flow().cancel_ack_timer(&it, consumer);

@@ -14,6 +14,7 @@ use crate::leader::classify::causes::Causes;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
+use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
 use crate::leader::queue::dead_letters::waiter::Waiter;
 use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::store::QueueStore;
@@ -72,14 +73,14 @@ impl<'a> PairedMove<'a> {
     ) -> Option<Outcome> {
         let (target, waits) = (
             self.store.queue(self.to),
-            self.store.queue(self.from).keeps_dead_letters(),
+            keeps_dead_letters(self.store.queue(self.from).settings()),
         );
         let (form, bytes, whole) = (
             content.form(),
             content.without_attributes(),
             Obstacle::Queue(target.identity().id),
         );
-        let rejects = target.overflow() == Some(Overflow::Reject);
+        let rejects = target.settings().overflow() == Some(Overflow::Reject);
         let (obstacle, problem) = if rejects
             && target
                 .settings()
@@ -87,8 +88,8 @@ impl<'a> PairedMove<'a> {
                 .is_some_and(|max| body_bytes(form, bytes) > max)
         {
             (Obstacle::Other, DeadLetterProblem::Refused)
-        } else if rejects && target.is_full_for(form, bytes, 0)
-            || waits && (blocked.contains(&whole) || rejects && target.is_measuring())
+        } else if rejects && target.limits().is_full_for(form, bytes, 0)
+            || waits && (blocked.contains(&whole) || rejects && target.limits().is_measuring())
         {
             (whole, DeadLetterProblem::Refused)
         } else if is_cycle(target, (id, content), self.reason) {

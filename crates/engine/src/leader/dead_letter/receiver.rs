@@ -18,6 +18,7 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::{Admitter, Planned, Target};
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::rules::dead_letters_refusal;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::store::QueueStore;
@@ -194,13 +195,13 @@ impl Receiver<'_> {
             .pressure
             .allows_move(&self.store.state.queues, index);
         if is_restricted && !is_return && !is_redrive
-            || offer.options.waits_for_room && queue.is_measuring()
+            || offer.options.waits_for_room && queue.limits().is_measuring()
         {
             return plan.delay(whole);
         }
         // A message may always return to a queue in its history, ahead of other letters. Otherwise
         // a work queue and its retry queue, both full of dead letters, could deadlock.
-        let takes_only_returns = is_restricted || queue.is_full_of_dead_letters(new, 0);
+        let takes_only_returns = is_restricted || queue.limits().is_full_of_dead_letters(new, 0);
         let max_bytes = queue.settings().max_bytes;
         let can_ever_fit = max_bytes.is_none_or(|max| body_bytes(new.form, new.content) <= max);
         let checked = match takes_only_returns && !is_return {
@@ -233,7 +234,7 @@ impl Receiver<'_> {
                     true => DeadLetterProblem::Limit,
                     false => DeadLetterProblem::Refused,
                 });
-                if !is_redrive && self.store.queue(index).dead_letters_refusal(error) {
+                if !is_redrive && dead_letters_refusal(self.store.queue(index).settings(), error) {
                     plan.outcome.is_stored = true;
                     plan.refusals.push((index, error));
                 }
@@ -263,6 +264,7 @@ impl Receiver<'_> {
             bytes: body_bytes(new.form, new.content),
         };
         queue
+            .limits()
             .has_room_for(load)
             .then_some(())
             .ok_or(PublishError::QueueFull)
@@ -398,7 +400,7 @@ impl Plan {
 /// `None` unless the queue limits the length of each fairness key.
 fn key_obstacle(queue: &Queue, new: &Incoming<'_>) -> Option<Obstacle> {
     queue.settings().max_key_messages?;
-    let hash = idempotency_hash(queue.fairness_key(new).as_bytes());
+    let hash = idempotency_hash(new.fairness_key_in(queue).as_bytes());
     Some(Obstacle::Key(queue.identity().id, (hash >> 64) as u64))
 }
 

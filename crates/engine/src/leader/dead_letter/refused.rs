@@ -158,7 +158,7 @@ impl RefusedSender<'_, '_> {
             queue.set_dead_lettering(slot);
             let waiter = Waiter {
                 is_recorded: true,
-                ..queue.waiter(slot, LetterKind::RejectedPublish)
+                ..Waiter::new(queue, slot, LetterKind::RejectedPublish)
             };
             self.0.defer(cx, index, waiter);
         }
@@ -200,7 +200,7 @@ fn refused_image<'a>(
         unclassified: None,
         expires: None,
         form,
-        body_len: queue.measure_body(form, bytes),
+        body_len: queue.limits().measure_body(form, bytes),
         is_spilled: false,
     }
 }

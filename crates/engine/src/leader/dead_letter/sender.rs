@@ -170,7 +170,7 @@ impl DeadLetterSender<'_> {
     ) -> Option<usize> {
         let queue = self.store.state.queues.get_mut(index)?;
         let (slot, reason) = queue.pending_dead_letters.line.pop_front()?;
-        let waiter = queue.waiter(slot, LetterKind::DeadLetter(reason));
+        let waiter = Waiter::new(queue, slot, LetterKind::DeadLetter(reason));
         if self.leaves_in_batch(index) {
             self.defer(cx, index, waiter);
             return Some(1);

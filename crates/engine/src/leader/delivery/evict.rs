@@ -7,8 +7,9 @@ use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::lanes::picks::{LaneWalk, Taken};
-use crate::leader::queue::retention::expiry::Expired;
+use crate::leader::queue::retention::expiry::{Expired, Expirer};
 use crate::leader::queue::throttled::wait_lists::{Head, ListKey};
+use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::x_death::death::Reason;
@@ -36,12 +37,12 @@ impl Evictor<'_> {
             return;
         }
         // Under a new TTL, ready messages would otherwise expire before older ones that wait.
-        self.store.queue_mut(index).index_backlog(SLICE_SLOTS);
+        Expirer(self.store.queue_mut(index)).index_backlog(SLICE_SLOTS);
         let reads = &mut PageReads::new(Waiter::Queue(index));
         let mut slots = Vec::new();
         let room = self.store.queue(index).pending_dead_letters.room();
         for _ in 0..budget.min(room) {
-            match self.store.queue_mut(index).take_expired(until) {
+            match Expirer(self.store.queue_mut(index)).take_expired(until) {
                 Expired::Message(slot) => {
                     self.gate().unwake(cx.now, index, slot);
                     slots.push(slot);
@@ -64,7 +65,12 @@ impl Evictor<'_> {
         }
         let queue = self.store.queue_mut(index);
         // The indexes order equal times by slot, and the head of an ordering group comes last.
-        slots.sort_by_key(|it| (queue.expires_at(*it), queue.entries.at(*it).position));
+        slots.sort_by_key(|it| {
+            (
+                queue.expiry.expires_at(queue, *it),
+                queue.entries.at(*it).position,
+            )
+        });
         queue.expiry.expired += slots.len() as u64;
         self.store
             .messages()
@@ -92,7 +98,7 @@ impl Evictor<'_> {
         }
         loop {
             let queue = self.store.queue(index);
-            let in_memory = queue.oldest_delayed_position().unwrap_or(u64::MAX);
+            let in_memory = queue.delayed.oldest_position().unwrap_or(u64::MAX);
             let paged = queue
                 .paged
                 .oldest_delayed()
@@ -104,7 +110,8 @@ impl Evictor<'_> {
                 TakeResult::Nothing => {}
             }
             let Some((_, page)) = paged else {
-                return self.store.queue_mut(index).take_oldest_delayed();
+                let queue = self.store.queue_mut(index);
+                return queue.delayed.take_oldest(&queue.state.entries);
             };
             if !self.store.pager().fetch_mixed(cx, index, page, reads) {
                 return None;
@@ -130,7 +137,8 @@ impl Evictor<'_> {
                 Next::Any(walk) => (&mut walk.wait_lists, &mut walk.visits),
             };
             if queue.throttled.in_wait_lists > 0
-                && let Some(head) = queue.take_from_wait_lists(wait_lists, limit, visits)
+                && let Some(head) =
+                    Waker::new(queue).take_from_wait_lists(wait_lists, limit, visits)
             {
                 match head {
                     Head::Message(slot) => return TakeResult::Message(slot),

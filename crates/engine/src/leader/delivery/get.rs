@@ -304,7 +304,7 @@ impl Gets<'_> {
             conn: reply.conn,
             token: reply.token,
         };
-        for consumer in self.store.queue(index).cancelled.iter() {
+        for consumer in self.store.queue(index).consumers.cancelled() {
             if let Some(it) = self.consumers.at(*consumer)
                 && it.state == ConsumerState::Getter
                 && it.sub.conn == reply.conn
@@ -322,7 +322,10 @@ impl Gets<'_> {
         let getter = self
             .consumers
             .insert(sub, index, options, ConsumerState::Getter);
-        self.store.queue_mut(index).cancelled.push(getter.0);
+        self.store
+            .queue_mut(index)
+            .consumers
+            .add_cancelled(getter.0);
         getter
     }
 

@@ -112,6 +112,7 @@ impl<'a> BodyMeter<'a> {
         for (skipped, it) in (1..).zip(found.iter().flatten()).skip(skipped) {
             if !self
                 .queue
+                .limits()
                 .counts_stored_body(it.message.position, it.body_len)
             {
                 let Some(len) = it.body_len.or_else(|| self.read(&it.message)) else {
@@ -138,7 +139,7 @@ impl<'a> BodyMeter<'a> {
         let Some(entry) = self.queue.entries.live(slot).copied() else {
             return true;
         };
-        if self.queue.known_body_len(slot).is_some() {
+        if self.queue.limits().known_body_len(slot).is_some() {
             return true;
         }
         let form = entry.flags.form();

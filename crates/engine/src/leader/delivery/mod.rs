@@ -34,6 +34,7 @@ use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::Queue;
 use crate::leader::queue::consumers::turns::Turn;
 use crate::leader::queue::lanes::picks::Taken;
+use crate::leader::queue::leases::Lease;
 use crate::leader::queue::tenants::{TenantGate, Verdict};
 use crate::leader::store::QueueStore;
 use crate::leader::store::recorder::Recorder;
@@ -249,7 +250,7 @@ impl Scheduler<'_> {
             self.consumers
                 .ready(cx.now, turn.consumer, queue, &self.store.leases)
         else {
-            queue.turns.pop(turn);
+            queue.consumers.turns.pop(turn);
             return Served::One;
         };
         match self.pick_for(cx, index, recipient, pass) {
@@ -297,7 +298,7 @@ impl Scheduler<'_> {
             }
         }
         let queue = self.store.queue_mut(index);
-        let (expires_at, taken) = queue.take_for(recipient, cx.now);
+        let (expires_at, taken) = take_for(queue, recipient, cx.now);
         let slot = match taken {
             Taken::Message(slot) => slot,
             Taken::InPage(lane) => return Picked::InPage(lane),
@@ -392,10 +393,10 @@ impl Scheduler<'_> {
         }
         it.take_credit(conn);
         if it.can_take(conn) {
-            queue.turns.rotate(turn);
+            queue.consumers.turns.rotate(turn);
         } else {
             it.is_ready = false;
-            queue.turns.pop(turn);
+            queue.consumers.turns.pop(turn);
         }
         if let Some(at) = ack_timer {
             FlowControl::new(self.store, self.consumers).arm_ack_timer(consumer, at);
@@ -411,35 +412,39 @@ impl Scheduler<'_> {
     }
 }
 
-impl Queue {
-    /// Takes the next message for a consumer, with the end of its lease.
-    fn take_for(&mut self, recipient: Recipient, now: Millis) -> (Millis, Taken) {
-        let expires_at = match recipient.lease {
-            LeaseMode::Timed => now.after_ms(
-                recipient
-                    .lease_ms
-                    .unwrap_or_else(|| self.settings().lease_ms),
-            ),
-            LeaseMode::Connection | LeaseMode::NoAck => Millis::NEVER,
-        };
-        let taken = self.take_next(recipient.frame_limit);
-        if let Taken::Message(slot) = taken
-            && self.is_leased_to(recipient, slot)
-        {
-            self.lease(slot, recipient.number, recipient.holder, now, expires_at);
-        }
-        (expires_at, taken)
+/// Takes the next message for a consumer, with the end of its lease.
+fn take_for(queue: &mut Queue, recipient: Recipient, now: Millis) -> (Millis, Taken) {
+    let expires_at = match recipient.lease {
+        LeaseMode::Timed => now.after_ms(
+            recipient
+                .lease_ms
+                .unwrap_or_else(|| queue.settings().lease_ms),
+        ),
+        LeaseMode::Connection | LeaseMode::NoAck => Millis::NEVER,
+    };
+    let taken = queue.take_next(recipient.frame_limit);
+    if let Taken::Message(slot) = taken
+        && is_leased_to(queue, recipient, slot)
+    {
+        queue.lease(Lease {
+            slot,
+            consumer: recipient.number,
+            holder: recipient.holder,
+            since: now,
+            expires_at,
+        });
     }
+    (expires_at, taken)
+}
 
-    /// A possibly oversized message is leased even in no-ack mode, so that it can be requeued.
-    fn is_leased_to(&self, recipient: Recipient, slot: Slot) -> bool {
-        let entry = self.entries.at(slot);
-        match recipient.lease {
-            LeaseMode::Timed | LeaseMode::Connection => true,
-            LeaseMode::NoAck => {
-                let (form, len) = (entry.flags.form(), entry.len);
-                recipient.frame_limit.may_be_exceeded(form, len)
-            }
+/// A possibly oversized message is leased even in no-ack mode, so that it can be requeued.
+fn is_leased_to(queue: &Queue, recipient: Recipient, slot: Slot) -> bool {
+    let entry = queue.entries.at(slot);
+    match recipient.lease {
+        LeaseMode::Timed | LeaseMode::Connection => true,
+        LeaseMode::NoAck => {
+            let (form, len) = (entry.flags.form(), entry.len);
+            recipient.frame_limit.may_be_exceeded(form, len)
         }
     }
 }

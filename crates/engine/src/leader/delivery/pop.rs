@@ -95,7 +95,7 @@ impl Pops<'_> {
         let (consumer, _) = self
             .consumers
             .insert(sub, index, options, ConsumerState::Live);
-        self.store.queue_mut(index).consumers.push(consumer);
+        self.store.queue_mut(index).consumers.add_pop(consumer);
         self.flow().choose_active(index);
         self.flow().refresh_consumer(consumer);
         let check = EmptyCheck::begin(self.store, index);

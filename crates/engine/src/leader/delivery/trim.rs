@@ -11,6 +11,7 @@ use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::paging::reads::{PageReads, ReadWait};
 use crate::leader::queue::Queue;
 use crate::leader::queue::policy::BacklogScan;
+use crate::leader::queue::retention::expiry::Expirer;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
 use crate::storage::fetches::Waiter;
@@ -31,12 +32,13 @@ impl Trimmer<'_> {
     /// Drops the oldest ready or delayed messages of a queue over its maximum length.
     pub(crate) fn drop_overflow(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let queue = self.store.queue_mut(index);
-        if queue.overflow() != Some(Overflow::DropHead) || !queue.is_over(0, 0) {
+        if queue.settings().overflow() != Some(Overflow::DropHead) || !queue.limits().is_over(0, 0)
+        {
             return;
         }
         // Expire first, so that requeued expired messages neither displace others nor block
         // consumers.
-        queue.refresh_oldest_expiry();
+        Expirer(queue).refresh_oldest();
         let budget = self.store.config.slice();
         self.evictor().expire_due(cx, index, budget);
         let queue = self.store.queue_mut(index);
@@ -48,6 +50,7 @@ impl Trimmer<'_> {
         let is_far_over = self
             .store
             .queue(index)
+            .limits()
             .is_over(TURN_MESSAGES.into(), EXCESS_BYTES_MAX);
         let fetches = &mut self.store.storage.fetches;
         if !is_far_over && fetches.join(Waiter::Queue(index), Waiter::Overflow(index)) {
@@ -77,11 +80,17 @@ impl Trimmer<'_> {
                 .ends_with_overflow())
         {
             let mut bytes = 0;
-            while left > 0 && self.store.queue(index).is_over(dropped.len() as u64, bytes) {
+            while left > 0
+                && self
+                    .store
+                    .queue(index)
+                    .limits()
+                    .is_over(dropped.len() as u64, bytes)
+            {
                 let Some(slot) = self.evictor().take_head(cx, index, &mut reads) else {
                     break;
                 };
-                bytes += self.store.queue(index).body_bytes(slot);
+                bytes += self.store.queue(index).limits().body_bytes(slot);
                 dropped.push(slot);
                 left -= 1;
                 if one_by_one {
@@ -90,7 +99,7 @@ impl Trimmer<'_> {
             }
             if dropped.is_empty() {
                 let queue = self.store.state.queues.at_mut(index);
-                if reads.left == 0 && queue.is_over(0, 0) {
+                if reads.left == 0 && queue.limits().is_over(0, 0) {
                     self.store.agenda.scan_later(queue);
                 }
                 return;
@@ -113,14 +122,14 @@ impl Trimmer<'_> {
     pub(crate) fn drop_overflows(&mut self, cx: &mut Cx<'_>) {
         let limited = self.store.state.queues.iter().filter(|(_, queue)| {
             queue.placement().is_here()
-                && queue.overflow().is_some()
+                && queue.settings().overflow().is_some()
                 && (queue.settings().always_checks_overflow || queue.is_dead_letter())
         });
         let limited: Vec<QueueIndex> = limited.map(|(index, _)| index).collect();
         for index in limited {
             if !self.store.is_suspended(cx.now) {
                 self.drop_overflow(cx, index);
-            } else if self.store.queue(index).is_over(0, 0) {
+            } else if self.store.queue(index).limits().is_over(0, 0) {
                 self.store
                     .agenda
                     .scan_later(self.store.state.queues.at_mut(index));
@@ -138,11 +147,13 @@ impl Trimmer<'_> {
             return;
         };
         let queue = self.store.state.queues.at_mut(index);
-        let is_indexed = queue.index_backlog(SLICE_SLOTS);
+        let is_indexed = Expirer(queue).index_backlog(SLICE_SLOTS);
         let cursor = queue.policy.backlog.as_ref().and_then(|it| it.measuring);
-        let cursor = cursor.filter(|_| queue.limits_bytes()).and_then(|cursor| {
-            BodyMeter::new(index, queue, &mut self.store.storage, cx.journal).advance(cursor)
-        });
+        let cursor = cursor
+            .filter(|_| queue.limits().counts_bytes())
+            .and_then(|cursor| {
+                BodyMeter::new(index, queue, &mut self.store.storage, cx.journal).advance(cursor)
+            });
         let is_done = self.trim(cx, index) && is_indexed && cursor.is_none();
         let scan = BacklogScan { measuring: cursor };
         self.store.queue_mut(index).policy.backlog = (!is_done).then(|| Box::new(scan));
@@ -174,7 +185,9 @@ impl Trimmer<'_> {
         let is_stuck = progress(queue) == before
             && queue.pending_dead_letters.room() > 0
             && self.store.read_wait(index) == ReadWait::None;
-        is_stuck || queue.overflow() != Some(Overflow::DropHead) || !queue.is_over(0, 0)
+        is_stuck
+            || queue.settings().overflow() != Some(Overflow::DropHead)
+            || !queue.limits().is_over(0, 0)
     }
 
     fn evictor(&mut self) -> Evictor<'_> {

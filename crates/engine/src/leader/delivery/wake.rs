@@ -9,6 +9,7 @@ use crate::leader::context::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::throttled::BucketRef;
+use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::store::QueueStore;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::namespace::{configured, current};
@@ -131,7 +132,7 @@ impl ThrottleWaker<'_> {
             return;
         };
         let mut waiters = Vec::new();
-        let has_more = queue.drain_throttled(DRAIN_MESSAGES, &mut waiters);
+        let has_more = Waker::new(queue).drain_throttled(DRAIN_MESSAGES, &mut waiters);
         for (bucket, priority) in waiters {
             let it = self.throttles.buckets.at_mut(bucket);
             it.waiters.retain(|unit| *unit != (index, priority));
@@ -166,7 +167,7 @@ impl ThrottleWaker<'_> {
             let Some(queue) = self.store.state.queues.get_mut(index) else {
                 continue;
             };
-            let woken = queue.wake(hold, priority, available.min(*left), woken_max);
+            let woken = Waker::new(queue).wake(hold, priority, available.min(*left), woken_max);
             *left = left.saturating_sub(woken.steps.max(1));
             more |= woken.more;
             if queue.throttled.unlist(hold, priority) {
@@ -204,11 +205,12 @@ impl ThrottleWaker<'_> {
             {
                 let consumers = queue
                     .consumers
+                    .live()
                     .iter()
                     .filter_map(|it| self.consumers.at(*it));
                 let specs = consumers
                     .flat_map(|it| &it.options.throttles)
-                    .chain(queue.kept_throttles());
+                    .chain(queue.consumers.kept_throttles());
                 let specs: Vec<_> = specs.chain(queue.policy.throttles()).cloned().collect();
                 self.gate().withdraw(now, index, &specs);
                 self.gate().declare(now, index, &specs);

@@ -129,7 +129,7 @@ fn contents(engine: &Engine, journal: &mut Memory, name: &str) -> Vec<String> {
             .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap(),
     );
-    let slots = queue.slots_in_order();
+    let slots = queue.entries.slots_in_order();
     let read = slots.into_iter().map(|slot| {
         let entry = queue.entries.at(slot);
         let mut content = Vec::new();

@@ -176,7 +176,7 @@ impl World {
             .find_in(tanda_model::VhostId::DEFAULT, queue)
             .unwrap();
         let queue = self.engine.store.queue(index);
-        let slots = queue.slots_in_order();
+        let slots = queue.entries.slots_in_order();
         let mut slots = slots.iter();
         let leased = slots.find(|slot| queue.entries.at(**slot).location == Location::Leased);
         let id = queue.entries.at(*leased.expect("a lease")).id;
@@ -200,7 +200,7 @@ impl World {
         let was = core::mem::take(&mut self.journal.is_unreadable);
         let mut lines = Vec::new();
         for (_, queue) in self.engine.store.state.queues.iter() {
-            for slot in queue.slots_in_order() {
+            for slot in queue.entries.slots_in_order() {
                 let entry = queue.entries.at(slot);
                 let mut bytes = Vec::new();
                 crate::Journal::read_content(&mut self.journal, entry.at, entry.len, &mut bytes);
@@ -225,7 +225,7 @@ impl World {
             .store
             .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap();
-        let slots = self.engine.store.queue(index).slots_in_order();
+        let slots = self.engine.store.queue(index).entries.slots_in_order();
         let out = &mut Vec::new();
         let cx = &mut Cx {
             now: self.now,
@@ -389,7 +389,7 @@ fn a_cycle_without_a_rejection_ends() {
         .store
         .find_in(tanda_model::VhostId::DEFAULT, "a")
         .unwrap();
-    let slot = w.engine.store.queue(a).slots_in_order()[0];
+    let slot = w.engine.store.queue(a).entries.slots_in_order()[0];
     let out = &mut Vec::new();
     let cx = &mut Cx {
         now: w.now,

@@ -9,6 +9,7 @@ use tanda_model::{
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
 use crate::leader::context::Cx;
+use crate::leader::queue::dead_letters::rules::dead_letters_refusal;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
 use crate::leader::quota::PlannedBytes;
 use crate::leader::store::QueueStore;
@@ -239,7 +240,7 @@ impl Admitter<'_> {
 
     /// Queues a rejected publish for dead-lettering if the queue is configured for it.
     pub(crate) fn refuse(&mut self, index: QueueIndex, new: &Incoming<'_>, error: PublishError) {
-        if !self.store.queue(index).dead_letters_refusal(error) {
+        if !dead_letters_refusal(self.store.queue(index).settings(), error) {
             return;
         }
         if self.inbound.refused.len() >= REFUSED_MAX {

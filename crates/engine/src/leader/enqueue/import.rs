@@ -63,7 +63,7 @@ impl MessageImporter<'_> {
         let index = self.store.find_in(vhost, name);
         let index = index.ok_or(PublishError::QueueNotFound)?;
         let queue = self.store.queue(index);
-        if queue.owner().is_some() {
+        if queue.consumers.owner().is_some() {
             return Err(PublishError::Forbidden);
         }
         self.store.note_use_until(index, cx.now);
@@ -86,7 +86,7 @@ impl MessageImporter<'_> {
         let index = self.open(cx, it.vhost, &it.name, content_bytes as usize)?;
         let queue = self.store.state.queues.at_mut(index);
         let (messages, bytes) = (1, bounded(it.body_bytes).into());
-        if !queue.has_room_for(Load { messages, bytes }) {
+        if !queue.limits().has_room_for(Load { messages, bytes }) {
             return Err(PublishError::QueueFull);
         }
         (self.store.quotas).check_bytes(queue, content_bytes.into(), None)
@@ -103,6 +103,7 @@ impl MessageImporter<'_> {
         if self
             .store
             .queue(index)
+            .limits()
             .is_full_for(new.form, new.content, 0)
         {
             return Err(PublishError::QueueFull);

@@ -42,13 +42,15 @@ impl KeyLimits {
         planned: Option<&mut PlannedKeys>,
         max: u64,
     ) -> Result<(), PublishError> {
-        let (id, key) = (queue.identity().id, queue.fairness_key(new));
+        let (id, key) = (queue.identity().id, new.fairness_key_in(queue));
         let (held, lane) = queue.keys.held_by(&key);
         let mut none = 0;
         let coming = planned.map_or(&mut none, |it| {
             it.0.entry((id, key.to_string())).or_default()
         });
-        if held + *coming >= max && held + *coming - queue.leaving_with_key(&key) >= max {
+        if held + *coming >= max
+            && held + *coming - queue.pending_dead_letters.leaving_with_key(queue, &key) >= max
+        {
             self.last_refused.insert(id, lane);
             return Err(PublishError::Limited(Limit::KeyLength(id, lane)));
         }

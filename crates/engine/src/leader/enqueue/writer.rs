@@ -89,7 +89,7 @@ impl Writer<'_> {
         let queue = self.store.queue(index);
         let (id, position) = (self.inbound.ids.next(cx.now), queue.next_position());
         let due = (new.delay_ms > 0).then(|| id.enqueued_at().after_ms(new.delay_ms));
-        let (key, ttl_ms) = (queue.fairness_key(new), queue.own_ttl_ms(new));
+        let (key, ttl_ms) = (new.fairness_key_in(queue), new.ttl_ms_in(queue));
         #[expect(
             clippy::cast_possible_truncation,
             reason = "checked against message_bytes_max"
@@ -100,12 +100,14 @@ impl Writer<'_> {
             due,
             dedup: keys.dedup,
             group: keys.group,
-            priority: queue.priority(new),
+            priority: new.priority_in(queue),
             attributes: !new.attributes.is_empty(),
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
-            expires: queue.expiry_of(id, ttl_ms, due, &self.store.config),
+            expires: queue
+                .expiry
+                .lifetime_of(queue, id, ttl_ms, due, &self.store.config),
             form: new.form,
-            body_len: queue.measure_body(new.form, new.content),
+            body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
             len: (new.content.len() + new.attributes.len()) as u32,
         };
@@ -169,7 +171,7 @@ impl Writer<'_> {
         queues: usize,
     ) -> (bool, bool) {
         let queue = self.store.queue(index);
-        if !queue.takes_as_transient(new) || self.store.config.is_replicated {
+        if !new.is_transient_in(queue) || self.store.config.is_replicated {
             return (false, false);
         }
         let len = new.content.len();
@@ -331,7 +333,7 @@ impl Writer<'_> {
         }
         self.inbound.open.queue = index;
         self.inbound.open.transient = true;
-        if queue.overflow().is_some() {
+        if queue.settings().overflow().is_some() {
             self.finish_store(cx);
         }
     }

@@ -7,7 +7,7 @@ use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
 use crate::leader::enqueue::Inbound;
 use crate::leader::paging::reads::ReadWait;
-use crate::leader::queue::Queue;
+use crate::leader::queue::{Queue, invariants};
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
@@ -84,7 +84,7 @@ impl Consistency<'_> {
     }
 
     fn assert_queue(&self, index: QueueIndex, queue: &Queue) {
-        queue.assert_invariants();
+        invariants::assert_all(queue);
         self.inspector().assert_consumers(index, queue);
         // The end of the read schedules the queue.
         let awaits_read = self.store.read_wait(index) != ReadWait::None;
@@ -101,9 +101,9 @@ impl Consistency<'_> {
         );
         let awaits_page = awaits_read || queue.awaits_page || !queue.groups.wants_page();
         assert!(awaits_page, "{name} needs a page but is not listed");
-        let listed = queue.hooks.as_ref().is_some_and(|hooks| hooks.listed);
+        let hooks = queue.hooks.as_ref();
         assert!(
-            listed || !queue.wants_script(),
+            hooks.is_none_or(|it| it.listed || !it.has_work(&queue.parking)),
             "{name} has script work but is not listed"
         );
         let armed = queue.next_deadline().is_none_or(|next| {

@@ -28,15 +28,18 @@ impl ConsumerQueries<'_> {
         let number_of = |consumer: &u32| self.consumers.at(*consumer).map_or(0, |it| it.number);
         let mut consumers = Vec::new();
         for index in from.queue..stop {
-            let Some(queue) = queues.get(index).filter(|it| !it.consumers.is_empty()) else {
+            let Some(queue) = queues
+                .get(index)
+                .filter(|it| !it.consumers.live().is_empty())
+            else {
                 continue;
             };
             if list.vhost.is_some_and(|it| it != queue.identity().vhost) {
                 continue;
             }
             let is_listed = |it: &u32| index == from.queue && number_of(it) < from.number;
-            let listed = queue.consumers.partition_point(is_listed);
-            for consumer in queue.consumers.iter().skip(listed) {
+            let listed = queue.consumers.live().partition_point(is_listed);
+            for consumer in queue.consumers.live().iter().skip(listed) {
                 let is_full = consumers.len() == CONSUMERS_MAX || !describer.can_afford(*consumer);
                 if is_full && !consumers.is_empty() {
                     let next = Some(Cursor {
@@ -89,7 +92,7 @@ impl ConsumerQueries<'_> {
                 let index = self.store.find_in(it.vhost, &it.queue);
                 let found = index.map(|index| QueueConsumers {
                     consumers: describer.of_queue(index, it.max.min(CONSUMERS_MAX)),
-                    total: self.store.queue(index).consumers.len(),
+                    total: self.store.queue(index).consumers.live().len(),
                 });
                 Reply::ConsumersOfQueue(found.ok_or(QueueNotFound))
             }

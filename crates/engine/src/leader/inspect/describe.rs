@@ -50,7 +50,7 @@ impl<'a> Describer<'a> {
 
     /// A queue's first `max` consumers, in subscription order.
     pub(crate) fn of_queue(&mut self, index: QueueIndex, max: usize) -> Vec<ConsumerInfo> {
-        let first = self.queues.at(index).consumers.iter().take(max);
+        let first = self.queues.at(index).consumers.live().iter().take(max);
         first.filter_map(|it| self.describe(*it)).collect()
     }
 
@@ -88,13 +88,15 @@ impl<'a> Describer<'a> {
             prefetch: options.prefetch,
             shared_prefetch: options.pool.and_then(|pool| conn.pool_limit(pool)),
             priority: options.priority,
-            exclusive: queue.exclusive == Some(consumer),
-            is_single_active: queue.active == Some(consumer),
+            exclusive: queue.consumers.exclusive() == Some(consumer),
+            is_single_active: queue.consumers.active() == Some(consumer),
             ack_timeout_ms: options.ack_timeout_ms,
             status: match it.state {
                 ConsumerState::Kept => ConsumerStatus::Cancelled,
                 ConsumerState::Getter => ConsumerStatus::Fetching,
-                ConsumerState::Live if !queue.may_serve(consumer) => ConsumerStatus::Standby,
+                ConsumerState::Live if !queue.consumers.may_serve(queue.settings(), consumer) => {
+                    ConsumerStatus::Standby
+                }
                 ConsumerState::Live => capacity(it, conn),
             },
             unacked: held.count,
@@ -106,7 +108,7 @@ impl<'a> Describer<'a> {
     fn connection_leases(&mut self, queue: &Queue, it: &Consumer) -> Held {
         let mut entries = it.holds.iter().take(self.visits_left + 1);
         let first = entries.find(|(at, slot)| {
-            let is_held = queue.is_held(it.number, *at, *slot);
+            let is_held = queue.leases.is_held(&queue.entries, it.number, *at, *slot);
             self.visits_left = self.visits_left.saturating_sub(usize::from(!is_held));
             is_held
         });

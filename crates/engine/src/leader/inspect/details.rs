@@ -43,9 +43,9 @@ impl Inspector<'_> {
         let (identity, pending) = (queue.identity(), &queue.pending_dead_letters);
         let mut details = ExplanationDetails {
             is_dead_letter_queue: queue.is_dead_letter(),
-            awaits_handover: queue.awaits_handover,
+            awaits_handover: queue.consumers.awaits_handover(),
             is_at_unacked_share: !self.leases.allows(queue, None),
-            reached_limit: queue.reached_limit(),
+            reached_limit: queue.limits().reached_limit(),
             memory: self.memory(index),
             restriction: self.restriction(index),
             exhausted_quotas: self.quotas.exhausted(queue),
@@ -79,8 +79,11 @@ impl Inspector<'_> {
         let oldest = details.oldest_lease.as_ref().map(|it| &it.status);
         let holders = heads.chain(oldest).chain(message).filter_map(holder);
         let holders = holders.filter_map(|number| self.consumers.index_of(number));
-        let first = queue.consumers.iter().take(CONSUMERS_MAX).copied();
-        let mut named: Vec<u32> = holders.chain(queue.active).chain(first).collect();
+        let first = queue.consumers.live().iter().take(CONSUMERS_MAX).copied();
+        let mut named: Vec<u32> = holders
+            .chain(queue.consumers.active())
+            .chain(first)
+            .collect();
         named.sort_unstable();
         named.dedup();
         let mut describer = Describer::new(self.queues, self.consumers);
@@ -145,7 +148,7 @@ impl Inspector<'_> {
     fn fullest_buckets(&self, cx: &Cx<'_>, queue: &Queue) -> Vec<(String, BucketStats)> {
         let mut fullest: Vec<(u64, u32)> = Vec::new();
         for (hold, priority) in queue.throttled.waits().take(VISITS_MAX as usize) {
-            let waiting = queue.waiting_for(hold, priority);
+            let waiting = queue.throttled.waiting_for(&queue.lanes, hold, priority);
             match fullest.last_mut() {
                 Some((sum, bucket)) if *bucket == hold.bucket => *sum += waiting,
                 Some(_) | None => fullest.push((waiting, hold.bucket)),

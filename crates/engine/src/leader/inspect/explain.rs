@@ -27,7 +27,11 @@ impl Inspector<'_> {
         let queue = self.queues.at(index);
         let (oversized, first_oversized) = self.oversized(index);
         let (mut ready, mut without_credit, mut full) = (0, 0, 0);
-        let serving = queue.consumers.iter().filter(|it| queue.may_serve(**it));
+        let serving = queue
+            .consumers
+            .live()
+            .iter()
+            .filter(|it| queue.consumers.may_serve(queue.settings(), **it));
         for consumer in serving.filter_map(|index| self.consumers.at(*index)) {
             let conn = self.consumers.conn(consumer.sub.conn);
             if conn.is_some_and(|conn| consumer.can_take(conn)) {
@@ -51,7 +55,7 @@ impl Inspector<'_> {
             next_due_at: queue.next_due_at(),
             next_lease_end_at: queue.leases.next_end(),
             groups_held: queue.groups.held(),
-            last_script_error: queue.last_script_error(),
+            last_script_error: last_script_error(queue),
             dead_letter_problem: queue.pending_dead_letters.waiting.problem(),
             oversized,
             first_oversized: first_oversized.map(|slot| queue.entries.at(slot).id),
@@ -206,7 +210,7 @@ impl Inspector<'_> {
     /// The distinct frame limits of a queue's consumers.
     fn frame_limits(&self, index: QueueIndex) -> Vec<FrameLimit> {
         let mut limits = Vec::new();
-        let consumers = self.queues.at(index).consumers.iter();
+        let consumers = self.queues.at(index).consumers.live().iter();
         for it in consumers.filter_map(|consumer| self.consumers.at(*consumer)) {
             if !limits.contains(&it.options.frame_limit) {
                 limits.push(it.options.frame_limit);
@@ -280,9 +284,7 @@ fn parked_status(queue: &Queue, slot: Slot) -> MessageStatus {
     }
 }
 
-impl Queue {
-    fn last_script_error(&self) -> Option<String> {
-        let error = self.hooks.as_ref()?.last_error.as_ref()?;
-        Some(error.to_string())
-    }
+fn last_script_error(queue: &Queue) -> Option<String> {
+    let error = queue.hooks.as_ref()?.last_error.as_ref()?;
+    Some(error.to_string())
 }

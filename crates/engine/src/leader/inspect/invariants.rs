@@ -42,27 +42,33 @@ impl Inspector<'_> {
     /// Panics if a queue and its consumers are inconsistent.
     pub(crate) fn assert_consumers(&self, index: QueueIndex, queue: &Queue) {
         let name = &queue.identity().name;
-        for consumer in queue.turns.iter() {
+        for consumer in queue.consumers.turns.iter() {
             let it = self.consumers.at(consumer);
             let waits = it.is_some_and(|it| it.is_ready && it.queue == index);
             assert!(
                 waits,
                 "{name}: consumer {consumer} is scheduled but not ready"
             );
-            let known = queue.consumers.contains(&consumer) && queue.may_serve(consumer);
+            let known = queue.consumers.live().contains(&consumer)
+                && queue.consumers.may_serve(queue.settings(), consumer);
             assert!(
                 known,
                 "{name}: consumer {consumer} is scheduled but not eligible"
             );
         }
         let held = held_by_number(queue);
-        for consumer in queue.consumers.iter().chain(queue.cancelled.iter()) {
-            let is_kept = queue.cancelled.contains(consumer);
+        for consumer in queue
+            .consumers
+            .live()
+            .iter()
+            .chain(queue.consumers.cancelled())
+        {
+            let is_kept = queue.consumers.cancelled().contains(consumer);
             let it = self.consumers.at(*consumer);
             assert!(it.is_some(), "{name} refers to a removed consumer");
             let Some(it) = it else { continue };
             assert_eq!(it.state != ConsumerState::Live, is_kept, "{name}: standing");
-            let is_there = queue.turns.iter().any(|other| other == *consumer);
+            let is_there = queue.consumers.turns.iter().any(|other| other == *consumer);
             assert_eq!(
                 it.is_ready, is_there,
                 "{name}: scheduling state of consumer {consumer}"
@@ -86,10 +92,9 @@ impl Inspector<'_> {
                 "{name}: a cancelled consumer has no unacknowledged messages"
             );
             for slot in slots {
-                let is_known = it
-                    .holds
-                    .iter()
-                    .any(|(at, other)| other == *slot && queue.is_held(it.number, at, other));
+                let is_known = it.holds.iter().any(|(at, other)| {
+                    other == *slot && queue.leases.is_held(&queue.entries, it.number, at, other)
+                });
                 assert!(
                     is_known,
                     "{name}: slot {slot} is not tracked by its consumer"
@@ -110,25 +115,24 @@ impl Inspector<'_> {
     /// Checks the active and the exclusive consumer, and the owner of an exclusive queue.
     fn assert_special_consumers(&self, queue: &Queue) {
         let name = &queue.identity().name;
-        let both = [queue.active, queue.exclusive];
+        let both = [queue.consumers.active(), queue.consumers.exclusive()];
         let known = both.into_iter().flatten().all(|consumer| {
-            queue.consumers.contains(&consumer) || queue.cancelled.contains(&consumer)
+            queue.consumers.live().contains(&consumer)
+                || queue.consumers.cancelled().contains(&consumer)
         });
         assert!(
             known,
             "{name}: the active or exclusive consumer was removed"
         );
-        let idle = queue.has_single_active()
-            && queue.active.is_none()
-            && !queue.awaits_handover
-            && queue.awaited_sole().is_none();
+        let idle = queue.settings().single_active_consumer && queue.consumers.may_activate();
         assert!(
-            !idle || queue.consumers.is_empty(),
+            !idle || queue.consumers.live().is_empty(),
             "{name}: no active consumer"
         );
         if let Some(owner) = queue
+            .consumers
             .owner()
-            .filter(|it| *it != DETACHED && !queue.is_closed())
+            .filter(|it| *it != DETACHED && !queue.consumers.is_closed())
         {
             let conn = self.consumers.conn(owner);
             let knows = conn.is_some_and(|it| it.owned.contains(&queue.identity().id));

@@ -15,6 +15,7 @@ use crate::leader::queue::activity::trend::Level;
 use crate::leader::queue::browse::found::PageReader;
 use crate::leader::queue::browse::overhead::{Overhead, Overheads};
 use crate::leader::queue::lanes::oldest::Subset;
+use crate::leader::queue::tenants::TenantLimits;
 use crate::state::queues::Queues;
 use crate::storage::Storage;
 use crate::storage::page_ref::PageRef;
@@ -92,7 +93,7 @@ impl<'a> Sampler<'a> {
             let summary = ControlSummary {
                 is_paused: queue.control(None).pause.is_some(),
                 paused_keys: keys.filter(|it| it.pause.is_some()).count() as u64,
-                held: queue.held_messages(),
+                held: TenantLimits(queue).held_messages(),
                 cancelled: queue.activity.as_ref().map_or(0, |it| it.cancelled),
             };
             if summary != ControlSummary::default() {
@@ -124,9 +125,13 @@ impl<'a> Sampler<'a> {
     ) -> Slice<Vec<TemporaryQueue>> {
         let (queues, mut part) = (self.queues, Vec::new());
         let next = self.walk(Scope::Held, from, |this, queue| {
-            let mut conns = Vec::from_iter(queue.owner());
+            let mut conns = Vec::from_iter(queue.consumers.owner());
             if conns.is_empty() && queue.definition().auto_delete {
-                let all = queue.consumers.iter().filter_map(|it| consumers.at(*it));
+                let all = queue
+                    .consumers
+                    .live()
+                    .iter()
+                    .filter_map(|it| consumers.at(*it));
                 conns.extend(all.map(|it| it.sub.conn));
             }
             this.spent += conns.len();
@@ -190,7 +195,7 @@ impl<'a> Sampler<'a> {
             oldest_at: self.oldest_at(queue),
             active_at: queue.active_at.max(self.monitor.started_at),
             at: now,
-            utilisation: if queue.consumers.is_empty() {
+            utilisation: if queue.consumers.live().is_empty() {
                 0.0
             } else {
                 utilisation
@@ -237,7 +242,7 @@ impl<'a> Sampler<'a> {
 
     fn oldest_at(&mut self, queue: &Queue) -> Option<Millis> {
         let in_lanes = self.oldest_in_lanes(queue);
-        let heads = queue.wait_list_heads(LANES_MAX as usize);
+        let heads = queue.throttled.lists.heads(LANES_MAX as usize);
         let times = heads.map(|slot| queue.entries.at(slot).id.enqueued_at());
         times.inspect(|_| self.spent += 1).chain(in_lanes).min()
     }
@@ -251,7 +256,7 @@ impl<'a> Sampler<'a> {
         if let Some(slot) = slot {
             return Some(queue.entries.at(slot).id.enqueued_at());
         }
-        let page = queue.page_to_load(lane, Subset::All)?;
+        let page = queue.lanes.page_to_load(queue, lane, Subset::All)?;
         if page.id_times != PageRef::ANY_TIME {
             // The oldest ready message is also the oldest of its page.
             return Some(page.id_times.0);

@@ -193,7 +193,7 @@ impl Inspector<'_> {
         };
         let waiting = bucket.waiters.iter().filter_map(|(index, priority)| {
             let queue = self.queues.get(*index)?;
-            Some(queue.waiting_for(hold, *priority))
+            Some(queue.throttled.waiting_for(&queue.lanes, hold, *priority))
         });
         waiting.sum()
     }

@@ -30,7 +30,8 @@ impl Candidates {
     /// Adds a held dead letter of `from`, whose source queue is `to`.
     pub(crate) fn push(&mut self, from: &Queue, to: &Queue, slot: Slot, reclassify: Reclassify) {
         let entry = from.entries.at(slot);
-        let needs_script = to.has_on_enqueue()
+        let hooks = to.hooks.as_ref();
+        let needs_script = hooks.is_some_and(|it| it.scripts.on_enqueue.is_some())
             && match reclassify {
                 Reclassify::All => true,
                 Reclassify::Unclassified => entry.flags.has(Flags::UNCLASSIFIED),

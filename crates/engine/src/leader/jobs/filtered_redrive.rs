@@ -25,7 +25,7 @@ use crate::leader::dead_letter::source::Source;
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
-use crate::leader::queue::dead_letters::waiter::LetterKind;
+use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::origin::Origins;
 use crate::state::queue::entries::{Flags, Location};
@@ -195,7 +195,7 @@ impl Redriving {
         let mut bytes = Vec::new();
         if parent
             .as_ref()
-            .is_none_or(|it| queues.at(it.0).limits_bytes())
+            .is_none_or(|it| queues.at(it.0).limits().counts_bytes())
             || Matcher(filter).needs_content()
         {
             if !self.scan.fetch(cx, queue, &mut parts.store.storage, found) {
@@ -295,10 +295,7 @@ impl Redriving {
                 return Err(Stay::EndOfStep);
             }
             let slot = self.take(parts, cx, found)?;
-            let waiter = parts
-                .store
-                .queue(self.from)
-                .waiter(slot, LetterKind::Redrive);
+            let waiter = Waiter::new(parts.store.queue(self.from), slot, LetterKind::Redrive);
             parts.commit(cx, offer, plan, |store, cx, outcome| {
                 Source::new(store, self.from).finish_one(cx, waiter, &outcome)
             });
@@ -428,7 +425,7 @@ impl Redriving {
             Skip::Forbidden
         } else if index == self.from || queue.is_dead_letter() {
             Skip::Refused
-        } else if !queue.has_room_for(added) || !may_move {
+        } else if !queue.limits().has_room_for(added) || !may_move {
             Skip::Full
         } else {
             return Ok(());

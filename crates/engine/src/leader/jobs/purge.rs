@@ -133,8 +133,12 @@ impl Purger<'_> {
         let mut visits = VISITS_MAX;
         let queue = self.store.queue_mut(index);
         while slots.len() < most
-            && let Some(slot) =
-                queue.take_delayed_after(&mut round.delayed_after, limit, &mut visits)
+            && let Some(slot) = queue.delayed.take_after(
+                &queue.state.entries,
+                &mut round.delayed_after,
+                limit,
+                &mut visits,
+            )
         {
             slots.push(slot);
         }
@@ -152,7 +156,7 @@ impl Purger<'_> {
                 slots.extend(waiting.remove(position).map(|it| it.slot));
             }
         }
-        slots.extend(queue.parked_below(limit, most.saturating_sub(slots.len())));
+        slots.extend(queue.parking.below(limit, most.saturating_sub(slots.len())));
         let may_look = round.groups.visits > 0 && round.lanes.visits > 0 && visits > 0;
         slots.len() < most && may_look
     }

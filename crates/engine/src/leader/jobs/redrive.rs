@@ -26,6 +26,7 @@ use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::retention::limits::body_bytes;
+use crate::leader::queue::scripts::hooks::ScriptCalls;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
 use crate::record::MoveReason;
@@ -119,7 +120,7 @@ impl Redriver<'_> {
                 finished = true;
                 break;
             }
-            if source.limits_bytes() && !self.fetch_oldest(cx, from, reads) {
+            if source.limits().counts_bytes() && !self.fetch_oldest(cx, from, reads) {
                 break;
             }
             let (slot, due) = match self.take_dead_letter(cx, from, work, reads, &mut visits) {
@@ -140,11 +141,17 @@ impl Redriver<'_> {
             }
             let queues = &self.store.state.queues;
             let (queue, mut content) = (queues.at(from), Vec::new());
-            if queues.at(to).limits_bytes() && queue.read_whole(cx, slot, &mut content).is_read() {
+            if queues.at(to).limits().counts_bytes()
+                && queue.read_whole(cx, slot, &mut content).is_read()
+            {
                 candidates.body_bytes += body_bytes(queue.entries.at(slot).flags.form(), &content);
             }
             let bytes = candidates.body_bytes;
-            if !queues.at(to).has_room_for(Load { messages: 0, bytes }) {
+            if !queues
+                .at(to)
+                .limits()
+                .has_room_for(Load { messages: 0, bytes })
+            {
                 work.held_for_redrive.push_back(slot);
                 finished = true;
                 break;
@@ -218,7 +225,10 @@ impl Redriver<'_> {
             TakeResult::OutOfReads => TakeResult::OutOfReads,
             TakeResult::Nothing => {
                 let (queue, cursor) = (self.store.queue_mut(from), &mut work.delayed_cursor);
-                match queue.take_delayed_after(cursor, work.limit, visits) {
+                match queue
+                    .delayed
+                    .take_after(&queue.state.entries, cursor, work.limit, visits)
+                {
                     Some(slot) => TakeResult::Message((slot, cursor.map(|(due, _)| due))),
                     None if *visits == 0 => TakeResult::OutOfReads,
                     None => TakeResult::Nothing,
@@ -331,7 +341,7 @@ impl Redriver<'_> {
         if !queue.entries.at(slot).flags.has(Flags::UNCLASSIFIED) {
             return;
         }
-        let (key, weight) = queue.producers_values(slot);
+        let (key, weight) = ScriptCalls(queue).producers_values(slot);
         let new = NewValues {
             key: &key,
             weight,
@@ -363,7 +373,7 @@ impl Redriver<'_> {
         work: &mut Redrive,
     ) -> bool {
         let queue = self.store.queue(from);
-        let (key, weight) = queue.producers_values(slot);
+        let (key, weight) = ScriptCalls(queue).producers_values(slot);
         let outcome = result.and_then(|it| {
             let (key, weight, attributes) = reclassified(it, content, (&key, weight));
             let keys =

@@ -61,7 +61,7 @@ impl Relayed {
             Waiter {
                 is_in_doubt: true,
                 state: WaiterState::Resumed,
-                ..queue.waiter(slot, LetterKind::Redrive)
+                ..Waiter::new(queue, slot, LetterKind::Redrive)
             }
         });
         self.bytes += letter.message.content.len();

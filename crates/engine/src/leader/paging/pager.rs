@@ -66,7 +66,7 @@ impl Pager<'_> {
         reads: &mut PageReads,
     ) -> bool {
         let queue = self.state.queues.at(index);
-        let Some(page) = queue.page_to_load(lane, subset) else {
+        let Some(page) = queue.lanes.page_to_load(queue, lane, subset) else {
             return false;
         };
         if !reads.take(cx.journal, &mut self.storage.fetches, queue, lane, page) {
@@ -276,7 +276,12 @@ impl Pager<'_> {
     pub(crate) fn load_expired(&mut self, cx: &mut Cx<'_>, index: QueueIndex, page: u64) {
         let slots = self.load_mixed(cx, index, page).unwrap_or_default();
         let queue = self.state.queues.at_mut(index);
-        let has_expired = |slot: &&Slot| queue.expires_at(**slot).is_some_and(|at| at <= cx.now);
+        let has_expired = |slot: &&Slot| {
+            queue
+                .expiry
+                .expires_at(queue, **slot)
+                .is_some_and(|at| at <= cx.now)
+        };
         if slots.iter().filter(has_expired).count() * 16 < slots.len() {
             queue.paged.pause_expiry(cx.now.after_ms(1));
         }
@@ -412,7 +417,7 @@ impl Pager<'_> {
     pub(super) fn write_mixed(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<u32> {
         let queue = self.state.queues.at_mut(index);
         // The scan that measures bodies for a new byte limit would miss the page.
-        if queue.policy.is_catching_up() && queue.limits_bytes() {
+        if queue.policy.is_catching_up() && queue.limits().counts_bytes() {
             return None;
         }
         if self.storage.fetches.is_merging(index) {

@@ -28,7 +28,9 @@ impl Prefetcher<'_> {
     /// The contents of the next deliveries, and the pages of lanes that are about to run out.
     pub(crate) fn deliveries(&mut self) {
         let queue = self.queue;
-        let lanes = queue.upcoming_lanes(DELIVERIES_AHEAD);
+        let lanes = queue
+            .lanes
+            .upcoming_lanes(queue.tenants.as_deref(), DELIVERIES_AHEAD);
         let share = DELIVERIES_AHEAD / lanes.len().max(1);
         for lane in lanes {
             let slots = queue.lanes.upcoming(&queue.entries, lane).take(share);
@@ -37,7 +39,7 @@ impl Prefetcher<'_> {
                 false => slots.count(),
             };
             if in_memory < share
-                && let Some(page) = queue.page_to_load(lane, Subset::All)
+                && let Some(page) = queue.lanes.page_to_load(queue, lane, Subset::All)
             {
                 self.journal.prefetch_page(page.slot);
             }

@@ -37,7 +37,7 @@ impl Usage {
     /// Call after [`Queue::memory_counted`] has changed from `before`.
     #[inline]
     pub(crate) fn recount(&mut self, index: QueueIndex, queue: &mut Queue, before: usize) {
-        let (after, is_occupied) = (queue.memory_counted, queue.is_occupied());
+        let (after, is_occupied) = (queue.memory_counted, is_occupied(queue));
         let was_occupied = core::mem::replace(&mut queue.is_counted_occupied, is_occupied);
         if (before, was_occupied) == (after, is_occupied) {
             return;
@@ -91,10 +91,8 @@ impl VhostUsage {
     }
 }
 
-impl Queue {
-    #[inline]
-    fn is_occupied(&self) -> bool {
-        let awaits_script = self.hooks.as_ref().is_some_and(|it| it.held.messages > 0);
-        self.messages() > 0 || self.dedup.len() > 0 || awaits_script
-    }
+#[inline]
+fn is_occupied(queue: &Queue) -> bool {
+    let awaits_script = queue.hooks.as_ref().is_some_and(|it| it.held.messages > 0);
+    queue.messages() > 0 || queue.dedup.len() > 0 || awaits_script
 }

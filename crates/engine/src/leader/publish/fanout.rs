@@ -39,9 +39,11 @@ impl Fanout<'_> {
         for index in queues {
             let queue = self.store.queue(*index);
             // Deliver first, since messages that consumers can take do not count against the limit.
-            if queue.overflow() == Some(Overflow::Reject)
+            if queue.settings().overflow() == Some(Overflow::Reject)
                 && queue.can_deliver()
-                && queue.is_full_for(item.form, item.content.of(&batch.data), 0)
+                && queue
+                    .limits()
+                    .is_full_for(item.form, item.content.of(&batch.data), 0)
             {
                 self.writer().finish_store(cx);
                 Scheduler::new(self.store, self.consumers, self.throttles).catch_up(cx, *index);

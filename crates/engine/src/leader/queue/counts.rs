@@ -1,10 +1,10 @@
-//! A queue's counters, deadlines and invariant checks.
+//! A queue's counters and deadlines.
 
 use tanda_model::{MessageId, Millis, QueueCounts};
 
 use super::Queue;
 use super::consumers::turns::Turn;
-use crate::state::queue::entries::Location;
+use super::tenants::TenantLimits;
 
 impl Queue {
     /// The queue's next timer deadline.
@@ -15,7 +15,7 @@ impl Queue {
         let page = self.stalled.front().map(|(at, _)| *at);
         let parked = self.parking.next_deadline();
         let held = self.throttled.held.front().map(|(at, _)| *at);
-        let expiry = self.next_expiry();
+        let expiry = self.expiry.next(&self.paged);
         let pending_dead_letters = self.pending_dead_letters.waiting.next_deadline();
         let unused = self.unused_until();
         let waits = [due, lease, dedup, page, parked, held];
@@ -27,15 +27,37 @@ impl Queue {
         waits.into_iter().chain(ends).flatten().min()
     }
 
+    /// When the next delayed message is due.
+    pub(crate) fn next_due_at(&self) -> Option<Millis> {
+        let in_memory = self.delayed.first().map(|((due, _), _)| due);
+        let paged = self.paged.next_due().map(|((due, _), _)| due);
+        in_memory.into_iter().chain(paged).min()
+    }
+
+    /// Whether a pending message has expired at `now`, or a page must be read to find out.
+    pub(crate) fn has_expired(&self, now: Millis) -> bool {
+        self.expiry.next(&self.paged).is_some_and(|at| at <= now)
+    }
+
+    /// When the queue expires unless it is used. `None` while it has work in progress.
+    pub(crate) fn unused_until(&self) -> Option<Millis> {
+        let expires_ms = self.settings().expires_ms?;
+        let is_busy = self.in_flight() > 0 || self.pending_dead_letters.len() > 0;
+        (!self.consumers.has_any() && !is_busy).then(|| self.used_at.after_ms(expires_ms))
+    }
+
     /// Whether there is a deliverable message and a consumer able to take it.
     pub(crate) fn can_deliver(&self) -> bool {
-        let open = self.throttled.closed == 0 && self.returning == 0;
-        open && self.next_turn().is_some() && (self.tenants.is_none() || self.is_open())
+        let open = self.throttled.closed == 0 && self.consumers.returning == 0;
+        open && self.next_turn().is_some()
+            && (self.tenants.is_none() || TenantLimits(self).is_open())
     }
 
     /// The next consumer that can take one of the ready messages.
     pub(crate) fn next_turn(&self) -> Option<Turn> {
-        self.turns.front(|limit| self.lanes.has_turn(limit))
+        self.consumers
+            .turns
+            .front(|limit| self.lanes.has_turn(limit))
     }
 
     /// Messages that are neither in flight nor being dead-lettered.
@@ -48,7 +70,7 @@ impl Queue {
         (self.leases.len() + self.deciding.len()) as u64
     }
 
-    fn delayed_len(&self) -> u64 {
+    pub(super) fn delayed_len(&self) -> u64 {
         self.delayed.len() as u64 + self.paged.delayed()
     }
 
@@ -66,7 +88,7 @@ impl Queue {
             throttled: self.throttled(),
             ready: self.ready(),
             active_fairness_keys: self.lanes.active(),
-            active_consumers: u32::try_from(self.consumers.len()).unwrap_or(u32::MAX),
+            active_consumers: u32::try_from(self.consumers.live().len()).unwrap_or(u32::MAX),
             bytes: self.bytes(),
             remembered_keys: self.dedup.len() as u64,
             unclassified: self.parking.unclassified() as u64,
@@ -89,55 +111,5 @@ impl Queue {
             self.lanes.throttled_ready()
         };
         in_lanes + self.throttled.in_wait_lists
-    }
-
-    /// Drops stale lease entries and refreshes the oldest expiry time.
-    pub(crate) fn sweep(&mut self) {
-        if let Some(leases) = self.leases.allocated_mut() {
-            leases.sweep(&self.state.entries);
-        }
-        self.refresh_oldest_expiry();
-    }
-
-    pub(crate) fn assert_invariants(&self) {
-        self.lanes.assert_invariants(&self.state);
-        self.groups.assert_invariants(&self.state.entries);
-        self.leases.assert_invariants(&self.state.entries);
-
-        self.delayed.assert_invariants(&self.state.entries);
-        self.paged.assert_invariants(&self.state.mixed);
-        self.assert_parking();
-        self.assert_throttled();
-        self.assert_expiry();
-        self.assert_tenants();
-        let parked = self.parking.unclassified() + self.parking.stopped();
-        let pending = self.lanes.ready()
-            + self.delayed_len()
-            + self.groups.waiting()
-            + parked as u64
-            + self.throttled.in_wait_lists
-            + u64::from(self.held_for_redrive);
-        assert_eq!(
-            pending,
-            self.depth(),
-            "{}: a message is in no list or in two",
-            self.identity().name
-        );
-        let slots = self.entries.live_slots(0, self.entries.slots());
-        let dead_lettering =
-            slots.filter(|slot| self.entries.at(*slot).location == Location::DeadLettering);
-        assert_eq!(
-            dead_lettering.count(),
-            self.pending_dead_letters.len(),
-            "departing"
-        );
-        for slot in self.entries.live_slots(0, self.entries.slots()) {
-            let entry = self.entries.at(slot);
-            assert!(
-                entry.location != Location::New,
-                "{} was never admitted",
-                entry.id
-            );
-        }
     }
 }

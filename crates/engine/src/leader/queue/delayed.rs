@@ -6,6 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use tanda_model::Millis;
 
 use super::lanes::returned::is_pageable;
+use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entries, Slot};
 
 /// Approximate bytes of one element of a tree, with its share of a half-full node.
@@ -29,7 +30,7 @@ pub(crate) struct Delayed {
 }
 
 impl Delayed {
-    /// Drops the index used by [`Self::oldest`], or begins to build it.
+    /// Drops the index used by [`Self::oldest_position`], or begins to build it.
     pub(super) fn track_oldest(&mut self, is_tracked: bool) {
         if is_tracked != self.by_position.is_some() {
             self.by_position = is_tracked.then(BTreeMap::new);
@@ -90,10 +91,9 @@ impl Delayed {
             .map(|(key, slot)| (*key, *slot))
     }
 
-    /// The message that entered the queue first.
-    pub(super) fn oldest(&self) -> Option<(Millis, Slot)> {
-        let first = self.by_position.as_ref()?.first_key_value();
-        first.map(|(_, it)| *it)
+    /// The position of the message that entered the queue first, in a queue that drops its head.
+    pub(crate) fn oldest_position(&self) -> Option<u64> {
+        self.by_position.as_ref()?.keys().next().copied()
     }
 
     /// The messages after `cursor` in order of due time; all of them for `None`.
@@ -134,5 +134,34 @@ impl Delayed {
     fn positions(&self) -> impl Iterator<Item = (u64, (Millis, Slot))> {
         self.after(None)
             .map(|((due, position), slot)| (position, (due, slot)))
+    }
+}
+
+/// These methods do not allocate.
+impl Lazy<Delayed> {
+    /// Takes the oldest delayed message.
+    pub(crate) fn take_oldest(&mut self, entries: &Entries) -> Option<Slot> {
+        let (due, slot) = *self.by_position.as_ref()?.values().next()?;
+        self.remove(entries, due, slot).then_some(slot)
+    }
+
+    /// Takes the next delayed message after `cursor` with a position below `limit`, within
+    /// the visit budget.
+    pub(crate) fn take_after(
+        &mut self,
+        entries: &Entries,
+        cursor: &mut Option<DueKey>,
+        limit: u64,
+        visits: &mut u32,
+    ) -> Option<Slot> {
+        let ((due, _), slot) =
+            self.after(*cursor)
+                .take(*visits as usize)
+                .find(|&((due, position), _)| {
+                    *visits -= 1;
+                    *cursor = Some((due, position));
+                    position < limit
+                })?;
+        self.remove(entries, due, slot).then_some(slot)
     }
 }

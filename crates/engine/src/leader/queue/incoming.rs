@@ -77,6 +77,64 @@ impl<'a> Incoming<'a> {
         (self.content.len() + self.attributes.len()) as u64
     }
 
+    /// The message's own fairness key, or else the value of the queue's `x-fairness-key` header.
+    pub(crate) fn fairness_key_in(&self, queue: &Queue) -> Cow<'a, str> {
+        let name = queue
+            .settings()
+            .fairness_key
+            .as_ref()
+            .filter(|_| self.key.is_empty());
+        let content = Content::new(self.form, self.content);
+        let key = match name.and_then(|name| content.header(name.as_bytes())) {
+            Some(Cow::Borrowed(value)) => String::from_utf8_lossy(value),
+            Some(Cow::Owned(value)) => String::from_utf8_lossy(&value).into_owned().into(),
+            None => Cow::Borrowed(self.key),
+        };
+        // Truncate long header values; those with the same prefix share a key.
+        let len = key.floor_char_boundary(FAIRNESS_KEY_BYTES_MAX);
+        match key {
+            Cow::Borrowed(key) => Cow::Borrowed(key.get(..len).unwrap_or_default()),
+            Cow::Owned(mut key) => {
+                key.truncate(len);
+                Cow::Owned(key)
+            }
+        }
+    }
+
+    /// Whether the message is transient.
+    pub(crate) fn is_transient_in(&self, queue: &Queue) -> bool {
+        self.transient && !queue.settings().persists_all || queue.is_transient()
+    }
+
+    /// The effective priority.
+    #[inline]
+    pub(crate) fn priority_in(&self, queue: &Queue) -> u8 {
+        let settings = queue.settings();
+        let priority = match &settings.priority_header {
+            Some(name) if self.priority == 0 => self.number(name).ok().flatten(),
+            _ => Some(self.priority).filter(|it| *it > 0),
+        };
+        let priority = priority.unwrap_or_else(|| match settings.default_priority {
+            default @ 1.. if !self.has_priority_property() => default,
+            _ => 0,
+        });
+        match settings.max_priority {
+            Some(max) => priority.min(max),
+            None => u8::from(priority >= QUORUM_HIGH_PRIORITY),
+        }
+    }
+
+    /// The message's own TTL. A dead letter has used up the one in its header.
+    #[inline]
+    pub(crate) fn ttl_ms_in(&self, queue: &Queue) -> Option<u64> {
+        match &queue.settings().ttl_header {
+            Some(name) if self.ttl_ms.is_none() && !marks_dead_letter(self.attributes) => {
+                self.number(name).ok().flatten()
+            }
+            _ => self.ttl_ms,
+        }
+    }
+
     #[cold]
     fn number<T: core::str::FromStr>(&self, header: &str) -> Result<Option<T>, PublishError> {
         let value = Content::new(self.form, self.content).header(header.as_bytes());
@@ -192,7 +250,7 @@ impl Intake<'_> {
             .iter()
             .any(|it| it.kind == KeyKind::FairnessKey && !it.name.is_empty())
         {
-            true => self.queue.fairness_key(new),
+            true => new.fairness_key_in(self.queue),
             false => Cow::Borrowed(new.key),
         }
     }
@@ -241,7 +299,7 @@ impl Intake<'_> {
     /// called for duplicates, which need no space.
     pub(crate) fn check_capacity(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
         let queue = self.queue;
-        let refuses = queue.overflow() == Some(Overflow::Reject);
+        let refuses = queue.settings().overflow() == Some(Overflow::Reject);
         // For a dead letter, `Receiver` decides whether waiting dead letters count.
         let is_new = !marks_dead_letter(new.attributes);
         if let Some(name) = queue.settings().priority_header.as_ref().filter(|_| is_new) {
@@ -250,8 +308,8 @@ impl Intake<'_> {
         if let Some(name) = queue.settings().ttl_header.as_ref().filter(|_| is_new) {
             new.number::<u64>(name)?;
         }
-        if (refuses && queue.is_full_for(new.form, new.content, 0))
-            || (is_new && queue.is_full_of_dead_letters(new, 0))
+        if (refuses && queue.limits().is_full_for(new.form, new.content, 0))
+            || (is_new && queue.limits().is_full_of_dead_letters(new, 0))
         {
             return Err(PublishError::QueueFull);
         }
@@ -263,69 +321,3 @@ impl Intake<'_> {
 const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;
 /// The lowest priority that counts as high in a quorum queue, as in RabbitMQ 4.0.
 pub(super) const QUORUM_HIGH_PRIORITY: u8 = 5;
-
-impl Queue {
-    /// The message's own fairness key, or else the value of the queue's `x-fairness-key` header.
-    pub(crate) fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
-        let name = self
-            .settings()
-            .fairness_key
-            .as_ref()
-            .filter(|_| new.key.is_empty());
-        let content = Content::new(new.form, new.content);
-        let key = match name.and_then(|name| content.header(name.as_bytes())) {
-            Some(Cow::Borrowed(value)) => String::from_utf8_lossy(value),
-            Some(Cow::Owned(value)) => String::from_utf8_lossy(&value).into_owned().into(),
-            None => Cow::Borrowed(new.key),
-        };
-        // Truncate long header values; those with the same prefix share a key.
-        let len = key.floor_char_boundary(FAIRNESS_KEY_BYTES_MAX);
-        match key {
-            Cow::Borrowed(key) => Cow::Borrowed(key.get(..len).unwrap_or_default()),
-            Cow::Owned(mut key) => {
-                key.truncate(len);
-                Cow::Owned(key)
-            }
-        }
-    }
-
-    /// Whether a new message is transient.
-    pub(crate) fn takes_as_transient(&self, new: &Incoming<'_>) -> bool {
-        new.transient && !self.settings().persists_all || self.is_transient()
-    }
-
-    /// The effective priority.
-    #[inline]
-    pub(crate) fn priority(&self, new: &Incoming<'_>) -> u8 {
-        let settings = self.settings();
-        let priority = match &settings.priority_header {
-            Some(name) if new.priority == 0 => new.number(name).ok().flatten(),
-            _ => Some(new.priority).filter(|it| *it > 0),
-        };
-        let priority = priority.unwrap_or_else(|| match settings.default_priority {
-            default @ 1.. if !new.has_priority_property() => default,
-            _ => 0,
-        });
-        match settings.max_priority {
-            Some(max) => priority.min(max),
-            None => u8::from(priority >= QUORUM_HIGH_PRIORITY),
-        }
-    }
-
-    /// The message's own TTL. A dead letter has used up the one in its header.
-    #[inline]
-    pub(crate) fn own_ttl_ms(&self, new: &Incoming<'_>) -> Option<u64> {
-        match &self.settings().ttl_header {
-            Some(name) if new.ttl_ms.is_none() && !marks_dead_letter(new.attributes) => {
-                new.number(name).ok().flatten()
-            }
-            _ => new.ttl_ms,
-        }
-    }
-
-    /// Whether new messages must wait for a script, or behind others that do.
-    pub(crate) fn holds_publishes(&self) -> bool {
-        let hooks = self.hooks.as_ref();
-        hooks.is_some_and(|hooks| hooks.holds_publishes())
-    }
-}

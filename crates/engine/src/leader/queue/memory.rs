@@ -102,11 +102,7 @@ impl Queue {
         self.throttled.free_if(Throttled::is_unused);
         self.stalled.free_if(VecDeque::is_empty);
         self.body_lens.free_if(BodyLens::is_unused);
-        self.consumers.free_if(Vec::is_empty);
-        self.cancelled.free_if(Vec::is_empty);
-        if self.consumers.is_empty() {
-            self.turns.free_if(|it| it.front(|_| true).is_none());
-        }
+        self.consumers.trim();
     }
 }
 

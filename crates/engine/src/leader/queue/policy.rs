@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use tanda_model::settings::{QueueSettings, Resolver};
-use tanda_model::{AppliedPolicy, Defaults, Millis, ThrottleSpec};
+use tanda_model::{AppliedPolicy, Defaults, Millis, Ordering, Overflow, ThrottleSpec};
 
 use super::Queue;
+use super::dead_letters::rules::DeadLetterRules;
+use super::lanes::oldest::Subset;
+use super::retention::limits::BodyLens;
 use crate::leader::policy::overlay::Overlay;
 use crate::state::queue::entries::Slot;
 
@@ -86,9 +89,9 @@ impl Queue {
         }
         let has_new_ttl =
             self.expiry.ttl_ms.is_some() && before.message_ttl_ms != self.expiry.ttl_ms;
-        let has_new_byte_limit = self.limits_bytes() && before.max_bytes.is_none();
-        if before.max_bytes.is_some() != self.limits_bytes() {
-            self.forget_body_lens();
+        let has_new_byte_limit = self.limits().counts_bytes() && before.max_bytes.is_none();
+        if before.max_bytes.is_some() != self.limits().counts_bytes() {
+            *self.body_lens = BodyLens::starting_at(self.next_position());
         }
         let limits = |it: &QueueSettings| {
             (
@@ -98,7 +101,8 @@ impl Queue {
                 it.always_checks_overflow,
             )
         };
-        let has_new_limit = self.overflow().is_some() && limits(before) != limits(self.settings());
+        let has_new_limit =
+            self.settings().overflow().is_some() && limits(before) != limits(self.settings());
         if self.messages() > 0 && self.placement().is_here() && (has_new_ttl || has_new_limit) {
             let scan = self.policy.backlog.get_or_insert_default();
             if has_new_byte_limit {
@@ -108,6 +112,32 @@ impl Queue {
                 self.expiry.start_indexing();
             }
         }
+    }
+
+    /// Call when the effective settings have changed, or a pending update has failed.
+    pub(crate) fn follow_durability(&mut self) {
+        self.state.is_committed_by_leader = self
+            .policy
+            .settings()
+            .is_some_and(|it| self.logs_leases(it));
+    }
+
+    /// Applies the configuration to the lanes. Ordered queues have no lane pages; redrives,
+    /// drop-head and TTLs need the oldest message.
+    pub(super) fn set_lane_rules(&mut self) {
+        let ttl_ms = self.settings().message_ttl_ms;
+        self.dead_letters = DeadLetterRules::of(self.settings());
+        self.expiry.set_ttl(ttl_ms);
+        let drops_head = self.settings().overflow() == Some(Overflow::DropHead);
+        let oldest = [
+            (self.is_dead_letter() || drops_head).then_some(Subset::All),
+            self.expiry.ttl_ms.map(|_| Subset::QueueTtl),
+        ];
+        self.delayed.track_oldest(drops_head);
+        // Lane pages do not store body lengths, which a byte limit needs.
+        let is_paged = self.settings().ordering == Ordering::None && !self.limits().counts_bytes();
+        let lane_hot = if is_paged { self.lane_hot } else { u32::MAX };
+        self.lanes.set_rules(&self.state.entries, lane_hot, oldest);
     }
 }
 

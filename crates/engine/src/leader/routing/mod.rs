@@ -131,7 +131,9 @@ struct LocalDestinations<'a>(&'a Queues<Queue>, &'a Watches);
 
 impl Destinations for LocalDestinations<'_> {
     fn queue_by_id(&self, id: QueueId) -> Option<QueueIndex> {
-        self.0.index_of(id).filter(|it| !self.0.at(*it).is_closed())
+        self.0
+            .index_of(id)
+            .filter(|it| !self.0.at(*it).consumers.is_closed())
     }
 
     fn is_closed(&self, id: QueueId) -> bool {
@@ -141,7 +143,7 @@ impl Destinations for LocalDestinations<'_> {
     fn queue_by_name(&self, vhost: VhostId, name: &str) -> Option<QueueIndex> {
         self.0
             .find_in(vhost, name)
-            .filter(|it| !self.0.at(*it).is_closed())
+            .filter(|it| !self.0.at(*it).consumers.is_closed())
     }
 
     fn watches_of(&self, exchange: ExchangeId) -> Option<&WatchIndex> {

@@ -11,7 +11,7 @@ use crate::leader::classify::{Classifier, Faulted, JOB_BYTES, JOB_CALLS, no_resu
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
-use crate::leader::queue::scripts::hooks::Failing;
+use crate::leader::queue::scripts::hooks::{Failing, ScriptCalls};
 use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Retry;
@@ -52,7 +52,10 @@ impl FailureHook<'_> {
             return self.apply_decisions(cx, index, items, undecided);
         }
         hooks.out.failure = true;
-        let calls = items.iter().map(|it| queue.failure_call(it)).collect();
+        let calls = items
+            .iter()
+            .map(|it| ScriptCalls(queue).failure_call(it))
+            .collect();
         let purpose = ScriptPurpose::Failure(queue.identity().id, items);
         ScriptJobs::new(self.store, self.scripts).send_job_of(
             index,

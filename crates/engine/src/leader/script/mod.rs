@@ -37,7 +37,7 @@ use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::jobs::Job;
 use crate::leader::jobs::candidates::{Candidate, Candidates};
-use crate::leader::queue::scripts::hooks::{Failing, UnscriptedPublish};
+use crate::leader::queue::scripts::hooks::{Failing, ScriptCalls, UnscriptedPublish};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
 
@@ -299,7 +299,9 @@ impl ScriptJobs<'_> {
         };
         let queue = self.store.queue(from);
         let asked = candidates.iter().filter(|it| it.needs_script);
-        let calls = asked.map(|it| queue.call_of(it.slot)).collect();
+        let calls = asked
+            .map(|it| ScriptCalls(queue).call_of(it.slot))
+            .collect();
         let purpose = ScriptPurpose::Redrive(Box::new(job), candidates);
         self.send_job_of(to, ScriptTask::Enqueue(calls), purpose);
     }

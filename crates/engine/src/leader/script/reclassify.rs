@@ -16,7 +16,7 @@ use crate::leader::classify::{
     with_content,
 };
 use crate::leader::context::Cx;
-use crate::leader::queue::scripts::hooks::next_try;
+use crate::leader::queue::scripts::hooks::{ScriptCalls, next_try};
 use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
@@ -62,7 +62,7 @@ impl Reclassifier<'_> {
             let entry = queue.entries.at(slot);
             bytes += entry.len as usize;
             tried.push((position, entry.id));
-            calls.push(queue.call_of(slot));
+            calls.push(ScriptCalls(queue).call_of(slot));
         }
         if calls.is_empty() {
             return;
@@ -87,7 +87,7 @@ impl Reclassifier<'_> {
             };
             let group = queue.group(slot);
             let dedup = queue.unclassified(slot).dedup;
-            let (key, weight) = queue.producers_values(slot);
+            let (key, weight) = ScriptCalls(queue).producers_values(slot);
             let new = NewValues {
                 key: &key,
                 weight,
@@ -163,8 +163,8 @@ impl Reclassifier<'_> {
         let classification = result?;
         let queue = self.store.queue(index);
         let known = queue.unclassified(slot);
-        let checks_dedup = queue.checks_dedup_late(slot);
-        let (key, weight) = queue.producers_values(slot);
+        let checks_dedup = ScriptCalls(queue).checks_dedup_late(slot);
+        let (key, weight) = ScriptCalls(queue).producers_values(slot);
         let (key, weight, attributes) = reclassified(classification, content, (&key, weight));
         let keys = Classifier::new(self.store).late_keys(
             index,

@@ -153,8 +153,9 @@ impl Settlements<'_> {
     fn lease_for_script(&self, index: QueueIndex, item: &SettleItem) -> Option<Lease> {
         let queue = self.store.queue(index);
         let fails = matches!(item.settlement, Settlement::Fail { .. });
-        let lease = (fails && queue.decides_failures()).then(|| queue.lease_for(item))?;
-        lease.filter(|it| !queue.is_over_delivery_limit(it.slot, RequeueCause::Failed))
+        let lease = (fails && queue.decides_failures())
+            .then(|| queue.leases.settled_by(&queue.entries, item))?;
+        lease.filter(|it| !RetryRules(queue).is_over_delivery_limit(it.slot, RequeueCause::Failed))
     }
 
     fn defer_nack_to_script(
@@ -217,7 +218,7 @@ impl Settlements<'_> {
                 .history(index)
                 .record_by(slot, EventKind::LeaseExpired, consumer, &[]);
             let queue = self.store.state.queues.at_mut(index);
-            let is_spent = queue.is_over_delivery_limit(slot, RequeueCause::Failed);
+            let is_spent = RetryRules(queue).is_over_delivery_limit(slot, RequeueCause::Failed);
             if lease.is_reclaim() && !is_spent {
                 (scratch.requeues).requeue(self.store, cx.now, index, slot, RequeueCause::Failed);
                 any_requeued = true;
@@ -281,8 +282,12 @@ fn settled_lease(queue: &Queue, item: &SettleItem) -> Result<Lease, SettleError>
         return Err(error);
     }
     let named = item.settlement.of_lease();
-    queue
-        .lease_for(item)
-        .filter(|lease| named.is_none_or(|it| queue.is_delivery(*lease, it)))
+    let lease = queue.leases.settled_by(&queue.entries, item);
+    lease
+        .filter(|lease| {
+            named.is_none_or(|(consumer, deliveries, redrives)| {
+                lease.is_delivery(&queue.entries, consumer, deliveries, redrives)
+            })
+        })
         .ok_or(SettleError::MessageNotFound)
 }

@@ -16,6 +16,7 @@ use crate::leader::consumers::Consumers;
 use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::leases::{LEASE_MS_MAX, Lease};
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_log::Timed;
@@ -91,7 +92,9 @@ impl LeaseOutcomes<'_> {
         match item.settlement {
             Settlement::Oversized { .. } | Settlement::Release => {
                 if let Settlement::Oversized { frame_limit, .. } = item.settlement {
-                    queue.set_oversized(slot, frame_limit);
+                    queue
+                        .lanes
+                        .set_oversized(&mut queue.state, slot, frame_limit);
                 }
                 Messages::new(self.store).requeue(index, slot, LeaseChange::Returned);
                 scratch.uncounted.extend(position);
@@ -107,7 +110,8 @@ impl LeaseOutcomes<'_> {
             | Settlement::RejectAndRequeue
             | Settlement::Nack { .. }
             | Settlement::Fail { .. }
-                if queue.is_over_delivery_limit(slot, RequeueCause::of(item.settlement)) =>
+                if RetryRules(queue)
+                    .is_over_delivery_limit(slot, RequeueCause::of(item.settlement)) =>
             {
                 queue.end_lease(item.id);
                 scratch.push_spent(queue, slot, item.settlement, data);
@@ -197,7 +201,8 @@ impl LeaseOutcomes<'_> {
         if lease.expires_at != Millis::NEVER {
             let (queue, slot) = (self.store.queue_mut(index), lease.slot);
             scratch.extended.push(queue.logged_position(slot), until);
-            queue.extend_lease(queue.entries.at(slot).id, lease, until);
+            let id = queue.entries.at(slot).id;
+            queue.leases.extend(id, lease, until);
             self.store
                 .change_lease(index, slot, LeaseChange::Extended(until));
         }

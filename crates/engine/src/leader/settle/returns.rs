@@ -22,6 +22,7 @@ use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
 use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::trim::Trimmer;
+use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::store::QueueStore;
 use crate::leader::x_death::death::Reason;
 use crate::state::messages::LeaseChange;
@@ -67,8 +68,9 @@ impl Requeuer<'_> {
         let stays = held == Held::Keep && it.holds.len() > 0;
         let leaves_leases = it.options.lease == LeaseMode::Timed && !once;
         let queue = self.store.queue_mut(index);
-        let hands_over = queue.active == Some(consumer) && queue.awaited_sole().is_none();
-        queue.awaits_handover |= leaves_leases && hands_over;
+        if leaves_leases {
+            queue.consumers.begin_handover(consumer);
+        }
         if !once {
             self.store.note_clients(index);
         }
@@ -77,7 +79,10 @@ impl Requeuer<'_> {
         }
         if stays {
             self.consumers.keep(consumer);
-            self.store.queue_mut(index).cancelled.push(consumer);
+            self.store
+                .queue_mut(index)
+                .consumers
+                .add_cancelled(consumer);
         } else {
             self.requeue_held(cx, consumer, cause);
             self.flow().drop_consumer(index, consumer);
@@ -101,7 +106,9 @@ impl Requeuer<'_> {
         }
         let timeout_ms = it.options.ack_timeout_ms?;
         let (number, queue) = (it.number, self.store.queue(it.queue));
-        let oldest = it.holds.oldest(|at, slot| queue.is_held(number, at, slot));
+        let oldest = it
+            .holds
+            .oldest(|at, slot| queue.leases.is_held(&queue.entries, number, at, slot));
         let sub = it.sub;
         let oldest = oldest
             .into_iter()
@@ -135,7 +142,7 @@ impl Requeuer<'_> {
         if all.held.len() <= SLICES_AT_ONCE * self.store.config.slice() {
             return self.return_some(cx, index, &mut all, usize::MAX);
         }
-        queue.returning += 1;
+        queue.consumers.returning += 1;
         self.store.agenda.returns.push_back(all);
     }
 
@@ -149,7 +156,11 @@ impl Requeuer<'_> {
     ) {
         let queue = self.store.queue(index);
         let some = core::iter::from_fn(|| it.held.pop_front()).take(most);
-        let some = some.filter(|(at, slot)| queue.is_held(it.consumer, *at, *slot));
+        let some = some.filter(|(at, slot)| {
+            queue
+                .leases
+                .is_held(&queue.entries, it.consumer, *at, *slot)
+        });
         let mut slots: Vec<_> = some.map(|(_, slot)| slot).collect();
         // Restore position order. A reused slot may appear twice.
         slots.sort_unstable_by_key(|slot| queue.entries.at(*slot).position);
@@ -183,7 +194,7 @@ impl Requeuer<'_> {
         if !it.held.is_empty() {
             self.store.agenda.returns.push_front(it);
         } else {
-            self.store.queue_mut(index).returning -= 1;
+            self.store.queue_mut(index).consumers.returning -= 1;
         }
         self.store.touch(index);
     }
@@ -203,7 +214,7 @@ impl Requeuer<'_> {
         let mut spent = Vec::new();
         for slot in slots {
             let queue = self.store.queue(index);
-            if queue.is_over_delivery_limit(*slot, cause) {
+            if RetryRules(queue).is_over_delivery_limit(*slot, cause) {
                 spent.push(*slot);
                 continue;
             }
@@ -269,7 +280,12 @@ impl Requeuer<'_> {
                 continue;
             };
             // The lease may have ended, and another begun, while the delivery waited.
-            if !queue.is_delivery(lease, (batch.consumer, item.deliveries, item.redrives)) {
+            if !lease.is_delivery(
+                &queue.entries,
+                batch.consumer,
+                item.deliveries,
+                item.redrives,
+            ) {
                 continue;
             }
             positions.extend(queue.logged_position(lease.slot));

@@ -41,7 +41,7 @@ impl AtomicBudget {
     ) -> Result<(), PublishError> {
         self.take(new.content.len() + new.attributes.len())?;
         targets.into_iter().try_for_each(|index| {
-            let keys = queues.at(index).fairness_key(new).len() + new.idempotency_key.len();
+            let keys = new.fairness_key_in(queues.at(index)).len() + new.idempotency_key.len();
             self.take(MESSAGE_BYTES_MAX + keys)
         })
     }

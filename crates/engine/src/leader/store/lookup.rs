@@ -37,7 +37,7 @@ impl Lookup<'_> {
 
     /// Fails if the queue is exclusive to another connection.
     pub(crate) fn check_owner(&self, index: QueueIndex, conn: ConnId) -> Result<(), TopologyError> {
-        let owner = self.store.queue(index).owner();
+        let owner = self.store.queue(index).consumers.owner();
         if owner.is_none_or(|owner| owner == conn) {
             return Ok(());
         }
@@ -83,7 +83,7 @@ impl Lookup<'_> {
     pub(crate) fn find_open(&self, vhost: VhostId, name: &str) -> Option<QueueIndex> {
         self.store
             .find_in(vhost, name)
-            .filter(|it| !self.store.queue(*it).is_closed())
+            .filter(|it| !self.store.queue(*it).consumers.is_closed())
     }
 
     /// The id of a queue, or of the queue whose dead letters it holds.
@@ -95,7 +95,7 @@ impl Lookup<'_> {
     /// The automatic dead-letter queue, if it is the target and accepts any dead letter at once.
     pub(crate) fn open_partner(&self, index: QueueIndex) -> Option<QueueIndex> {
         let is_open = |it: &QueueIndex| {
-            self.store.queue(*it).overflow() != Some(tanda_model::Overflow::Reject)
+            self.store.queue(*it).settings().overflow() != Some(tanda_model::Overflow::Reject)
         };
         self.store
             .dead_letters_of(index)
@@ -197,8 +197,9 @@ impl Lookup<'_> {
     pub(crate) fn placed(&self, id: QueueId, as_of: u64) -> Result<QueueIndex, PublishError> {
         let serves = |it| matches!(it, QueuePlacement::Here { since } if since <= as_of);
         let index = self.store.index_of(id);
-        let index = index
-            .filter(|it| serves(self.store.placement(*it)) && !self.store.queue(*it).is_closed());
+        let index = index.filter(|it| {
+            serves(self.store.placement(*it)) && !self.store.queue(*it).consumers.is_closed()
+        });
         index.ok_or(PublishError::QueueNotFound)
     }
 

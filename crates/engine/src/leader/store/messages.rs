@@ -113,6 +113,7 @@ impl Messages<'_> {
         let expires = self
             .store
             .queue(to)
+            .expiry
             .lifetime_from(cx.now, None, &self.store.config);
         let mut bytes_left = MEASURED_BYTES_MAX;
         for slots in slots.chunks(POSITIONS_MAX) {
@@ -166,7 +167,7 @@ impl Messages<'_> {
             (to.last_lsn, to.stored_lsn) = (end, end);
         }
         let queue = self.store.state.queues.at_mut(to);
-        if queue.is_dead_letter() && queue.is_over(0, 0) {
+        if queue.is_dead_letter() && queue.limits().is_over(0, 0) {
             self.store.agenda.scan_later(queue);
         }
         self.store.touch(from);
@@ -176,7 +177,7 @@ impl Messages<'_> {
     /// Counts a moved message against a byte limit, now or in the background.
     fn measure(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot, bytes_left: &mut usize) {
         let (queue, mut content) = (self.store.state.queues.at_mut(index), Vec::new());
-        if !queue.limits_bytes() {
+        if !queue.limits().counts_bytes() {
             return;
         }
         if *bytes_left == 0 || !queue.read_whole(cx, slot, &mut content).is_read() {
@@ -186,7 +187,7 @@ impl Messages<'_> {
         let entry = queue.entries.at(slot);
         let (position, len) = (
             entry.position,
-            queue.measure_body(entry.flags.form(), &content),
+            queue.limits().measure_body(entry.flags.form(), &content),
         );
         queue.note_body_len(position, len.unwrap_or(0), Some(slot));
     }
@@ -375,7 +376,7 @@ impl Messages<'_> {
     pub(crate) fn discard_later(&mut self, index: QueueIndex) {
         for index in self.store.lookup().with_dead_letters(index) {
             let queue = self.store.state.queues.at_mut(index);
-            queue.awaited = None;
+            queue.consumers.awaited = None;
             if queue.messages() > 0 || queue.dedup.len() > 0 || !queue.transit.is_empty() {
                 self.store.agenda.discards.insert(queue.identity().id);
             }

@@ -269,7 +269,7 @@ impl QueueStore {
     /// Call after changing a queue: sweeps it, arms its timer and schedules it for delivery.
     pub(crate) fn touch(&mut self, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
-        if queue.awaits_handover && queue.leases.len() == 0 {
+        if queue.consumers.awaits_handover() && queue.leases.len() == 0 {
             self.agenda.handovers.insert(queue.identity().id);
         }
         if !queue.placement().is_here() {

@@ -15,6 +15,7 @@ use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::Queue;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
+use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
 use crate::state::queues::Queues;
@@ -115,7 +116,7 @@ impl<'a> ThrottleGate<'a> {
         }
         if let Some(hold) = self.releasing_bucket(index, lane) {
             // The release unblocks the lane. The bucket has capacity, and would do so at once.
-            self.queues.at_mut(index).block_lane(hold, lane);
+            Waker::new(self.queues.at_mut(index)).block_lane(hold, lane);
             self.unwake_lane(cx.now, index, lane, scratch);
             return Admission::Again;
         }
@@ -284,7 +285,7 @@ impl<'a> ThrottleGate<'a> {
         scratch: &mut Scratch,
     ) {
         let queue = self.queues.at_mut(index);
-        let is_new = queue.block_lane(hold, lane);
+        let is_new = Waker::new(queue).block_lane(hold, lane);
         let priority = queue.keys.priority(lane);
         self.register_waiter(now, index, priority, hold, is_new);
         self.unwake_lane(now, index, lane, scratch);
@@ -370,7 +371,7 @@ impl<'a> ThrottleGate<'a> {
         queue.lanes.take_first(&queue.state.entries, lane);
         let woken_by = queue.throttled.unwake(lane, slot);
         let signature = scratch.signature(first, &self.config.hasher());
-        let is_new = queue.add_to_wait_list(hold, slot, signature);
+        let is_new = Waker::new(queue).add_to_wait_list(hold, slot, signature);
         if let (Some(list), Some(signature), 0) = (woken_from, signature, available) {
             queue.throttled.suspend_for(list, hold, signature);
         }

@@ -46,6 +46,7 @@ impl KeptThrottles<'_> {
         let awaited = self
             .store
             .queue_mut(self.index)
+            .consumers
             .awaited
             .get_or_insert_default();
         if awaited.throttles.add(spec, consumers) {
@@ -56,7 +57,7 @@ impl KeptThrottles<'_> {
     /// Call after an attached consumer has declared its throttles again.
     pub(crate) fn on_attached(&mut self, now: Millis, specs: &[ThrottleSpec]) {
         for spec in specs {
-            let awaited = self.store.queue_mut(self.index).awaited.as_mut();
+            let awaited = self.store.queue_mut(self.index).consumers.awaited.as_mut();
             if awaited.is_some_and(|it| it.throttles.remove_consumer(spec)) {
                 self.withdraw(now, spec);
             }
@@ -65,7 +66,7 @@ impl KeptThrottles<'_> {
 
     /// Withdraws the declarations if their grace ends by `by`.
     pub(crate) fn end(&mut self, now: Millis, by: Millis) {
-        let awaited = self.store.queue_mut(self.index).awaited.as_mut();
+        let awaited = self.store.queue_mut(self.index).consumers.awaited.as_mut();
         if let Some(awaited) = awaited.filter(|it| it.throttles_until <= by) {
             for (spec, _) in core::mem::take(&mut awaited.throttles).iter() {
                 self.withdraw(now, spec);

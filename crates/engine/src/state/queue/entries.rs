@@ -387,6 +387,14 @@ impl Entries {
     pub(crate) fn live_slots(&self, from: Slot, budget: u32) -> impl Iterator<Item = Slot> {
         (from..self.used.min(from.saturating_add(budget))).filter(|slot| self.live(*slot).is_some())
     }
+
+    /// After a restart: all messages in position order.
+    pub(crate) fn slots_in_order(&self) -> Vec<Slot> {
+        let live = self.live_slots(0, self.slots());
+        let mut order: Vec<_> = live.map(|slot| (self.at(slot).position, slot)).collect();
+        order.sort_unstable();
+        order.into_iter().map(|(_, slot)| slot).collect()
+    }
 }
 
 impl From<&Entry> for PagedMessage {

@@ -144,7 +144,7 @@ impl FreezeCheck<'_> {
             let holds = queue.hooks.as_ref().is_some_and(|it| it.held.messages > 0);
             holds && !self.store.is_data_group()
                 || !queue.deciding.is_empty()
-                || queue.returning > 0
+                || queue.consumers.returning > 0
                 || queue.held_for_redrive > 0
                 || queue.pending_dead_letters.relayed > 0
                 || self.inbound.has_refused(id)

@@ -22,7 +22,7 @@ impl Level {
         let ready = queue.ready();
         Self {
             depths: [queue.messages(), ready, queue.in_flight()],
-            is_saturated: ready > 0 && (queue.consumers.is_empty() || !queue.can_deliver()),
+            is_saturated: ready > 0 && (queue.consumers.live().is_empty() || !queue.can_deliver()),
         }
     }
 }

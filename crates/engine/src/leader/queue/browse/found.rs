@@ -5,7 +5,7 @@ use tanda_model::Millis;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::record::image::Image;
-use crate::state::queue::entries::{Flags, Location, Slot};
+use crate::state::queue::entries::{Location, Slot};
 use crate::state::queue::{QueueState, mixed};
 use crate::storage::Storage;
 use crate::storage::fetches::Read;
@@ -147,32 +147,5 @@ impl PageReader<'_> {
             Some(Found::in_mixed_page(page, lane, image))
         });
         found.collect()
-    }
-}
-
-impl Queue {
-    /// What [`Self::read_whole`] needs from the log.
-    pub(crate) fn content_read(&self, slot: Slot) -> Option<Read> {
-        let entry = self.entries.live(slot)?;
-        (!entry.flags.has(Flags::TRANSIENT)).then_some(Read::Content(entry.at, entry.len))
-    }
-
-    /// Appends a message's content, with its attributes, to `into`.
-    pub(crate) fn read_whole(
-        &self,
-        cx: &mut Cx<'_>,
-        slot: Slot,
-        into: &mut Vec<u8>,
-    ) -> ContentRead {
-        let entry = self.entries.at(slot);
-        if !entry.flags.has(Flags::TRANSIENT) {
-            return cx.journal.read_content(entry.at, entry.len, into);
-        }
-        self.transient
-            .of(entry)
-            .map_or(ContentRead::Unavailable, |body| {
-                into.extend_from_slice(body);
-                ContentRead::Cached
-            })
     }
 }

@@ -1,102 +1,199 @@
-//! What a queue knows about its consumers and their leases.
+//! What a queue knows about its consumers.
 
 pub(crate) mod awaited;
 pub(crate) mod turns;
 
-use tanda_model::{Millis, SettleItem};
+use tanda_model::settings::QueueSettings;
+use tanda_model::{ConnId, Millis, SubscribeSpec, ThrottleSpec};
 
-use super::Queue;
-use super::leases::Lease;
-use crate::state::queue::entries::{Location, Slot};
+use self::awaited::{Awaited, CLOSED};
+use self::turns::Turns;
+use crate::record::clients::SoleConsumer;
+use crate::state::lazy::Lazy;
 
-impl Queue {
-    /// Whether the message leased to `consumer` at `at` is still leased to it.
-    pub(crate) fn is_held(&self, consumer: u64, at: Millis, slot: Slot) -> bool {
-        let entry = self.entries.live(slot);
-        let Some(entry) = entry.filter(|it| it.location == Location::Leased) else {
-            return false;
-        };
-        let lease = self.leases.find(entry.id);
-        lease.is_some_and(|it| it.consumer == consumer && it.slot == slot && it.since == at)
+/// The consumers of one queue, by their index in the engine, and the queue's owner.
+#[derive(Debug, Default)]
+pub(crate) struct QueueConsumers {
+    /// Subscriptions and blocked pops, in subscription order.
+    live: Lazy<Vec<u32>>,
+    /// Cancelled consumers with unacknowledged messages.
+    cancelled: Lazy<Vec<u32>>,
+    /// Consumers able to take a message, in scheduling order.
+    pub(crate) turns: Lazy<Turns>,
+    /// The consumers of detached connections.
+    pub(crate) awaited: Option<Box<Awaited>>,
+    /// The exclusive consumer.
+    exclusive: Option<u32>,
+    /// The single active consumer; it remains active until its messages are settled.
+    active: Option<u32>,
+    /// The previous active consumer left timed leases, which must end before the next is activated.
+    awaits_handover: bool,
+    /// The owning connection of an exclusive queue. Boxed because few queues have one.
+    owner: Option<Box<ConnId>>,
+    /// Ended consumers whose messages are still being requeued. Delivery pauses meanwhile to
+    /// preserve order.
+    pub(crate) returning: u32,
+}
+
+impl QueueConsumers {
+    #[inline]
+    pub(crate) fn live(&self) -> &[u32] {
+        &self.live
     }
 
-    /// The lease that a settlement refers to.
-    pub(crate) fn lease_for(&self, item: &SettleItem) -> Option<Lease> {
-        let lease = self.leases.find(item.id);
-        lease.filter(|lease| {
-            (item.queue).matches_lease(lease.consumer, || self.entries.at(lease.slot).deliveries)
-        })
+    pub(crate) fn cancelled(&self) -> &[u32] {
+        &self.cancelled
     }
 
-    pub(crate) fn owner(&self) -> Option<tanda_model::ConnId> {
+    pub(crate) const fn exclusive(&self) -> Option<u32> {
+        self.exclusive
+    }
+
+    pub(crate) const fn active(&self) -> Option<u32> {
+        self.active
+    }
+
+    pub(crate) const fn awaits_handover(&self) -> bool {
+        self.awaits_handover
+    }
+
+    /// Whether the queue has a subscription or a blocked pop, or waits for a subscription.
+    pub(crate) fn has_any(&self) -> bool {
+        !self.live.is_empty() || self.awaited_subscriptions() > 0
+    }
+
+    /// Whether the consumer is eligible under the single active consumer rule.
+    pub(crate) fn may_serve(&self, settings: &QueueSettings, consumer: u32) -> bool {
+        !settings.single_active_consumer || self.active == Some(consumer)
+    }
+
+    /// Adds a subscription at this index of [`Self::live`].
+    pub(crate) fn subscribe(&mut self, at: usize, consumer: u32, spec: &SubscribeSpec) {
+        self.live.insert(at, consumer);
+        if spec.exclusive {
+            self.exclusive = Some(consumer);
+        }
+    }
+
+    pub(crate) fn add_pop(&mut self, consumer: u32) {
+        self.live.push(consumer);
+    }
+
+    pub(crate) fn add_cancelled(&mut self, consumer: u32) {
+        self.cancelled.push(consumer);
+    }
+
+    /// Removes a live consumer. It stays the active one until [`Self::forget`].
+    pub(crate) fn leave(&mut self, consumer: u32) {
+        if let Some(at) = self.live.iter().position(|other| *other == consumer) {
+            self.live.remove(at);
+        }
+        self.exclusive.take_if(|other| *other == consumer);
+    }
+
+    pub(crate) fn forget(&mut self, consumer: u32) {
+        self.active.take_if(|other| *other == consumer);
+        if let Some(at) = self.cancelled.iter().position(|other| *other == consumer) {
+            self.cancelled.swap_remove(at);
+        }
+    }
+
+    pub(crate) fn take_all(&mut self) -> Vec<u32> {
+        let mut all = core::mem::take(&mut *self.live);
+        all.append(&mut self.cancelled);
+        all
+    }
+
+    pub(crate) const fn activate(&mut self, consumer: u32) {
+        self.active = Some(consumer);
+    }
+
+    pub(crate) const fn deactivate(&mut self) {
+        (self.active, self.awaits_handover) = (None, false);
+    }
+
+    /// Whether the place of the single active consumer is free.
+    pub(crate) fn may_activate(&self) -> bool {
+        self.active.is_none() && !self.awaits_handover && self.awaited_sole().is_none()
+    }
+
+    /// Call when a consumer ends whose timed leases remain.
+    pub(crate) fn begin_handover(&mut self, consumer: u32) {
+        self.awaits_handover |= self.active == Some(consumer) && self.awaited_sole().is_none();
+    }
+
+    /// Call when the queue has no lease.
+    pub(crate) const fn end_handover(&mut self) {
+        self.awaits_handover = false;
+    }
+
+    pub(crate) fn owner(&self) -> Option<ConnId> {
         self.owner.as_deref().copied()
     }
 
     /// Whether this is an exclusive queue that only waits for its deletion.
     #[inline]
     pub(crate) fn is_closed(&self) -> bool {
-        self.owner() == Some(self::awaited::CLOSED)
+        self.owner() == Some(CLOSED)
     }
 
-    pub(crate) fn has_single_active(&self) -> bool {
-        self.settings().single_active_consumer
+    pub(crate) fn set_owner(&mut self, owner: ConnId) {
+        self.owner = Some(Box::new(owner));
     }
 
-    /// Whether the consumer is eligible under the single active consumer rule.
-    pub(crate) fn may_serve(&self, consumer: u32) -> bool {
-        !self.has_single_active() || self.active == Some(consumer)
+    pub(crate) fn take_owner(&mut self) -> Option<ConnId> {
+        self.owner.take().map(|owner| *owner)
     }
 
-    /// Whether deliveries are logged, so that leases or the redelivered flag survive a restart.
-    /// A fast queue with a reclaim grace holds back all its messages instead.
-    pub(crate) fn remembers_deliveries(&self) -> bool {
-        !self.is_fast() || self.settings().reclaim_grace_ms == 0
+    /// The subscriptions of detached connections.
+    pub(crate) fn awaited_subscriptions(&self) -> u32 {
+        self.awaited.as_ref().map_or(0, |it| it.subscriptions)
     }
 
-    /// Whether deliveries do not wait for the log, which then lacks some changes of leases.
-    #[inline]
-    pub(crate) fn is_fast(&self) -> bool {
-        !self.logs_leases(self.settings()) && !self.is_committed_by_leader
+    /// The exclusive or single active consumer, if its connection is detached.
+    pub(crate) fn awaited_sole(&self) -> Option<SoleConsumer> {
+        self.awaited.as_ref()?.sole
     }
 
-    /// Call when the effective settings have changed, or a pending update has failed.
-    pub(crate) fn follow_durability(&mut self) {
-        self.state.is_committed_by_leader = self
-            .policy
-            .settings()
-            .is_some_and(|it| self.logs_leases(it));
+    pub(crate) fn kept_throttles(&self) -> impl Iterator<Item = &ThrottleSpec> {
+        let kept = self.awaited.iter().flat_map(|it| it.throttles.iter());
+        kept.map(|(spec, _)| spec)
     }
 
-    /// Whether a lease is that of this consumer, delivery count and redrive count. The consumer of
-    /// an inherited lease is not known.
-    pub(crate) fn is_delivery(&self, lease: Lease, delivery: (u64, u32, u32)) -> bool {
-        let (entry, (consumer, deliveries, redrives)) = (self.entries.at(lease.slot), delivery);
-        (lease.consumer == consumer || lease.consumer == 0)
-            && (entry.deliveries, u32::from(entry.redrives)) == (deliveries, redrives)
-    }
-
-    /// When the queue expires unless it is used. `None` while it has work in progress.
-    pub(crate) fn unused_until(&self) -> Option<Millis> {
-        let expires_ms = self.settings().expires_ms?;
-        let is_busy = self.in_flight() > 0 || self.pending_dead_letters.len() > 0;
-        (!self.has_consumers() && !is_busy).then(|| self.used_at.after_ms(expires_ms))
-    }
-
-    /// Call after a change, so that `x-expires` counts from the end of the last lease.
-    #[inline]
-    pub(crate) fn follow_leases(&mut self, now: Millis) {
-        if self.settings().expires_ms.is_none() {
-            return;
-        }
-        if self.in_flight() > 0 {
-            self.used_at = Millis::NEVER;
-        } else if self.used_at == Millis::NEVER {
-            self.used_at = now;
+    pub(crate) fn on_subscription_attached(&mut self) {
+        if let Some(awaited) = &mut self.awaited {
+            awaited.subscriptions = awaited.subscriptions.saturating_sub(1);
         }
     }
 
-    /// Whether this is an auto-delete queue without consumers whose deletion has not begun.
-    pub(crate) fn is_abandoned(&self) -> bool {
-        !self.has_consumers() && self.definition().auto_delete && !self.is_closed()
+    pub(crate) fn take_awaited_sole(&mut self) -> Option<SoleConsumer> {
+        self.awaited.as_mut()?.sole.take()
+    }
+
+    /// Stops waiting for the consumers whose grace has ended. Returns whether a subscription was
+    /// among them.
+    pub(crate) fn end_grace(&mut self, now: Millis) -> bool {
+        let Some(awaited) = &mut self.awaited else {
+            return false;
+        };
+        // The leases of a single active consumer must end before the next one is activated.
+        self.awaits_handover |= awaited
+            .sole
+            .take_if(|_| awaited.sole_until <= now)
+            .is_some();
+        let has_ended = awaited.subscriptions_until <= now;
+        let had_any = has_ended && core::mem::take(&mut awaited.subscriptions) > 0;
+        if has_ended && awaited.sole.is_none() && awaited.throttles.is_empty() {
+            self.awaited = None;
+        }
+        had_any
+    }
+
+    pub(super) fn trim(&mut self) {
+        self.live.free_if(Vec::is_empty);
+        self.cancelled.free_if(Vec::is_empty);
+        if self.live.is_empty() {
+            self.turns.free_if(|it| it.front(|_| true).is_none());
+        }
     }
 }

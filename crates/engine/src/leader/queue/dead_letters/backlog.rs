@@ -6,10 +6,11 @@ use tanda_model::DeadLetterProblem;
 
 use super::waiting::Waiting;
 use crate::leader::x_death::death::Reason;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entry, Slot};
 
 /// Expiry pauses while this many messages await dead-lettering.
-pub(super) const PENDING_MAX: usize = 1024;
+const PENDING_MAX: usize = 1024;
 
 /// A queue's messages that are being dead-lettered.
 #[derive(Debug, Default)]
@@ -63,5 +64,19 @@ impl PendingDeadLetters {
             .and_then(|it| it.kind.reason());
         let in_line = || Some(self.line.iter().find(|(it, _)| *it == slot)?.1);
         waiting.or_else(in_line).map(Reason::name)
+    }
+
+    /// The dead letters of a fairness key that nothing has held up yet. They take no room, because
+    /// only the speed of the broker decides when they leave.
+    pub(crate) fn leaving_with_key(&self, state: &QueueState, key: &str) -> u64 {
+        let listed = self
+            .line
+            .iter()
+            .take(PENDING_MAX)
+            .map(|(slot, _)| (state.entries.at(*slot).lane, 1));
+        let lanes = listed.chain(self.waiting.in_transit_by_lane());
+        lanes
+            .filter_map(|(lane, count)| (*state.keys.at(lane).name == *key).then_some(count))
+            .sum()
     }
 }

@@ -11,6 +11,7 @@ use tanda_model::dead_letter::cause::StoredCause;
 use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome};
 use tanda_model::{Content, DeadLetterProblem, Form, Millis};
 
+use super::rules::keeps_dead_letters;
 use super::waiter::{LetterKind, Waiter};
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
@@ -52,7 +53,7 @@ impl Outgoing<'_> {
     }
 
     fn waits_for_room(&self, kind: LetterKind) -> bool {
-        matches!(kind, LetterKind::DeadLetter(_)) && self.0.keeps_dead_letters()
+        matches!(kind, LetterKind::DeadLetter(_)) && keeps_dead_letters(self.0.settings())
     }
 
     /// `None` if the policy that named the queue's exchange was removed.

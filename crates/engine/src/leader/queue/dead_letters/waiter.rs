@@ -2,6 +2,7 @@
 
 use tanda_model::dead_letter::relay::Outcome;
 
+use crate::leader::queue::Queue;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::Slot;
 
@@ -53,6 +54,20 @@ impl LetterKind {
 }
 
 impl Waiter {
+    /// A new letter for this message.
+    pub(crate) fn new(queue: &Queue, slot: Slot, kind: LetterKind) -> Self {
+        Self {
+            slot,
+            kind,
+            lane: queue.entries.at(slot).lane,
+            state: WaiterState::New,
+            body_bytes: queue.limits().body_bytes(slot),
+            is_recorded: false,
+            is_in_doubt: false,
+            was_routed: false,
+        }
+    }
+
     pub(crate) const fn is_tried(&self) -> bool {
         matches!(self.state, WaiterState::Unanswered | WaiterState::Refused)
     }

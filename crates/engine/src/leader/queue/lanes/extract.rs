@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::Lanes;
 use super::long_lane::PagedPart;
 use crate::leader::queue::Queue;
+use crate::leader::queue::throttled::waking::Waker;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Location, NIL, Slot};
 
@@ -37,8 +38,10 @@ impl Extractor {
                 queue.lanes.take_slot(entries, slot)
             }
             Location::Ready => return Extracted::Later,
-            Location::Delayed => due.is_some_and(|due| queue.take_delayed(due, slot)),
-            Location::Throttled => queue.take_from_wait_list(slot),
+            Location::Delayed => {
+                due.is_some_and(|due| queue.delayed.remove(&queue.state.entries, due, slot))
+            }
+            Location::Throttled => Waker::new(queue).take_from_wait_list(slot),
             Location::Behind => queue
                 .groups
                 .take_waiting(entries, entry.group, slot, WALK_MAX),

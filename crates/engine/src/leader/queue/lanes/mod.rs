@@ -15,10 +15,9 @@ pub(crate) mod picks;
 pub(super) mod returned;
 pub(super) mod rings;
 mod size_classes;
-mod stalls;
 
 use tanda_base::collections::Chunks;
-use tanda_model::EngineConfig;
+use tanda_model::{EngineConfig, FrameLimit};
 
 use self::long_lane::{Fifo, PagedPart};
 use self::oldest::{Oldest, Subset};
@@ -26,6 +25,7 @@ use self::returned::{Returned, ReturnedIndex};
 use self::rings::Ring;
 use self::size_classes::SizeClasses;
 use crate::state::lazy::Lazy;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Entry, NIL, Slot};
 use crate::state::queue::keys::{FairnessKey, FairnessKeys};
 
@@ -323,6 +323,24 @@ impl Lanes {
         it.pending -= 1;
         if it.pending == 0 {
             self.active -= 1;
+        }
+    }
+
+    /// Moves a leased message that exceeds `limit` to a lane for consumers with larger frames.
+    pub(crate) fn set_oversized(&mut self, state: &mut QueueState, slot: Slot, limit: FrameLimit) {
+        let lane = state.entries.at(slot).lane;
+        let before = state.keys.at(lane).size_class;
+        let size_class = self.size_classes.over(before, limit);
+        if size_class == before {
+            return;
+        }
+        // Counted first, or releasing the old lane would free the unused size class.
+        self.size_classes.add_lane(size_class);
+        self.size_classes.add_message(size_class);
+        self.release(lane, &state.keys);
+        let lane = state.set_size_class(slot, size_class);
+        if state.keys.at(lane).held > 1 {
+            self.size_classes.remove_lane(size_class);
         }
     }
 }

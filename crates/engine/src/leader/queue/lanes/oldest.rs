@@ -3,7 +3,6 @@
 use super::min_tree::MinTree;
 use super::picks::Taken;
 use super::{Lane, Lanes};
-use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Entries, Slot};
 
 /// The subset in which to find the oldest message.
@@ -52,15 +51,6 @@ impl Oldest {
             Subset::All => &mut self.all,
             Subset::QueueTtl => &mut self.queue_ttl,
         }
-    }
-}
-
-impl Queue {
-    /// The lane of the oldest ready message, and its slot unless paged. The index is built on first
-    /// use and kept until the configuration changes.
-    pub(crate) fn oldest_ready(&mut self) -> Option<(u32, Option<Slot>)> {
-        self.lanes.build_index(&self.state.entries, Subset::All);
-        self.lanes.peek_oldest(&self.state.entries, Subset::All)
     }
 }
 
@@ -114,6 +104,13 @@ impl Lanes {
     ) -> Option<(u64, Option<Slot>)> {
         self.lane(lane).filter(|it| it.is_waiting())?;
         self.first_in_subset(entries, lane, subset)
+    }
+
+    /// The lane of the oldest ready message, and its slot unless paged. The index is built on first
+    /// use and kept until the configuration changes.
+    pub(crate) fn oldest_ready(&mut self, entries: &Entries) -> Option<(u32, Option<Slot>)> {
+        self.build_index(entries, Subset::All);
+        self.peek_oldest(entries, Subset::All)
     }
 
     /// Takes the oldest ready message if its position is below `limit`. Skips stalled lanes.

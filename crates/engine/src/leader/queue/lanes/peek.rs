@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Lanes;
 use super::oldest::Subset;
 use super::returned::Returned;
-use crate::leader::queue::Queue;
+use crate::leader::queue::tenants::Tenants;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 use crate::storage::page_ref::PageRef;
@@ -37,31 +37,34 @@ struct Reader<'a> {
     is_over: bool,
 }
 
-impl Queue {
+impl Lanes {
     /// At most `most` lanes that will probably have the next turns.
-    pub(crate) fn upcoming_lanes(&self, most: usize) -> Vec<u32> {
-        if let Some(ranked) = self.tenants.as_ref().and_then(|it| it.ranked_lanes()) {
-            let is_ready = |lane: &u32| self.lanes.lane(*lane).is_some_and(|it| it.is_on_ring());
+    pub(crate) fn upcoming_lanes(&self, tenants: Option<&Tenants>, most: usize) -> Vec<u32> {
+        if let Some(ranked) = tenants.and_then(|it| it.ranked_lanes()) {
+            let is_ready = |lane: &u32| self.lane(*lane).is_some_and(|it| it.is_on_ring());
             return ranked.take(most).filter(is_ready).collect();
         }
-        let rings = self.lanes.rings.iter().filter(|ring| ring.lanes > 0);
+        let rings = self.rings.iter().filter(|ring| ring.lanes > 0);
         let lanes = rings.take(1).flat_map(|ring| {
-            core::iter::successors(Some(ring.current), |lane| Some(self.lanes.at(*lane).next))
+            core::iter::successors(Some(ring.current), |lane| Some(self.at(*lane).next))
                 .take(ring.lanes as usize)
         });
         lanes.take(most).collect()
     }
 
     /// The page that a subset of a lane needs next.
-    pub(crate) fn page_to_load(&self, lane: u32, subset: Subset) -> Option<&PageRef> {
-        match self.lanes.next_mixed_page(lane, subset) {
-            Some(id) => self.mixed.get(id),
-            None => self.keys.at(lane).pages().front(),
+    pub(crate) fn page_to_load<'a>(
+        &self,
+        state: &'a QueueState,
+        lane: u32,
+        subset: Subset,
+    ) -> Option<&'a PageRef> {
+        match self.next_mixed_page(lane, subset) {
+            Some(id) => state.mixed.get(id),
+            None => state.keys.at(lane).pages().front(),
         }
     }
-}
 
-impl Lanes {
     /// The next messages of a lane, up to its first page.
     pub(crate) fn upcoming(&self, entries: &Entries, lane: u32) -> impl Iterator<Item = Slot> {
         let mut reader = self.reader(lane);

@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 
 use ahash::RandomState;
 use tanda_base::collections::{ChunkedDeque, IncrementalMap};
-use tanda_model::{MessageId, Millis};
+use tanda_model::{HeldLease, MessageId, Millis, SettleItem};
 
+use super::consumers::awaited::GRACE_MS;
 use crate::state::queue::entries::{Entries, Location, Slot};
 
 /// A message's holder and lease period.
@@ -32,6 +33,31 @@ impl Lease {
     /// Whether the lease outlives its connection.
     pub(crate) fn is_timed(&self) -> bool {
         self.expires_at != Millis::NEVER && !self.is_reclaim()
+    }
+
+    /// A lease whose connection is detached. It is requeued unless a consumer claims it in time.
+    pub(crate) const fn unclaimed(slot: Slot, now: Millis) -> Self {
+        Self {
+            slot,
+            consumer: 0,
+            since: now,
+            expires_at: now.after_ms(GRACE_MS),
+            holder: Holder::RECLAIM,
+        }
+    }
+
+    /// Whether the lease is that of this consumer, delivery count and redrive count. The consumer of
+    /// an inherited lease is not known.
+    pub(crate) fn is_delivery(
+        &self,
+        entries: &Entries,
+        consumer: u64,
+        deliveries: u32,
+        redrives: u32,
+    ) -> bool {
+        let entry = entries.at(self.slot);
+        (self.consumer == consumer || self.consumer == 0)
+            && (entry.deliveries, u32::from(entry.redrives)) == (deliveries, redrives)
     }
 }
 
@@ -181,6 +207,44 @@ impl Leases {
             assert!(armed, "the lease of {} has no timer", entry.id);
         }
         assert_eq!(leased, self.len(), "leases without a message");
+    }
+
+    /// Whether the message leased to `consumer` at `at` is still leased to it.
+    pub(crate) fn is_held(&self, entries: &Entries, consumer: u64, at: Millis, slot: Slot) -> bool {
+        let entry = entries.live(slot);
+        let Some(entry) = entry.filter(|it| it.location == Location::Leased) else {
+            return false;
+        };
+        let lease = self.find(entry.id);
+        lease.is_some_and(|it| it.consumer == consumer && it.slot == slot && it.since == at)
+    }
+
+    /// The lease that a settlement refers to.
+    pub(crate) fn settled_by(&self, entries: &Entries, item: &SettleItem) -> Option<Lease> {
+        let lease = self.find(item.id);
+        lease.filter(|lease| {
+            (item.queue).matches_lease(lease.consumer, || entries.at(lease.slot).deliveries)
+        })
+    }
+
+    /// The lease that is kept for this delivery.
+    pub(crate) fn unclaimed(&self, entries: &Entries, held: &HeldLease) -> Option<Lease> {
+        self.find(held.id).filter(|lease| {
+            lease.is_reclaim() && lease.is_delivery(entries, 0, held.deliveries, held.redrives)
+        })
+    }
+
+    /// Changes a lease's expiry time.
+    pub(crate) fn extend(&mut self, id: MessageId, lease: Lease, expires_at: Millis) {
+        let renewed = Lease {
+            expires_at,
+            holder: match lease.is_reclaim() {
+                true => Holder::UNKNOWN,
+                false => lease.holder,
+            },
+            ..lease
+        };
+        self.insert(id, renewed);
     }
 }
 

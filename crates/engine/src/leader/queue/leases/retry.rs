@@ -4,6 +4,7 @@ use tanda_model::policy::delayed_retry::{DelayedRetry, RequeueCause};
 use tanda_model::{Backoff, RetryPolicy, SettleItem, Settlement, Span};
 
 use crate::leader::queue::Queue;
+use crate::state::queue::entries::Slot;
 
 /// A queue without a retry backoff retries a message this often without a delay.
 const UNPACED_FAILURES: u32 = 3;
@@ -96,5 +97,16 @@ impl RetryRules<'_> {
     /// Whether every nack is a failure, because a limit or a script must see it.
     fn counts_attempts(&self) -> bool {
         self.0.settings().max_attempts.is_some() || self.0.decides_failures()
+    }
+
+    /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.
+    pub(crate) fn is_over_delivery_limit(&self, slot: Slot, cause: RequeueCause) -> bool {
+        let (settings, entry) = (self.0.settings(), self.0.entries.at(slot));
+        settings
+            .delivery_limit
+            .is_some_and(|limit| match settings.counts_only_failures {
+                true => cause == RequeueCause::Failed && entry.failures >= limit,
+                false => entry.deliveries > limit,
+            })
     }
 }

@@ -42,7 +42,9 @@ impl<'a> PageCensus<'a> {
     fn add(&mut self, page: &PageRef) -> Option<()> {
         let (queue, summary) = (&mut *self.queue, page.summary.as_deref()?);
         queue.paged.insert(page);
-        queue.add_paged_bodies(summary.body_bytes);
+        if queue.limits().counts_bytes() {
+            queue.body_lens.add_pending(summary.body_bytes);
+        }
         for part in &summary.lists {
             let (position, count) = (part.first, part.count);
             if page.kind == PageKind::Behind {

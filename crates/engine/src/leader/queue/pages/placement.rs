@@ -7,7 +7,6 @@ use super::bookmarks::{ListPosition, by_list};
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::lanes::returned::{lane_of, list_number};
-use crate::leader::queue::retention::expiry::ExpiryLocation;
 use crate::leader::queue::throttled::wait_pages::WaitPages;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::storage::page::PageKind;
@@ -37,11 +36,15 @@ impl Placement<'_> {
         self.index(&listed);
         let queue = self.queue;
         for &slot in slots {
-            queue.unlist_expiry(slot);
+            queue.expiry.unlist(&queue.state, slot);
             let entry = queue.state.entries.at(slot);
             match self.page.kind {
                 PageKind::Lane | PageKind::Ready => _ = queue.lanes.remove_returned(entry),
-                PageKind::Delayed => _ = queue.due(slot).map(|due| queue.take_delayed(due, slot)),
+                PageKind::Delayed => {
+                    _ = queue
+                        .due(slot)
+                        .map(|due| queue.delayed.remove(&queue.state.entries, due, slot))
+                }
                 PageKind::Behind => {
                     queue.groups.tails.remove(entry);
                     queue.behind_due.remove(&slot);
@@ -95,20 +98,19 @@ impl Placement<'_> {
                 queue
                     .lanes
                     .insert_returned(slot, queue.state.entries.at(slot));
-                queue.list_ready(slot);
+                queue.expiry.list_ready(&queue.state, slot);
             }
             PageKind::Delayed => queue.postpone(slot, queue.due(slot).unwrap_or(now)),
             PageKind::Behind => {
                 if let Some(group) = queue.group(slot).and_then(|key| queue.groups.find(key)) {
                     queue.state.entries.set_group(slot, group);
                 }
-                queue.state.entries.set_location(slot, Location::Behind);
                 queue
                     .groups
                     .tails
                     .insert(slot, queue.state.entries.at(slot));
-                queue.list_expiry(slot, ExpiryLocation::Known);
-                queue.keep_due(slot, queue.due(slot).filter(|due| *due > now));
+                let due = queue.due(slot).filter(|due| *due > now);
+                queue.hold(slot, Location::Behind, due);
             }
         }
     }

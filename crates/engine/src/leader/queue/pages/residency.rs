@@ -15,6 +15,30 @@ pub(crate) struct Residency<'a> {
 }
 
 impl Residency<'_> {
+    /// The messages in memory that may move to mixed pages, by kind.
+    pub(super) fn pageable_by_kind(self) -> [(u64, PageKind); 3] {
+        let queue = self.queue;
+        // A redrive takes the delayed messages of a dead-letter queue from memory.
+        let delayed = queue.delayed.pageable() * u64::from(!queue.is_dead_letter());
+        [
+            (queue.lanes.returned.pageable(), PageKind::Ready),
+            (delayed, PageKind::Delayed),
+            (queue.groups.tails.pageable(), PageKind::Behind),
+        ]
+    }
+
+    /// The messages in memory that may move to mixed pages. Consumers keep the page they are in.
+    #[inline]
+    pub(super) fn pageable(self) -> u64 {
+        let queue = self.queue;
+        let all: u64 = self.pageable_by_kind().iter().map(|(count, _)| count).sum();
+        let all = all + queue.throttled.lists.surplus();
+        if all == 0 || queue.consumers.live().is_empty() {
+            return all;
+        }
+        all.saturating_sub(queue.paged.last_loaded.into())
+    }
+
     /// Whether new messages must be eligible for mixed pages, with `waiting` others in memory.
     #[inline]
     pub(crate) fn is_long(self, waiting: usize) -> bool {
@@ -27,7 +51,7 @@ impl Residency<'_> {
     /// The messages that count against [`EngineConfig::pageable_hot`].
     #[inline]
     pub(crate) fn counted(self) -> u64 {
-        match self.queue.pageable() {
+        match self.pageable() {
             0 => 0,
             all if self.queue.is_hot => all,
             all => all.min(self.total_surplus()),
@@ -51,7 +75,7 @@ impl Residency<'_> {
     /// Whether the wait lists of throttles have a large part of the messages to page.
     pub(in crate::leader::queue) fn prefers_wait_lists(self) -> bool {
         match self.queue.is_hot && !self.is_over() {
-            true => self.queue.throttled.lists.surplus() * 4 >= self.queue.pageable(),
+            true => self.queue.throttled.lists.surplus() * 4 >= self.pageable(),
             false => self.throttled_surplus() * 4 >= self.total_surplus(),
         }
     }
@@ -70,8 +94,7 @@ impl Residency<'_> {
 
     /// Each list keeps its next chunk, and the incomplete one at its end.
     fn surplus(self) -> impl Iterator<Item = (u64, PageKind)> {
-        self.queue
-            .pageable_by_kind()
+        self.pageable_by_kind()
             .into_iter()
             .map(move |(messages, kind)| {
                 let lists = match kind {

@@ -70,7 +70,9 @@ impl Rounds<'_> {
     /// `None` if too few messages can be paged now.
     pub(super) fn choose(&self, plan: &mut Plan) -> Option<Choice> {
         if plan.cursor.is_none() && plan.chunks.is_empty() {
-            let (queue, config, pageable) = (self.queue, self.config, self.queue.pageable());
+            let (queue, config) = (self.queue, self.config);
+            let residency = Residency { queue, config };
+            let pageable = residency.pageable();
             if plan
                 .unused_at
                 .is_some_and(|then| then.abs_diff(pageable) <= then / 8)
@@ -79,8 +81,7 @@ impl Rounds<'_> {
             }
             *plan = Plan {
                 chunks: BinaryHeap::new(),
-                chunk_messages: usize::try_from(Residency { queue, config }.chunk(self.kind))
-                    .ok()?,
+                chunk_messages: usize::try_from(residency.chunk(self.kind)).ok()?,
                 cursor: Some(Cursor::default()),
                 unused_at: Some(pageable),
             };

@@ -69,30 +69,6 @@ pub(crate) struct Sweep<'a> {
     pub(crate) now: Millis,
 }
 
-impl Queue {
-    /// The messages in memory that may move to mixed pages, by kind.
-    pub(super) fn pageable_by_kind(&self) -> [(u64, PageKind); 3] {
-        // A redrive takes the delayed messages of a dead-letter queue from memory.
-        let delayed = self.delayed.pageable() * u64::from(!self.is_dead_letter());
-        [
-            (self.lanes.returned.pageable(), PageKind::Ready),
-            (delayed, PageKind::Delayed),
-            (self.groups.tails.pageable(), PageKind::Behind),
-        ]
-    }
-
-    /// The messages in memory that may move to mixed pages. Consumers keep the page they are in.
-    #[inline]
-    pub(crate) fn pageable(&self) -> u64 {
-        let all: u64 = self.pageable_by_kind().iter().map(|it| it.0).sum();
-        let all = all + self.throttled.lists.surplus();
-        if all == 0 || self.consumers.is_empty() {
-            return all;
-        }
-        all.saturating_sub(self.paged.last_loaded.into())
-    }
-}
-
 impl Sweep<'_> {
     /// `None` if too few messages can be paged now.
     pub(crate) fn choose(&mut self) -> Option<Choice> {
@@ -101,7 +77,7 @@ impl Sweep<'_> {
             queue: self.queue,
             config,
         };
-        let by_kind = self.queue.pageable_by_kind().into_iter();
+        let by_kind = residency.pageable_by_kind().into_iter();
         if self.queue.is_hot && !residency.is_over() {
             let (pageable, kind) = by_kind.max_by_key(|(messages, _)| *messages)?;
             return self.sweep(kind, pageable);
@@ -268,7 +244,10 @@ impl Eligibility<'_> {
         fits_kind
             && key.size_class == 0
             && key.name.len() <= KEY_BYTES_MAX
-            && queue.expires_at(slot).is_none_or(|at| at > self.now)
+            && queue
+                .expiry
+                .expires_at(queue, slot)
+                .is_none_or(|at| at > self.now)
     }
 }
 

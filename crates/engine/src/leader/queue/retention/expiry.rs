@@ -15,7 +15,11 @@ use tanda_model::{EngineConfig, Feature, MessageId, Millis};
 use crate::leader::queue::Queue;
 use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::lanes::oldest::Subset;
+use crate::leader::queue::pages::index::PageIndex;
+use crate::leader::queue::throttled::waking::Waker;
 use crate::record::lifetime::Lifetime;
+use crate::state::lazy::Lazy;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Location, Slot};
 
 /// A queue's expiry state.
@@ -94,7 +98,7 @@ impl Expiry {
         self.ttl_ms = ttl_ms;
     }
 
-    /// Makes [`Queue::index_backlog`] list the existing messages.
+    /// Makes [`Expirer::index_backlog`] list the existing messages.
     pub(crate) const fn start_indexing(&mut self) {
         self.indexing = Some(Indexing::DelayedAfter(None));
     }
@@ -116,9 +120,11 @@ impl Expiry {
     }
 
     /// When the next message expires, or a page must be read to find out.
-    fn next(&self) -> Option<Millis> {
+    #[inline]
+    pub(crate) fn next(&self, pages: &PageIndex) -> Option<Millis> {
         let listed = self.first().map(|(at, ..)| at);
-        [listed, self.oldest].into_iter().flatten().min()
+        let paged = pages.next_expiry(self.ttl_ms).map(|(at, _)| at);
+        [listed, self.oldest, paged].into_iter().flatten().min()
     }
 
     pub(in crate::leader::queue) fn is_unused(&self) -> bool {
@@ -131,21 +137,20 @@ impl Expiry {
         let node = size_of::<((Millis, Slot), ExpiryLocation)>() + 8;
         (self.index.len() + self.by_age.len()) * node
     }
-}
 
-impl Queue {
     /// The lifetime of a new message with this `ttl_ms` that is delayed until `due`; `None` when
     /// its enqueue time and the queue's TTL are enough.
     #[inline]
-    pub(crate) fn expiry_of(
+    pub(crate) fn lifetime_of(
         &self,
+        state: &QueueState,
         id: MessageId,
         ttl_ms: Option<u64>,
         due: Option<Millis>,
         config: &EngineConfig,
     ) -> Option<Lifetime> {
         // Only the queue's own TTL can stand in for the message's, since a policy may be removed.
-        let is_shorter = |ms| self.own_settings().message_ttl_ms.is_none_or(|it| ms < it);
+        let is_shorter = |ms| state.own_settings().message_ttl_ms.is_none_or(|it| ms < it);
         let start = due.or_else(|| ttl_ms.is_some_and(is_shorter).then(|| id.enqueued_at()))?;
         self.lifetime_from(start, ttl_ms, config)
     }
@@ -157,7 +162,7 @@ impl Queue {
         ttl_ms: Option<u64>,
         config: &EngineConfig,
     ) -> Option<Lifetime> {
-        let shortest = [ttl_ms, self.expiry.ttl_ms].into_iter().flatten().min()?;
+        let shortest = [ttl_ms, self.ttl_ms].into_iter().flatten().min()?;
         if ttl_ms == Some(shortest) || !config.supports(Feature::TtlStart) {
             return Some(Lifetime::fixed(start.after_ms(shortest)));
         }
@@ -168,66 +173,99 @@ impl Queue {
     }
 
     /// A message's effective expiry time.
-    pub(crate) fn expires_at(&self, slot: Slot) -> Option<Millis> {
-        let entry = self.entries.at(slot);
+    pub(crate) fn expires_at(&self, state: &QueueState, slot: Slot) -> Option<Millis> {
+        let entry = state.entries.at(slot);
         if entry.flags.has(Flags::EXPIRES) {
-            return self.own_expiry(slot)?.end(self.expiry.ttl_ms);
+            return state.own_expiry(slot)?.end(self.ttl_ms);
         }
-        let ttl_ms = self.expiry.ttl_ms?;
+        let ttl_ms = self.ttl_ms?;
         Some(entry.id.enqueued_at().after_ms(ttl_ms))
     }
 
+    /// The times under which a message is listed, and whether each is its own expiry time.
+    fn listed_at(&self, state: &QueueState, slot: Slot) -> [Option<(Millis, bool)>; 2] {
+        let entry = state.entries.at(slot);
+        if !entry.flags.has(Flags::EXPIRES) {
+            return [None, self.ttl_ms.map(|_| (entry.id.enqueued_at(), false))];
+        }
+        let lifetime = state.own_expiry(slot);
+        let own = lifetime.map(|it| (it.ends_at, true));
+        let aged = self.ttl_ms.and(lifetime).map(|it| (it.ttl_from, false));
+        [own, aged].map(|it| it.filter(|(at, _)| *at != Millis::NEVER))
+    }
+}
+
+/// These methods allocate only if there is a message to list.
+impl Lazy<Expiry> {
     /// Indexes a pending message.
-    pub(in crate::leader::queue) fn list_expiry(
-        &mut self,
-        slot: Slot,
-        expiry_location: ExpiryLocation,
-    ) {
-        for (at, is_own) in self.listed_at(slot).into_iter().flatten() {
-            let index = self.expiry.index_mut(is_own);
+    pub(crate) fn list(&mut self, state: &QueueState, slot: Slot, expiry_location: ExpiryLocation) {
+        for (at, is_own) in self.listed_at(state, slot).into_iter().flatten() {
+            let index = self.index_mut(is_own);
             index.insert((at, slot), expiry_location);
         }
     }
 
-    /// The times under which a message is listed, and whether each is its own expiry time.
-    fn listed_at(&self, slot: Slot) -> [Option<(Millis, bool)>; 2] {
-        let entry = self.entries.at(slot);
-        if !entry.flags.has(Flags::EXPIRES) {
-            return [
-                None,
-                self.expiry.ttl_ms.map(|_| (entry.id.enqueued_at(), false)),
-            ];
+    /// Indexes a delayed message only if it expires before `due`. Otherwise it is indexed once
+    /// ready, so that consumers get a chance to take it.
+    pub(crate) fn list_delayed(&mut self, state: &QueueState, slot: Slot, due: Millis) {
+        if self.expires_at(state, slot).is_some_and(|at| at < due) {
+            self.list(state, slot, ExpiryLocation::Delayed(due));
+        } else {
+            self.unlist(state, slot);
         }
-        let lifetime = self.own_expiry(slot);
-        let own = lifetime.map(|it| (it.ends_at, true));
-        let aged = self
-            .expiry
-            .ttl_ms
-            .and(lifetime)
-            .map(|it| (it.ttl_from, false));
-        [own, aged].map(|it| it.filter(|(at, _)| *at != Millis::NEVER))
     }
 
+    /// Updates the index for a message that entered its lane.
+    pub(crate) fn list_ready(&mut self, state: &QueueState, slot: Slot) {
+        if state.entries.at(slot).flags.has(Flags::EXPIRES) {
+            self.list(state, slot, ExpiryLocation::Known);
+        } else {
+            self.unlist(state, slot);
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn unlist(&mut self, state: &QueueState, slot: Slot) {
+        if self.is_allocated() {
+            self.unlist_listed(state, slot);
+        }
+    }
+
+    fn unlist_listed(&mut self, state: &QueueState, slot: Slot) {
+        if self.index.is_empty() && self.by_age.is_empty() {
+            return;
+        }
+        for (at, is_own) in self.listed_at(state, slot).into_iter().flatten() {
+            self.index_mut(is_own).remove(&(at, slot));
+        }
+    }
+}
+
+/// Finds the messages that expire in the lists of a queue, and takes them out.
+pub(crate) struct Expirer<'a>(pub(crate) &'a mut Queue);
+
+impl Expirer<'_> {
     /// Lists at most `budget` of the messages that preceded a new TTL or length limit. Returns true
     /// when done.
     pub(crate) fn index_backlog(&mut self, budget: u32) -> bool {
-        if self.delayed.is_indexing() {
-            self.delayed.index_slice();
+        if self.0.delayed.is_indexing() {
+            self.0.delayed.index_slice();
             return false;
         }
-        self.expiry.indexing = match self.expiry.indexing {
+        self.0.expiry.indexing = match self.0.expiry.indexing {
             None => None,
             Some(Indexing::DelayedAfter(after)) => {
                 let some: Vec<_> = self
+                    .0
                     .delayed
                     .after(after)
                     .take(budget as usize / 16)
                     .collect();
                 for ((due, _), slot) in &some {
-                    self.list_delayed(*slot, *due);
+                    self.0.expiry.list_delayed(&self.0.state, *slot, *due);
                 }
                 if some.len() < budget as usize / 16 {
-                    self.expiry.indexing = Some(Indexing::SlotsFrom(0));
+                    self.0.expiry.indexing = Some(Indexing::SlotsFrom(0));
                     return self.index_backlog(budget);
                 }
                 Some(Indexing::DelayedAfter(some.last().map(|(key, _)| *key)))
@@ -235,132 +273,98 @@ impl Queue {
             Some(Indexing::SlotsFrom(from)) => {
                 use Location::{Behind, Parked, Ready, Stopped, Throttled};
                 let budget = budget / 4;
-                for slot in self.entries.live_slots(from, budget).collect::<Vec<_>>() {
-                    let entry = self.entries.at(slot);
+                for slot in self.0.entries.live_slots(from, budget).collect::<Vec<_>>() {
+                    let entry = self.0.entries.at(slot);
                     if matches!(entry.location, Behind | Parked | Stopped | Throttled)
                         || entry.location == Ready && entry.flags.has(Flags::EXPIRES)
                     {
-                        self.list_expiry(slot, ExpiryLocation::Known);
+                        self.0
+                            .expiry
+                            .list(&self.0.state, slot, ExpiryLocation::Known);
                     }
                 }
                 let next = from.saturating_add(budget);
-                (next < self.entries.slots()).then_some(Indexing::SlotsFrom(next))
+                (next < self.0.entries.slots()).then_some(Indexing::SlotsFrom(next))
             }
         };
-        self.expiry.indexing.is_none()
-    }
-
-    /// Indexes a delayed message only if it expires before `due`. Otherwise it is indexed once
-    /// ready, so that consumers get a chance to take it.
-    pub(in crate::leader::queue) fn list_delayed(&mut self, slot: Slot, due: Millis) {
-        if self.expires_at(slot).is_some_and(|at| at < due) {
-            self.list_expiry(slot, ExpiryLocation::Delayed(due));
-        } else {
-            self.unlist_expiry(slot);
-        }
-    }
-
-    /// Updates the index for a message that entered its lane.
-    pub(in crate::leader::queue) fn list_ready(&mut self, slot: Slot) {
-        if self.entries.at(slot).flags.has(Flags::EXPIRES) {
-            self.list_expiry(slot, ExpiryLocation::Known);
-        } else {
-            self.unlist_expiry(slot);
-        }
-    }
-
-    #[inline(always)]
-    pub(in crate::leader::queue) fn unlist_expiry(&mut self, slot: Slot) {
-        if self.expiry.is_allocated() {
-            self.unlist_listed(slot);
-        }
-    }
-
-    fn unlist_listed(&mut self, slot: Slot) {
-        if self.expiry.index.is_empty() && self.expiry.by_age.is_empty() {
-            return;
-        }
-        for (at, is_own) in self.listed_at(slot).into_iter().flatten() {
-            self.expiry.index_mut(is_own).remove(&(at, slot));
-        }
+        self.0.expiry.indexing.is_none()
     }
 
     /// Recomputes when the oldest ready message expires.
-    pub(crate) fn refresh_oldest_expiry(&mut self) {
-        let Some(ttl_ms) = self.expiry.ttl_ms else {
+    #[inline]
+    pub(crate) fn refresh_oldest(&mut self) {
+        let queue = &mut *self.0;
+        let Some(ttl_ms) = queue.expiry.ttl_ms else {
             return;
         };
-        let oldest = self
+        let oldest = queue
             .lanes
-            .peek_oldest(&self.state.entries, Subset::QueueTtl);
-        self.expiry.oldest = oldest.map(|(_, slot)| {
+            .peek_oldest(&queue.state.entries, Subset::QueueTtl);
+        queue.expiry.oldest = oldest.map(|(_, slot)| {
             slot.map_or(Millis(0), |slot| {
-                let id = self.entries.at(slot).id;
+                let id = queue.entries.at(slot).id;
                 id.enqueued_at().after_ms(ttl_ms)
             })
         });
     }
 
-    /// When the next message expires, or a page must be read to find out.
-    pub(in crate::leader::queue) fn next_expiry(&self) -> Option<Millis> {
-        let paged = self.paged.next_expiry(self.expiry.ttl_ms).map(|(at, _)| at);
-        self.expiry.next().into_iter().chain(paged).min()
-    }
-
-    /// Whether a pending message has expired at `now`, or a page must be read to find out.
-    pub(crate) fn has_expired(&self, now: Millis) -> bool {
-        self.next_expiry().is_some_and(|at| at <= now)
-    }
-
     /// Takes a message that has expired by `now` from its lane or list.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
         let paged = self
+            .0
             .paged
-            .next_expiry(self.expiry.ttl_ms)
+            .next_expiry(self.0.expiry.ttl_ms)
             .filter(|it| it.0 <= now);
         if let Some((at, page)) = paged
-            && self.expiry.first().is_none_or(|first| at < first.0)
+            && self.0.expiry.first().is_none_or(|first| at < first.0)
         {
             return Expired::InMixedPage(page);
         }
-        if let Some((_, slot, is_own)) = self.expiry.first().filter(|it| it.0 <= now)
-            && let Some((_, expiry_location)) = self.expiry.index_mut(is_own).pop_first()
+        if let Some((_, slot, is_own)) = self.0.expiry.first().filter(|it| it.0 <= now)
+            && let Some((_, expiry_location)) = self.0.expiry.index_mut(is_own).pop_first()
         {
             // The message may be in the other index too.
-            self.unlist_listed(slot);
+            self.0.expiry.unlist_listed(&self.0.state, slot);
             return if self.take_listed(slot, expiry_location) {
                 Expired::Message(slot)
             } else {
                 Expired::NotNow
             };
         }
-        self.refresh_oldest_expiry();
-        if self.expiry.oldest.is_none_or(|at| at > now) {
+        self.refresh_oldest();
+        if self.0.expiry.oldest.is_none_or(|at| at > now) {
             return Expired::Nothing;
         }
         let Some((lane, slot)) = self
+            .0
             .lanes
-            .peek_oldest(&self.state.entries, Subset::QueueTtl)
+            .peek_oldest(&self.0.state.entries, Subset::QueueTtl)
         else {
             return Expired::Nothing;
         };
         match slot {
             None => Expired::InPage(lane),
-            Some(slot) if self.lanes.take_slot(&self.state.entries, slot) => Expired::Message(slot),
+            Some(slot) if self.0.lanes.take_slot(&self.0.state.entries, slot) => {
+                Expired::Message(slot)
+            }
             Some(_) => Expired::Nothing,
         }
     }
 
     fn take_listed(&mut self, slot: Slot, expiry_location: ExpiryLocation) -> bool {
-        let entry = self.entries.at(slot);
+        let queue = &mut *self.0;
+        let entry = queue.entries.at(slot);
         match (entry.location, expiry_location) {
-            (Location::Ready, _) => self.lanes.take_slot(&self.state.entries, slot),
-            (Location::Delayed, ExpiryLocation::Delayed(due)) => self.take_delayed(due, slot),
-            (Location::Throttled, _) => self.take_from_wait_list(slot),
+            (Location::Ready, _) => queue.lanes.take_slot(&queue.state.entries, slot),
+            (Location::Delayed, ExpiryLocation::Delayed(due)) => {
+                queue.delayed.remove(&queue.state.entries, due, slot)
+            }
+            (Location::Throttled, _) => Waker::new(queue).take_from_wait_list(slot),
             (Location::Behind, _) => {
                 let group = entry.group;
-                self.groups
-                    .take_waiting(&mut self.state.entries, group, slot, WALK_MAX)
+                queue
+                    .groups
+                    .take_waiting(&mut queue.state.entries, group, slot, WALK_MAX)
             }
             // These are unlisted when the message is removed.
             (Location::Parked | Location::Stopped, _) => true,
@@ -376,70 +380,73 @@ impl Queue {
             ) => false,
         }
     }
+}
 
-    /// Panics if a pending message would not expire on time.
-    pub(in crate::leader::queue) fn assert_expiry(&self) {
-        let name = &self.identity().name;
-        let slots = || self.entries.live_slots(0, self.entries.slots());
-        let own = self.expiry.index.keys().map(|key| (key, true));
-        let aged = self.expiry.by_age.keys().map(|key| (key, false));
-        for ((at, slot), is_own) in own.chain(aged) {
-            let is_there = self.entries.live(*slot).is_some();
-            assert!(is_there, "{name}: slot {slot} expires and is free");
+/// Panics if a pending message would not expire on time.
+pub(crate) fn assert_invariants(queue: &Queue) {
+    let name = &queue.identity().name;
+    let slots = || queue.entries.live_slots(0, queue.entries.slots());
+    let own = queue.expiry.index.keys().map(|key| (key, true));
+    let aged = queue.expiry.by_age.keys().map(|key| (key, false));
+    for ((at, slot), is_own) in own.chain(aged) {
+        let is_there = queue.entries.live(*slot).is_some();
+        assert!(is_there, "{name}: slot {slot} expires and is free");
+        assert!(
+            queue
+                .expiry
+                .listed_at(queue, *slot)
+                .contains(&Some((*at, is_own))),
+            "{name}: {slot} expires"
+        );
+    }
+    let due: BTreeMap<_, _> = queue.delayed.after(None).map(|it| (it.1, it.0.0)).collect();
+    for slot in slots() {
+        let Some(at) = queue.expiry.expires_at(queue, slot) else {
+            continue;
+        };
+        let entry = queue.entries.at(slot);
+        let lifetime = queue.own_expiry(slot);
+        let is_own = lifetime.is_some_and(|it| it.ends_at == at);
+        let ttl_from = lifetime.map_or_else(|| entry.id.enqueued_at(), |it| it.ttl_from);
+        let listed = match entry.location {
+            _ if !is_own && queue.expiry.indexing.is_some() => false,
+            Location::Ready => lifetime.is_some(),
+            Location::Delayed => due.get(&slot).is_none_or(|due| at < *due),
+            Location::Parked | Location::Stopped | Location::Throttled => true,
+            // A message too far back was dropped from the index.
+            Location::Behind => queue.groups.waiting() <= WALK_MAX as u64,
+            Location::Free
+            | Location::New
+            | Location::Leased
+            | Location::Deciding
+            | Location::DeadLettering
+            | Location::HeldForRedrive => false,
+        };
+        let found = queue.expiry.index.contains_key(&(at, slot))
+            || queue.expiry.by_age.contains_key(&(ttl_from, slot));
+        assert!(
+            found || !listed,
+            "{name}: {} is missing from the expiry index",
+            entry.id
+        );
+    }
+    if let Some(ttl_ms) = queue.expiry.ttl_ms {
+        let oldest = slots().filter(|slot| {
+            let entry = queue.entries.at(*slot);
+            // A message that moved here before the TTL was set expires after those ahead of it.
+            let has_moved = queue.is_dead_letter() || entry.redrives > 0;
+            entry.location == Location::Ready && !entry.flags.has(Flags::EXPIRES) && !has_moved
+        });
+        let oldest = oldest.map(|slot| queue.entries.at(slot).id.enqueued_at());
+        if let Some(oldest) = oldest.min()
+            && queue.stalled.is_empty()
+        {
+            let noted = queue.expiry.oldest;
+            let in_time = noted.is_some_and(|at| at <= oldest.after_ms(ttl_ms));
             assert!(
-                self.listed_at(*slot).contains(&Some((*at, is_own))),
-                "{name}: {slot} expires"
+                in_time,
+                "{name}: the oldest message expires before the tracked time {noted:?}"
             );
-        }
-        let due: BTreeMap<_, _> = self.delayed.after(None).map(|it| (it.1, it.0.0)).collect();
-        for slot in slots() {
-            let Some(at) = self.expires_at(slot) else {
-                continue;
-            };
-            let entry = self.entries.at(slot);
-            let lifetime = self.own_expiry(slot);
-            let is_own = lifetime.is_some_and(|it| it.ends_at == at);
-            let ttl_from = lifetime.map_or_else(|| entry.id.enqueued_at(), |it| it.ttl_from);
-            let listed = match entry.location {
-                _ if !is_own && self.expiry.indexing.is_some() => false,
-                Location::Ready => lifetime.is_some(),
-                Location::Delayed => due.get(&slot).is_none_or(|due| at < *due),
-                Location::Parked | Location::Stopped | Location::Throttled => true,
-                // A message too far back was dropped from the index.
-                Location::Behind => self.groups.waiting() <= WALK_MAX as u64,
-                Location::Free
-                | Location::New
-                | Location::Leased
-                | Location::Deciding
-                | Location::DeadLettering
-                | Location::HeldForRedrive => false,
-            };
-            let found = self.expiry.index.contains_key(&(at, slot))
-                || self.expiry.by_age.contains_key(&(ttl_from, slot));
-            assert!(
-                found || !listed,
-                "{name}: {} is missing from the expiry index",
-                entry.id
-            );
-        }
-        if let Some(ttl_ms) = self.expiry.ttl_ms {
-            let oldest = slots().filter(|slot| {
-                let entry = self.entries.at(*slot);
-                // A message that moved here before the TTL was set expires after those ahead of it.
-                let has_moved = self.is_dead_letter() || entry.redrives > 0;
-                entry.location == Location::Ready && !entry.flags.has(Flags::EXPIRES) && !has_moved
-            });
-            let oldest = oldest.map(|slot| self.entries.at(slot).id.enqueued_at());
-            if let Some(oldest) = oldest.min()
-                && self.stalled.is_empty()
-            {
-                let noted = self.expiry.oldest;
-                let in_time = noted.is_some_and(|at| at <= oldest.after_ms(ttl_ms));
-                assert!(
-                    in_time,
-                    "{name}: the oldest message expires before the tracked time {noted:?}"
-                );
-            }
         }
     }
 }

@@ -10,8 +10,9 @@ use tanda_model::manage::browse::Load;
 use tanda_model::{Content, Form, Overflow, ReachedLimit};
 
 use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
 use crate::leader::queue::incoming::Incoming;
-use crate::state::queue::entries::{Location, Slot};
+use crate::state::queue::entries::Slot;
 
 /// The body lengths of a queue with a byte limit.
 #[derive(Debug, Default)]
@@ -39,20 +40,44 @@ impl BodyLens {
     pub(in crate::leader::queue) fn memory_bytes(&self) -> usize {
         self.measured.len() * 24
     }
-}
 
-impl Queue {
-    fn max_bytes(&self) -> Option<u64> {
-        self.settings().max_bytes
+    /// No lengths, for a byte limit that begins or ends at this position.
+    pub(crate) fn starting_at(limited_from: u64) -> Self {
+        Self {
+            limited_from,
+            ..Self::default()
+        }
     }
 
-    pub(crate) fn limits_bytes(&self) -> bool {
+    /// Records a measured length. Returns whether it is new.
+    pub(crate) fn insert(&mut self, position: u64, len: u32) -> bool {
+        self.measured.insert(position, len).is_none()
+    }
+
+    pub(crate) const fn add_pending(&mut self, bytes: u64) {
+        self.pending += bytes;
+    }
+
+    pub(crate) const fn remove_pending(&mut self, bytes: u64) {
+        self.pending = self.pending.saturating_sub(bytes);
+    }
+}
+
+/// Compares a queue's length with its limits.
+pub(crate) struct LengthLimits<'a>(pub(crate) &'a Queue);
+
+impl LengthLimits<'_> {
+    fn max_bytes(&self) -> Option<u64> {
+        self.0.settings().max_bytes
+    }
+
+    pub(crate) fn counts_bytes(&self) -> bool {
         self.max_bytes().is_some()
     }
 
     /// Whether the queue cannot tell yet if it has room, as after a restart.
     pub(crate) fn is_measuring(&self) -> bool {
-        (self.policy.backlog.as_ref()).is_some_and(|it| it.measuring.is_some())
+        (self.0.policy.backlog.as_ref()).is_some_and(|it| it.measuring.is_some())
     }
 
     /// The body length of a content, if the queue has a byte limit.
@@ -67,82 +92,33 @@ impl Queue {
     }
 
     pub(crate) fn known_body_len(&self, slot: Slot) -> Option<u32> {
-        let (position, lens) = (self.entries.at(slot).position, &self.body_lens);
-        let stored = self
+        let queue = self.0;
+        let (position, lens) = (queue.entries.at(slot).position, &queue.body_lens);
+        let stored = queue
             .body_len(slot)
             .filter(|_| position >= lens.limited_from);
         stored.or_else(|| lens.measured.get(&position).copied())
     }
 
-    /// Call when the byte limit begins or ends.
-    pub(crate) fn forget_body_lens(&mut self) {
-        *self.body_lens = BodyLens {
-            limited_from: self.next_position(),
-            ..BodyLens::default()
-        };
-    }
-
-    /// Counts a message that was stored without the limit. A paged one has no slot.
-    pub(crate) fn note_body_len(&mut self, position: u64, len: u32, slot: Option<Slot>) {
-        use Location::{DeadLettering, Deciding, Leased};
-        let location = slot.map(|slot| self.entries.at(slot).location);
-        let is_pending = !matches!(location, Some(Leased | Deciding | DeadLettering));
-        if self.body_lens.measured.insert(position, len).is_none() && is_pending {
-            self.body_lens.pending += u64::from(len);
-        }
-        if location == Some(DeadLettering) {
-            self.pending_dead_letters
-                .waiting
-                .set_body_bytes(position, len.into());
-        }
-    }
-
-    /// At the start: counts the bodies in a mixed page.
-    pub(in crate::leader::queue) fn add_paged_bodies(&mut self, bytes: u64) {
-        if self.limits_bytes() {
-            self.body_lens.pending += bytes;
-        }
-    }
-
     /// Whether the body of a message in a mixed page has been counted since it was stored.
     pub(crate) fn counts_stored_body(&self, position: u64, len: Option<u32>) -> bool {
-        len.is_some() && position >= self.body_lens.limited_from
-    }
-
-    pub(in crate::leader::queue) fn add_pending(&mut self, slot: Slot) {
-        self.lanes
-            .add_pending(self.state.entries.at(slot).lane, &self.state.keys);
-        if self.max_bytes().is_some() {
-            self.body_lens.pending += self.body_bytes(slot);
-        }
-    }
-
-    pub(in crate::leader::queue) fn remove_pending(&mut self, slot: Slot) {
-        self.lanes.remove_pending(self.state.entries.at(slot).lane);
-        if self.max_bytes().is_some() {
-            let bytes = self.body_bytes(slot);
-            self.body_lens.pending = self.body_lens.pending.saturating_sub(bytes);
-        }
-    }
-
-    /// The overflow behaviour; `None` if the queue is unlimited.
-    pub(crate) fn overflow(&self) -> Option<Overflow> {
-        self.settings().overflow()
+        len.is_some() && position >= self.0.body_lens.limited_from
     }
 
     /// The limit that another message of average size would exceed.
     pub(crate) fn reached_limit(&self) -> Option<ReachedLimit> {
+        let queue = self.0;
         let (overflow, waiting) = (
-            self.overflow()?,
-            self.pending_dead_letters.waiting.held_up(),
+            queue.settings().overflow()?,
+            queue.pending_dead_letters.waiting.held_up(),
         );
-        let (mut messages, mut bytes) = (self.depth(), self.body_lens.pending);
-        if overflow == Overflow::Reject && self.keeps_dead_letters() {
+        let (mut messages, mut bytes) = (queue.depth(), queue.body_lens.pending);
+        if overflow == Overflow::Reject && keeps_dead_letters(queue.settings()) {
             messages += waiting.messages;
             bytes += waiting.bytes;
         }
         let next_bytes = bytes.checked_div(messages).unwrap_or(1);
-        let max_messages = self.settings().max_messages;
+        let max_messages = queue.settings().max_messages;
         let by_count = max_messages.filter(|max| messages >= *max);
         let by_size = self.max_bytes().filter(|max| bytes + next_bytes > *max);
         Some(ReachedLimit {
@@ -154,26 +130,32 @@ impl Queue {
 
     /// Whether the queue would still exceed a limit without these messages and bytes.
     pub(crate) fn is_over(&self, messages: u64, bytes: u64) -> bool {
-        let depth = self.depth().saturating_sub(messages);
-        let pending_bytes = self.body_lens.pending.saturating_sub(bytes);
-        self.settings().max_messages.is_some_and(|max| depth > max)
+        let queue = self.0;
+        let depth = queue.depth().saturating_sub(messages);
+        let pending_bytes = queue.body_lens.pending.saturating_sub(bytes);
+        queue.settings().max_messages.is_some_and(|max| depth > max)
             || self.max_bytes().is_some_and(|max| pending_bytes > max)
     }
 
     /// Whether the queue stays within its limits with `added`.
     pub(crate) fn has_room_for(&self, added: Load) -> bool {
-        let (depth, bytes) = (self.depth(), self.body_lens.pending);
-        (self.settings().max_messages).is_none_or(|max| depth + added.messages <= max)
+        let queue = self.0;
+        let (depth, bytes) = (queue.depth(), queue.body_lens.pending);
+        (queue.settings().max_messages).is_none_or(|max| depth + added.messages <= max)
             && (self.max_bytes()).is_none_or(|max| bytes + added.bytes <= max)
     }
 
     /// Whether this message, after `before` others, would exceed a limit.
     pub(crate) fn is_full_for(&self, form: Form, content: &[u8], before: u64) -> bool {
-        let depth = self.depth().saturating_add(before);
-        self.settings().max_messages.is_some_and(|max| depth >= max)
+        let queue = self.0;
+        let depth = queue.depth().saturating_add(before);
+        queue
+            .settings()
+            .max_messages
+            .is_some_and(|max| depth >= max)
             || self
                 .max_bytes()
-                .is_some_and(|max| self.body_lens.pending + body_bytes(form, content) > max)
+                .is_some_and(|max| queue.body_lens.pending + body_bytes(form, content) > max)
     }
 
     /// Waiting at-least-once dead letters count against the limits, or they would be unbounded.
@@ -181,19 +163,20 @@ impl Queue {
     /// letters alone reach a limit.
     #[inline(always)]
     pub(crate) fn is_full_of_dead_letters(&self, new: &Incoming<'_>, before: u64) -> bool {
-        if !self.pending_dead_letters.is_allocated() {
+        let queue = self.0;
+        if !queue.pending_dead_letters.is_allocated() {
             return false;
         }
-        let waiting = self.pending_dead_letters.waiting.held_up();
-        if waiting.messages == 0 || !self.keeps_dead_letters() {
+        let waiting = queue.pending_dead_letters.waiting.held_up();
+        if waiting.messages == 0 || !keeps_dead_letters(queue.settings()) {
             return false;
         }
         let (mut messages, mut bytes) = (waiting.messages, waiting.bytes);
-        if self.overflow() == Some(Overflow::Reject) {
-            messages += self.depth() + before;
-            bytes += self.body_lens.pending;
+        if queue.settings().overflow() == Some(Overflow::Reject) {
+            messages += queue.depth() + before;
+            bytes += queue.body_lens.pending;
         }
-        let max_length = self.settings().max_messages;
+        let max_length = queue.settings().max_messages;
         max_length.is_some_and(|max| messages >= max)
             || (self.max_bytes()).is_some_and(|max| bytes + body_bytes(new.form, new.content) > max)
     }

@@ -9,9 +9,10 @@ use tanda_model::{
     QueueScripts,
 };
 
-use super::parking::NextTry;
+use super::parking::{NextTry, Parking};
 use crate::leader::deferred::PendingItem;
 use crate::leader::queue::Queue;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Location, Slot};
 
 /// Script state of a queue that has had scripts since startup.
@@ -116,22 +117,22 @@ impl Hooks {
             + self.failures.capacity() * size_of::<Failing>()
             + self.error_bytes
     }
+
+    /// Whether the queue has script work, or stopped messages to release.
+    pub(crate) fn has_work(&self, parking: &Parking) -> bool {
+        (!self.waiting.is_empty() && !self.out.publish)
+            || (!self.failures.is_empty() && !self.out.failure)
+            || (parking.has_soon() && !self.out.reclassify)
+            || parking.has_passable()
+    }
 }
 
-impl Queue {
-    /// Whether the queue has script work, or stopped messages to release.
-    pub(crate) fn wants_script(&self) -> bool {
-        let Some(hooks) = &self.hooks else {
-            return false;
-        };
-        (!hooks.waiting.is_empty() && !hooks.out.publish)
-            || (!hooks.failures.is_empty() && !hooks.out.failure)
-            || (self.parking.has_soon() && !hooks.out.reclassify)
-            || self.parking.has_passable()
-    }
+/// Builds the script calls for a queue's stored messages.
+pub(crate) struct ScriptCalls<'a>(pub(crate) &'a QueueState);
 
+impl ScriptCalls<'_> {
     pub(crate) fn failure_call(&self, failing: &Failing) -> FailureCall {
-        let entry = self.entries.at(failing.slot);
+        let entry = self.0.entries.at(failing.slot);
         FailureCall {
             content: self.call_content(failing.slot),
             form: entry.flags.form(),
@@ -143,35 +144,21 @@ impl Queue {
         }
     }
 
-    /// Whether the queue has an `on_failure` script.
-    pub(crate) fn decides_failures(&self) -> bool {
-        let hooks = self.hooks.as_ref();
-        hooks.is_some_and(|hooks| hooks.decides_failures())
-    }
-
-    /// Queues a failed delivery for `on_failure`.
-    pub(crate) fn defer_failure_to_script(&mut self, failing: Failing) {
-        self.begin_deciding(failing.slot);
-        if let Some(hooks) = &mut self.hooks {
-            hooks.failures.push_back(failing);
-        }
-    }
-
     /// Builds the `on_enqueue` call for a stored message.
     pub(crate) fn call_of(&self, slot: Slot) -> EnqueueCall {
         let (key, weight) = self.producers_values(slot);
         EnqueueCall {
             content: self.call_content(slot),
-            form: self.entries.at(slot).flags.form(),
+            form: self.0.entries.at(slot).flags.form(),
             fairness_key: key.into(),
             weight,
         }
     }
 
-    pub(super) fn call_content(&self, slot: Slot) -> CallContent {
-        let entry = self.entries.at(slot);
+    fn call_content(&self, slot: Slot) -> CallContent {
+        let entry = self.0.entries.at(slot);
         if entry.flags.has(Flags::TRANSIENT) {
-            let body = self.transient.of(entry);
+            let body = self.0.transient.of(entry);
             return body.map_or(CallContent::Unreadable, |body| {
                 CallContent::Here(Bytes::copy_from_slice(body))
             });
@@ -184,15 +171,15 @@ impl Queue {
 
     /// The message's current fairness key and weight.
     pub(crate) fn producers_values(&self, slot: Slot) -> (String, u32) {
-        let entry = self.entries.at(slot);
-        let key = self.keys.at(entry.lane).name.to_string();
+        let entry = self.0.entries.at(slot);
+        let key = self.0.keys.at(entry.lane).name.to_string();
         (key, entry.weight)
     }
 
     /// Whether deduplication had to wait for the script's result. Dead letters and redriven
     /// messages are not checked.
     pub(crate) fn checks_dedup_late(&self, slot: Slot) -> bool {
-        let entry = self.entries.at(slot);
+        let entry = self.0.entries.at(slot);
         debug_assert!(
             entry.location == Location::Parked,
             "{} is not parked",
@@ -200,12 +187,7 @@ impl Queue {
         );
         entry.redrives == 0
             && !entry.flags.has(Flags::DEDUP)
-            && !self.unclassified(slot).is_exempt()
-    }
-
-    pub(crate) fn has_on_enqueue(&self) -> bool {
-        let hooks = self.hooks.as_ref();
-        hooks.is_some_and(|hooks| hooks.scripts.on_enqueue.is_some())
+            && !self.0.unclassified(slot).is_exempt()
     }
 }
 

@@ -3,11 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::{MessageId, Millis, Ordering};
+use tanda_model::{MessageId, Millis};
 
-use crate::leader::queue::Queue;
-use crate::leader::queue::retention::expiry::ExpiryLocation;
-use crate::state::queue::entries::{Entries, Flags, Location, Slot};
+use crate::state::queue::entries::{Entries, Entry, Location, Slot};
 
 /// When classification is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +62,32 @@ const PARKED_BYTES: usize = 256;
 const STOPPED_BYTES: usize = 128;
 
 impl Parking {
+    pub(crate) fn park(&mut self, slot: Slot, entry: &Entry, next: NextTry, error: &str) {
+        let error = error.into();
+        self.parked
+            .insert(entry.position, Parked { slot, next, error });
+        self.ids.insert(entry.id);
+        self.list(entry.position, next);
+    }
+
+    pub(crate) fn stop(&mut self, slot: Slot, position: u64) {
+        self.stopped.insert(position, slot);
+    }
+
+    /// Removes the message of [`Self::first_passable`].
+    pub(crate) fn pop_passable(&mut self) {
+        self.stopped.pop_first();
+    }
+
+    /// Lists, without removing, stopped and parked messages with a position below `limit`.
+    pub(crate) fn below(&self, limit: u64, most: usize) -> Vec<Slot> {
+        let stopped = self.stopped.range(..limit);
+        let parked = self.parked.range(..limit);
+        let slots = stopped.map(|(_, slot)| *slot);
+        let slots = slots.chain(parked.map(|(_, it)| it.slot));
+        slots.take(most).collect()
+    }
+
     pub(crate) fn unclassified(&self) -> usize {
         self.parked.len()
     }
@@ -109,9 +133,10 @@ impl Parking {
     /// Makes at most `budget` due retries runnable.
     pub(crate) fn release_timed(&mut self, now: Millis, budget: usize) {
         for _ in 0..budget {
-            let Some((_, position)) = self.timed.pop_first_if_due(now) else {
+            let Some(&(_, position)) = self.timed.first().filter(|(at, _)| *at <= now) else {
                 break;
             };
+            self.timed.pop_first();
             self.set_next(position, NextTry::Soon);
         }
     }
@@ -204,7 +229,7 @@ impl Parking {
         }
     }
 
-    fn is_before(&self, position: u64) -> bool {
+    pub(crate) fn is_before(&self, position: u64) -> bool {
         let parked = self.parked.first_key_value().map(|(at, _)| *at);
         let stopped = self.stopped.first_key_value().map(|(at, _)| *at);
         [parked, stopped]
@@ -218,10 +243,10 @@ impl Parking {
         self.first_passable().is_some()
     }
 
-    fn first_passable(&self) -> Option<u64> {
-        let (first, _) = self.stopped.first_key_value()?;
+    pub(crate) fn first_passable(&self) -> Option<Slot> {
+        let (first, slot) = self.stopped.first_key_value()?;
         let barrier = self.parked.first_key_value().map(|(at, _)| *at);
-        barrier.is_none_or(|at| *first < at).then_some(*first)
+        barrier.is_none_or(|at| *first < at).then_some(*slot)
     }
 
     pub(in crate::leader::queue) fn is_unused(&self) -> bool {
@@ -234,7 +259,7 @@ impl Parking {
         self.parked.len() * PARKED_BYTES + self.stopped.len() * STOPPED_BYTES
     }
 
-    fn assert_invariants(&self, entries: &Entries) {
+    pub(crate) fn assert_invariants(&self, entries: &Entries) {
         for (position, it) in &self.parked {
             let entry = entries.at(it.slot);
             assert_eq!(entry.position, *position, "position of {}", entry.id);
@@ -264,173 +289,6 @@ impl Parking {
                 "location of {}",
                 entry.id
             );
-        }
-    }
-}
-
-/// Pops the first element of a set if it is due.
-trait PopDue {
-    fn pop_first_if_due(&mut self, now: Millis) -> Option<(Millis, u64)>;
-}
-
-impl PopDue for BTreeSet<(Millis, u64)> {
-    fn pop_first_if_due(&mut self, now: Millis) -> Option<(Millis, u64)> {
-        self.first().filter(|(at, _)| *at <= now)?;
-        self.pop_first()
-    }
-}
-
-impl Queue {
-    /// A message at `position` must wait for an unclassified one before it.
-    pub(crate) fn is_stopped(&self, position: u64) -> bool {
-        self.settings().ordering != Ordering::None && self.parking.is_before(position)
-    }
-
-    /// Parks a new message for classification, retaining its group and not-before time.
-    /// `error` is the last attempt's error.
-    pub(crate) fn park(&mut self, slot: Slot, due: Option<Millis>, next: NextTry, error: &str) {
-        self.state.entries.set_location(slot, Location::Parked);
-        let entry = self.entries.at(slot);
-        let (lane, position, id) = (entry.lane, entry.position, entry.id);
-        self.lanes.add_pending(lane, &self.state.keys);
-        self.keep_due(slot, due);
-        self.list_expiry(slot, ExpiryLocation::Known);
-        let parked = Parked {
-            slot,
-            next,
-            error: error.into(),
-        };
-        self.parking.parked.insert(position, parked);
-        self.parking.ids.insert(id);
-        self.parking.list(position, next);
-    }
-
-    /// Admits a message that has been classified.
-    pub(crate) fn unpark(&mut self, slot: Slot) {
-        let entry = self.state.entries.at(slot);
-        self.parking.remove(entry.position, entry.id);
-        let due = self.behind_due.remove(&slot);
-        self.enter(slot, due);
-    }
-
-    /// Holds a pending message back behind an unclassified one.
-    pub(in crate::leader::queue) fn stop(&mut self, slot: Slot, due: Option<Millis>) {
-        self.state.entries.set_location(slot, Location::Stopped);
-        self.keep_due(slot, due);
-        self.list_expiry(slot, ExpiryLocation::Known);
-        self.parking
-            .stopped
-            .insert(self.state.entries.at(slot).position, slot);
-    }
-
-    pub(in crate::leader::queue) fn keep_due(&mut self, slot: Slot, due: Option<Millis>) {
-        if let Some(due) = due {
-            self.behind_due.insert(slot, due);
-        }
-    }
-
-    /// Admits at most `budget` messages that are no longer stopped.
-    pub(crate) fn release_stopped(&mut self, budget: usize) {
-        for _ in 0..budget {
-            let Some(position) = self.parking.first_passable() else {
-                break;
-            };
-            let Some(slot) = self.parking.stopped.remove(&position) else {
-                break;
-            };
-            let due = self.behind_due.remove(&slot);
-            self.enter(slot, due);
-        }
-    }
-
-    /// Lists, without removing, stopped and parked messages with a position below `limit`.
-    pub(crate) fn parked_below(&self, limit: u64, most: usize) -> Vec<Slot> {
-        let stopped = self.parking.stopped.range(..limit);
-        let parked = self.parking.parked.range(..limit);
-        let slots = stopped.map(|(_, slot)| *slot);
-        let slots = slots.chain(parked.map(|(_, it)| it.slot));
-        slots.take(most).collect()
-    }
-
-    /// Holds a dead letter, already taken from its lane or the delayed set, until a redrive
-    /// ends.
-    pub(crate) fn hold_for_redrive(&mut self, slot: Slot, due: Option<Millis>) {
-        self.state
-            .entries
-            .set_location(slot, Location::HeldForRedrive);
-        self.held_for_redrive += 1;
-        self.keep_due(slot, due);
-    }
-
-    /// Restores a message held by a redrive.
-    pub(crate) fn put_back(&mut self, slot: Slot) {
-        self.held_for_redrive -= 1;
-        let due = self.behind_due.remove(&slot);
-        self.make_ready_or_delayed(slot, due);
-    }
-
-    /// Hands a failed delivery to `on_failure`. The logged lease remains in effect until
-    /// the decision.
-    pub(crate) fn begin_deciding(&mut self, slot: Slot) {
-        self.state.entries.set_location(slot, Location::Deciding);
-        let lease = self.end_lease(self.state.entries.at(slot).id);
-        let recorded = lease.filter(|lease| !lease.is_reclaim());
-        let end = recorded.map(|lease| lease.expires_at);
-        self.deciding.insert(slot, end);
-    }
-
-    pub(in crate::leader::queue) fn assert_parking(&self) {
-        self.parking.assert_invariants(&self.state.entries);
-        let (mut deciding, mut held_for_redrive, mut parked) = (0, 0, 0);
-        for slot in self.entries.live_slots(0, self.entries.slots()) {
-            let entry = self.entries.at(slot);
-            let is_unclassified = entry.flags.has(Flags::UNCLASSIFIED);
-            match entry.location {
-                Location::Deciding => {
-                    deciding += 1;
-                    assert!(
-                        self.deciding.contains_key(&slot),
-                        "{} is missing from `deciding`",
-                        entry.id
-                    );
-                }
-                Location::HeldForRedrive => held_for_redrive += 1,
-                Location::Parked => parked += 1,
-                Location::Free
-                | Location::New
-                | Location::Ready
-                | Location::Delayed
-                | Location::Behind
-                | Location::Throttled
-                | Location::Leased
-                | Location::DeadLettering
-                | Location::Stopped => {}
-            }
-            let must_be_parked = is_unclassified
-                && !self.is_dead_letter()
-                && entry.location != Location::DeadLettering;
-            let is_parked = entry.location == Location::Parked;
-            assert_eq!(is_parked, must_be_parked, "{} parked", entry.id);
-        }
-        let counts = (
-            self.deciding.len(),
-            self.held_for_redrive,
-            self.parking.unclassified(),
-        );
-        assert_eq!(
-            (deciding, held_for_redrive, parked),
-            counts,
-            "deciding, aside, parked"
-        );
-        for slot in self.tried_slots() {
-            let entry = self.entries.at(slot);
-            let known = entry.flags.has(Flags::UNCLASSIFIED);
-            assert!(known, "slot {slot} is classified");
-            let redriven = !self.is_dead_letter() || entry.location == Location::HeldForRedrive;
-            assert!(redriven, "{} is a dead letter with tries", entry.id);
-        }
-        if self.settings().ordering == Ordering::None {
-            assert_eq!(self.parking.stopped(), 0, "stopped in an unordered queue");
         }
     }
 }

@@ -17,7 +17,7 @@ use self::ranking::Ranking;
 use super::Queue;
 use super::leases::Lease;
 use crate::state::queue::QueueState;
-use crate::state::queue::entries::{NIL, Slot};
+use crate::state::queue::entries::{Location, NIL, Slot};
 
 /// Approximate memory of a key with held lanes, without its text.
 const KEY_BYTES: usize = 96;
@@ -165,7 +165,10 @@ impl TenantGate<'_> {
     pub(crate) fn admit(&mut self, now: Millis, limit: FrameLimit) -> Verdict {
         self.catch_up(now);
         let queue = &mut *self.0;
-        let Some((ring, mut lane)) = queue.lanes.turn(queue, limit).filter(|_| queue.is_open())
+        let Some((ring, mut lane)) = queue
+            .lanes
+            .turn(queue, limit)
+            .filter(|_| TenantLimits(queue).is_open())
         else {
             return Verdict::Nothing;
         };
@@ -176,7 +179,7 @@ impl TenantGate<'_> {
             ring.current = lane;
         }
         let key = &*queue.state.keys.at(lane).name;
-        let may_deliver = queue.may_deliver_key(key);
+        let may_deliver = TenantLimits(queue).may_deliver_key(key);
         let Some(it) = queue.tenants.as_deref_mut().filter(|_| !may_deliver) else {
             return Verdict::Deliver;
         };
@@ -204,66 +207,76 @@ impl TenantGate<'_> {
             && let Some(ranking) = &mut it.ranking
         {
             ranking.on_delivery(it.keys.at_mut(key), entry, &queue.lanes, state);
-        } else if entry.location == super::Location::Leased {
+        } else if entry.location == Location::Leased {
             it.on_lease(state.key_of(slot));
         }
     }
 }
 
-impl Queue {
+/// Reads the pauses and the limits on leases of a queue and its fairness keys.
+pub(crate) struct TenantLimits<'a>(pub(crate) &'a Queue);
+
+impl TenantLimits<'_> {
     /// Whether neither a pause nor `max-in-flight` stops the whole queue.
     pub(crate) fn is_open(&self) -> bool {
-        self.control(None).pause.is_none()
-            && self
+        let queue = self.0;
+        queue.control(None).pause.is_none()
+            && queue
                 .settings()
                 .max_in_flight
-                .is_none_or(|max| self.leases.len() < max as usize)
+                .is_none_or(|max| queue.leases.len() < max as usize)
     }
 
     /// Ready messages that a pause or limit holds back.
     pub(crate) fn held_messages(&self) -> u64 {
+        let queue = self.0;
         match self.is_open() {
             // A closed throttle counts every lane as throttled.
-            true => self.lanes.held_ready().min(self.counts().ready),
-            false => self.counts().ready,
+            true => queue.lanes.held_ready().min(queue.counts().ready),
+            false => queue.counts().ready,
         }
     }
 
     /// The effective limit on the leases of a key.
     pub(crate) fn key_limit(&self, key: &str) -> Option<u32> {
-        let settings = self.settings();
-        let own = self.control(Some(key)).limit.or(settings.max_key_in_flight);
+        let settings = self.0.settings();
+        let own = self
+            .0
+            .control(Some(key))
+            .limit
+            .or(settings.max_key_in_flight);
         own.into_iter().chain(settings.key_in_flight_cap).min()
     }
 
     fn may_deliver_key(&self, key: &str) -> bool {
-        let leases = || self.tenants.as_ref().map_or(0, |it| it.leases_of(key));
-        self.control(Some(key)).pause.is_none()
+        let leases = || self.0.tenants.as_ref().map_or(0, |it| it.leases_of(key));
+        self.0.control(Some(key)).pause.is_none()
             && self.key_limit(key).is_none_or(|max| leases() < max)
     }
 
-    pub(super) fn assert_tenants(&self) {
+    pub(super) fn assert_invariants(&self) {
+        let queue = self.0;
         let mut held = 0;
-        for (lane, ready) in self.lanes.blocked().filter(|it| self.lanes.at(it.0).held) {
-            let key = &*self.keys.at(lane).name;
+        for (lane, ready) in queue.lanes.blocked().filter(|it| queue.lanes.at(it.0).held) {
+            let key = &*queue.keys.at(lane).name;
             assert!(
                 !self.may_deliver_key(key),
                 "{key:?} is held with a free slot"
             );
-            let listed = self.tenants.as_ref().and_then(|it| it.held.get(key));
+            let listed = queue.tenants.as_ref().and_then(|it| it.held.get(key));
             assert!(
                 listed.is_some_and(|it| it.contains(&lane)),
                 "nothing will release {key:?}"
             );
             held += u64::from(ready);
         }
-        assert_eq!(held, self.lanes.held_ready, "held messages");
-        let Some(it) = &self.tenants else {
+        assert_eq!(held, queue.lanes.held_ready, "held messages");
+        let Some(it) = &queue.tenants else {
             return;
         };
         let mut leases = BTreeMap::new();
-        for (_, lease) in self.leases.iter() {
-            *leases.entry(self.key_of(lease.slot)).or_insert(0) += 1;
+        for (_, lease) in queue.leases.iter() {
+            *leases.entry(queue.key_of(lease.slot)).or_insert(0) += 1;
         }
         let keys = it
             .keys
@@ -276,7 +289,7 @@ impl Queue {
             "leases by key"
         );
         if let Some(ranking) = &it.ranking {
-            ranking.assert_invariants(&self.lanes, self, &it.keys);
+            ranking.assert_invariants(&queue.lanes, queue, &it.keys);
         }
     }
 }

@@ -8,13 +8,14 @@
 
 pub(crate) mod wait_lists;
 pub(crate) mod wait_pages;
-mod waking;
+pub(crate) mod waking;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::Millis;
 
 use self::wait_lists::{ListKey, WaitLists};
+use super::lanes::Lanes;
 use super::pages::bookmarks::ListPosition;
 use crate::state::queue::entries::{NIL, Slot};
 use crate::throttle::registry::Scope;
@@ -122,6 +123,18 @@ impl Throttled {
             let (throttle, waits) = (it.throttle, it.waits.keys());
             waits.map(move |&(bucket, priority)| (BucketRef { throttle, bucket }, priority))
         })
+    }
+
+    /// Number of messages waiting for a bucket at a priority.
+    pub(crate) fn waiting_for(&self, lanes: &Lanes, hold: BucketRef, priority: u8) -> u64 {
+        let Some(wait) = self.wait(hold, priority) else {
+            return 0;
+        };
+        if wait.closed {
+            return lanes.ready();
+        }
+        let blocked = wait.lanes.iter().map(|lane| lanes.blocked_in(*lane));
+        wait.in_wait_lists + blocked.sum::<u64>()
     }
 
     /// Whether a throttle applies or still has waiting messages.

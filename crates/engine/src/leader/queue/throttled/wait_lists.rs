@@ -188,6 +188,16 @@ impl WaitLists {
             .min()
     }
 
+    /// The first messages of at most `most` wait lists. One in a page is about to be loaded.
+    pub(crate) fn heads(&self, most: usize) -> impl Iterator<Item = Slot> {
+        self.from(ListKey::default())
+            .take(most)
+            .filter_map(|(_, list)| match self.first(list)? {
+                (_, Head::Message(slot)) => Some(slot),
+                (_, Head::InPage(_)) => None,
+            })
+    }
+
     /// Adds a message that is new or was paged. The caller counts a new one.
     pub(super) fn insert(&mut self, at: ListPosition, slot: Slot, is_pageable: bool) {
         if is_pageable {

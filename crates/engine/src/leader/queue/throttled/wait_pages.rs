@@ -2,12 +2,10 @@
 
 use tanda_model::{EngineConfig, Millis};
 
+use super::waking::Waker;
 use crate::leader::queue::Queue;
-use crate::leader::queue::lanes::returned::is_pageable;
 use crate::leader::queue::pages::bookmarks::ListPosition;
 use crate::leader::queue::pages::residency::Residency;
-use crate::leader::queue::pages::sweep::KEY_BYTES_MAX;
-use crate::leader::queue::retention::expiry::ExpiryLocation;
 use crate::state::queue::entries::{Entry, Flags, Location, Slot};
 
 pub(crate) struct WaitPages<'a>(pub(crate) &'a mut Queue);
@@ -28,7 +26,12 @@ impl WaitPages<'_> {
             return None;
         }
         let slots = lists.to_page().take(config.page_messages.max(1) as usize);
-        let live = slots.filter(|slot| queue.expires_at(*slot).is_none_or(|at| at > now));
+        let live = slots.filter(|slot| {
+            queue
+                .expiry
+                .expires_at(queue, *slot)
+                .is_none_or(|at| at > now)
+        });
         let slots: Vec<_> = live.collect();
         (slots.len() >= config.page_messages_min() as usize).then_some(slots)
     }
@@ -54,7 +57,7 @@ impl WaitPages<'_> {
             self.0.paged.add_enqueued(page, oldest);
         }
         for slot in slots {
-            self.0.unlist_expiry(*slot);
+            self.0.expiry.unlist(&self.0.state, *slot);
         }
     }
 
@@ -76,7 +79,7 @@ impl WaitPages<'_> {
             .into_iter()
             .zip(slots)
         {
-            self.place(at.list, *slot);
+            Waker::new(self.0).place(at.list, *slot);
         }
     }
 
@@ -86,20 +89,5 @@ impl WaitPages<'_> {
             self.0.throttled.lists.set_unreadable(page);
             self.0.throttled.wake_again(list);
         }
-    }
-
-    /// Adds a message to the part of its list that is in memory.
-    pub(in crate::leader::queue) fn place(&mut self, list: u32, slot: Slot) {
-        let queue = &mut *self.0;
-        queue.state.entries.set_location(slot, Location::Throttled);
-        queue.state.entries.set_next(slot, list);
-        queue.list_expiry(slot, ExpiryLocation::Known);
-        let entry = queue.state.entries.at(slot);
-        let key = queue.state.keys.at(entry.lane);
-        let may_page = is_pageable(entry) && key.size_class == 0 && key.name.len() <= KEY_BYTES_MAX;
-        queue
-            .throttled
-            .lists
-            .insert(place_of(entry), slot, may_page);
     }
 }

@@ -2,10 +2,16 @@
 
 use tanda_model::Millis;
 
-use super::BucketRef;
 use super::wait_lists::{Head, ListKey};
-use super::wait_pages::{WaitPages, place_of};
+use super::wait_pages::place_of;
+use super::{BucketRef, Throttled};
 use crate::leader::queue::Queue;
+use crate::leader::queue::lanes::Lanes;
+use crate::leader::queue::lanes::returned::is_pageable;
+use crate::leader::queue::pages::sweep::KEY_BYTES_MAX;
+use crate::leader::queue::retention::expiry::{Expiry, ExpiryLocation};
+use crate::state::lazy::Lazy;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, NIL, Slot};
 
 /// The result of waking.
@@ -17,7 +23,24 @@ pub(crate) struct Woken {
     pub(crate) more: bool,
 }
 
-impl Queue {
+/// Moves messages and lanes between a queue's rings and its waits for throttles.
+pub(crate) struct Waker<'a> {
+    state: &'a mut QueueState,
+    lanes: &'a mut Lazy<Lanes>,
+    throttled: &'a mut Lazy<Throttled>,
+    expiry: &'a mut Lazy<Expiry>,
+}
+
+impl<'a> Waker<'a> {
+    pub(crate) const fn new(queue: &'a mut Queue) -> Self {
+        Self {
+            state: &mut queue.state,
+            lanes: &mut queue.lanes,
+            throttled: &mut queue.throttled,
+            expiry: &mut queue.expiry,
+        }
+    }
+
     /// Adds a message, already out of its lane, to a bucket's wait list. Returns true if
     /// the queue must register with the bucket.
     pub(crate) fn add_to_wait_list(
@@ -26,18 +49,29 @@ impl Queue {
         slot: Slot,
         signature: Option<u64>,
     ) -> bool {
-        let lane = self.entries.at(slot).lane;
-        let priority = self.keys.priority(lane);
+        let lane = self.state.entries.at(slot).lane;
+        let priority = self.state.keys.priority(lane);
         let list = self.throttled.lists.open(ListKey::of(hold, lane), priority);
-        WaitPages(self).place(list, slot);
+        self.place(list, slot);
         self.throttled.count_added(list, signature);
         self.throttled.list(hold, priority)
+    }
+
+    /// Adds a message to the part of its list that is in memory.
+    pub(super) fn place(&mut self, list: u32, slot: Slot) {
+        self.state.entries.set_location(slot, Location::Throttled);
+        self.state.entries.set_next(slot, list);
+        self.expiry.list(self.state, slot, ExpiryLocation::Known);
+        let entry = self.state.entries.at(slot);
+        let key = self.state.keys.at(entry.lane);
+        let may_page = is_pageable(entry) && key.size_class == 0 && key.name.len() <= KEY_BYTES_MAX;
+        self.throttled.lists.insert(place_of(entry), slot, may_page);
     }
 
     /// Blocks a lane on a bucket. Returns true if the queue must register with the bucket.
     pub(crate) fn block_lane(&mut self, hold: BucketRef, lane: u32) -> bool {
         self.lanes.block(lane);
-        let priority = self.keys.priority(lane);
+        let priority = self.state.keys.priority(lane);
         if let Some(wait) = self.throttled.wait_mut(hold, priority)
             && !wait.lanes.contains(&lane)
         {
@@ -127,12 +161,12 @@ impl Queue {
         self.take_from_wait_list(slot);
         self.state.entries.set_location(slot, Location::Ready);
         self.lanes.push_returned(&self.state.entries, slot);
-        self.list_ready(slot);
+        self.expiry.list_ready(self.state, slot);
     }
 
     /// Takes a throttled message from anywhere in its wait list; false if it was already taken.
-    pub(in crate::leader::queue) fn take_from_wait_list(&mut self, slot: Slot) -> bool {
-        let at = place_of(self.entries.at(slot));
+    pub(crate) fn take_from_wait_list(&mut self, slot: Slot) -> bool {
+        let at = place_of(self.state.entries.at(slot));
         if at.list != NIL {
             self.throttled.take(at);
             self.state.entries.set_next(slot, NIL);
@@ -175,8 +209,8 @@ impl Queue {
     pub(crate) fn drain_throttled(&mut self, budget: usize, out: &mut Vec<(u32, u8)>) -> bool {
         let mut left = budget;
         for throttle in self.throttled.withdrawn().collect::<Vec<_>>() {
-            let lists_of = |queue: &Self, most| -> Vec<_> {
-                let lists = queue.throttled.lists.from(ListKey {
+            let lists_of = |waker: &Self, most| -> Vec<_> {
+                let lists = waker.throttled.lists.from(ListKey {
                     throttle,
                     ..ListKey::default()
                 });
@@ -242,98 +276,79 @@ impl Queue {
         }
     }
 
-    /// Number of messages waiting for a bucket at a priority.
-    pub(crate) fn waiting_for(&self, hold: BucketRef, priority: u8) -> u64 {
-        let Some(wait) = self.throttled.wait(hold, priority) else {
-            return 0;
-        };
-        if wait.closed {
-            return self.lanes.ready();
-        }
-        let lanes = wait.lanes.iter().map(|lane| self.lanes.blocked_in(*lane));
-        wait.in_wait_lists + lanes.sum::<u64>()
-    }
-
-    /// The first messages of at most `most` wait lists. One in a page is about to be loaded.
-    pub(crate) fn wait_list_heads(&self, most: usize) -> impl Iterator<Item = Slot> {
-        let lists = &self.throttled.lists;
-        lists
-            .from(ListKey::default())
-            .take(most)
-            .filter_map(|(_, list)| match lists.first(list)? {
-                (_, Head::Message(slot)) => Some(slot),
-                (_, Head::InPage(_)) => None,
-            })
-    }
-
     /// Unblocks lanes that were waiting for bucket memory.
     pub(crate) fn end_holds(&mut self, now: Millis) {
         while let Some((_, lane)) = self.throttled.held.pop_front_if(|(at, _)| *at <= now) {
             self.lanes.unblock(lane);
         }
     }
+}
 
-    pub(crate) fn assert_throttled(&self) {
-        let it = &self.throttled;
-        let name = &self.identity().name;
-        let slots = self.entries.live_slots(0, self.entries.slots());
-        let parked = slots.filter(|slot| self.entries.at(*slot).location == Location::Throttled);
-        assert_eq!(
-            parked.count(),
-            it.lists.in_memory(),
-            "{name}: parked messages"
+pub(crate) fn assert_invariants(queue: &Queue) {
+    let throttled = &queue.throttled;
+    let name = &queue.identity().name;
+    let slots = queue.entries.live_slots(0, queue.entries.slots());
+    let parked = slots.filter(|slot| queue.entries.at(*slot).location == Location::Throttled);
+    assert_eq!(
+        parked.count(),
+        throttled.lists.in_memory(),
+        "{name}: parked messages"
+    );
+    let waits = || throttled.active.iter().flat_map(|it| it.waits.values());
+    let sum = waits().map(|it| it.in_wait_lists).sum::<u64>();
+    assert_eq!(
+        sum, throttled.in_wait_lists,
+        "{name}: messages that wait for buckets"
+    );
+    let closed = waits().filter(|it| it.closed).count();
+    assert_eq!(
+        closed, throttled.closed as usize,
+        "{name}: buckets that block the queue"
+    );
+    throttled.lists.assert_invariants();
+    let lists = || {
+        throttled
+            .lists
+            .from(ListKey::default())
+            .map(|(_, id)| (id, throttled.lists.at(id)))
+    };
+    let in_lists = lists().map(|(_, list)| u64::from(list.len)).sum::<u64>();
+    assert_eq!(
+        in_lists, throttled.in_wait_lists,
+        "{name}: messages in wait lists"
+    );
+    for (id, list) in lists().filter(|(_, list)| list.next == NIL && list.woken == 0) {
+        let resumes =
+            throttled.lists.has_unreadable() || waits().any(|it| it.suspended.contains(&id));
+        assert!(resumes, "{name}: {list:?} is never resumed");
+    }
+    for wait in waits() {
+        assert!(
+            wait.listed || !wait.waits(),
+            "{name}: a waiter is not registered with its bucket"
         );
-        let waits = || it.active.iter().flat_map(|it| it.waits.values());
-        let sum = waits().map(|it| it.in_wait_lists).sum::<u64>();
+    }
+    assert_eq!(
+        waits().map(|it| it.reserved).sum::<u64>(),
+        lists()
+            .map(|(_, it)| u64::from(it.woken - it.unreserved))
+            .sum::<u64>(),
+        "{name}: reserved capacity"
+    );
+    for (lane, slot) in throttled.reserved.keys().chain(throttled.unreserved.keys()) {
+        let entry = queue.entries.at(*slot);
         assert_eq!(
-            sum, it.in_wait_lists,
-            "{name}: messages that wait for buckets"
+            (entry.lane, entry.location),
+            (*lane, Location::Ready),
+            "{name}: {} is woken",
+            entry.id
         );
-        let closed = waits().filter(|it| it.closed).count();
-        assert_eq!(
-            closed, it.closed as usize,
-            "{name}: buckets that block the queue"
-        );
-        it.lists.assert_invariants();
-        let lists = || {
-            it.lists
-                .from(ListKey::default())
-                .map(|(_, id)| (id, it.lists.at(id)))
-        };
-        let in_lists = lists().map(|(_, list)| u64::from(list.len)).sum::<u64>();
-        assert_eq!(in_lists, it.in_wait_lists, "{name}: messages in wait lists");
-        for (id, list) in lists().filter(|(_, list)| list.next == NIL && list.woken == 0) {
-            let resumes = it.lists.has_unreadable() || waits().any(|it| it.suspended.contains(&id));
-            assert!(resumes, "{name}: {list:?} is never resumed");
-        }
-        for wait in waits() {
-            assert!(
-                wait.listed || !wait.waits(),
-                "{name}: a waiter is not registered with its bucket"
-            );
-        }
-        assert_eq!(
-            waits().map(|it| it.reserved).sum::<u64>(),
-            lists()
-                .map(|(_, it)| u64::from(it.woken - it.unreserved))
-                .sum::<u64>(),
-            "{name}: reserved capacity"
-        );
-        for (lane, slot) in it.reserved.keys().chain(it.unreserved.keys()) {
-            let entry = self.entries.at(*slot);
-            assert_eq!(
-                (entry.lane, entry.location),
-                (*lane, Location::Ready),
-                "{name}: {} is woken",
-                entry.id
-            );
-        }
-        for (lane, _) in self.lanes.blocked() {
-            let waits = self.lanes.at(lane).held
-                || waits().any(|it| it.lanes.contains(&lane))
-                || it.sorting.contains(&lane)
-                || it.held.iter().any(|(_, held)| *held == lane);
-            assert!(waits, "{name}: lane {lane} is blocked without a waker");
-        }
+    }
+    for (lane, _) in queue.lanes.blocked() {
+        let waits = queue.lanes.at(lane).held
+            || waits().any(|it| it.lanes.contains(&lane))
+            || throttled.sorting.contains(&lane)
+            || throttled.held.iter().any(|(_, held)| *held == lane);
+        assert!(waits, "{name}: lane {lane} is blocked without a waker");
     }
 }
