@@ -19,10 +19,8 @@ impl Queue {
         let pending_dead_letters = self.pending_dead_letters.waiting.next_deadline();
         let unused = self.unused_until();
         let waits = [due, lease, dedup, page, parked, held];
-        let pause = self
-            .controls
-            .as_ref()
-            .and_then(|it| Some(it.ends.first()?.0));
+        let pause = self.controls.as_ref().and_then(|it| it.ends.first());
+        let pause = pause.map(|(at, _)| *at);
         let ends = [expiry, pending_dead_letters, unused, pause];
         waits.into_iter().chain(ends).flatten().min()
     }

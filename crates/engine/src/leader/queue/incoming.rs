@@ -257,10 +257,7 @@ impl Intake<'_> {
 
     /// Computes provisional keys for an unclassified message from the producer's values. A required
     /// ordering key may be missing if a script can still supply it.
-    pub(crate) fn unclassified_message_keys(
-        &self,
-        new: &Incoming<'_>,
-    ) -> Result<MessageKeys, PublishError> {
+    fn unclassified_message_keys(&self, new: &Incoming<'_>) -> Result<MessageKeys, PublishError> {
         match (self.message_keys(new), &self.queue.settings().ordering) {
             (Err(PublishError::OrderingKeyMissing), Ordering::Key { key, .. })
                 if needs_script(key) =>

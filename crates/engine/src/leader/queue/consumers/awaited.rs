@@ -41,11 +41,11 @@ pub(crate) fn remaining_grace(queue: &Queue, now: Millis) -> Option<RemainingGra
     };
     left.leases.sort_unstable();
     match &queue.consumers.awaited {
-        Some(it) if queue.placement().is_frozen() => left.clone_from(&it.suspended),
-        Some(it) => {
-            let awaits_all = it.subscriptions > 0 && queue.consumers.live().is_empty();
-            left.subscriptions_ms = awaits_all.then(|| now.until(it.subscriptions_until));
-            left.sole_ms = it.sole.map(|_| now.until(it.sole_until));
+        Some(awaited) if queue.placement().is_frozen() => left.clone_from(&awaited.suspended),
+        Some(awaited) => {
+            let awaits_all = awaited.subscriptions > 0 && queue.consumers.live().is_empty();
+            left.subscriptions_ms = awaits_all.then(|| now.until(awaited.subscriptions_until));
+            left.sole_ms = awaited.sole.map(|_| now.until(awaited.sole_until));
         }
         None => {}
     }

@@ -104,7 +104,7 @@ impl Waiting {
     }
 
     /// The number of the other letters in each lane.
-    pub(crate) fn in_transit_by_lane(&self) -> impl Iterator<Item = (u32, u64)> {
+    pub(super) fn in_transit_by_lane(&self) -> impl Iterator<Item = (u32, u64)> {
         let lanes = self.new_by_lane.iter().take_while(|_| self.stall_ms == 0);
         lanes.map(|(lane, count)| (*lane, *count))
     }

@@ -142,15 +142,16 @@ impl Lanes {
         loaded: &[(Slot, u64)],
     ) -> Vec<Slot> {
         let entries = &queue.entries;
-        let is_unlinked = |it: &&(Slot, u64)| self.is_linked(entries, lane, **it) == Some(false);
+        let is_unlinked =
+            |state: &&(Slot, u64)| self.is_linked(entries, lane, **state) == Some(false);
         let rest: Vec<_> = loaded.iter().filter(is_unlinked).collect();
         let (Some(&&(_, first)), Some(&&(_, last))) = (rest.first(), rest.last()) else {
             return Vec::new();
         };
-        let (it, pages) = (self.at(lane), queue.keys.at(lane).pages());
-        let back = it.paged_part.as_ref().map_or(NIL, |part| part.back.head);
+        let (state, pages) = (self.at(lane), queue.keys.at(lane).pages());
+        let back = state.paged_part.as_ref().map_or(NIL, |part| part.back.head);
         let next_page = pages.get(pages.partition_point(|page| page.last < first));
-        let fits = (it.front.head == NIL || it.front.tail_position < first)
+        let fits = (state.front.head == NIL || state.front.tail_position < first)
             && next_page.is_none_or(|page| page.first > last)
             && (back == NIL || entries.at(back).position > last);
         let is_worthwhile = self.lane_hot != u32::MAX && count(&rest) >= self.page_messages / 8;

@@ -12,30 +12,34 @@ impl Lanes {
         for ring in &self.rings {
             let mut lane = ring.current;
             for _ in 0..ring.lanes {
-                let it = self.at(lane);
+                let state = self.at(lane);
                 let of = (ring.priority, ring.size_class);
-                assert_eq!((it.priority, it.size_class), of, "ring of lane {lane}");
-                assert_eq!(self.at(it.next).prev, lane, "ring links of lane {lane}");
+                assert_eq!(
+                    (state.priority, state.size_class),
+                    of,
+                    "ring of lane {lane}"
+                );
+                assert_eq!(self.at(state.next).prev, lane, "ring links of lane {lane}");
                 on_rings += 1;
-                lane = it.next;
+                lane = state.next;
             }
             let priority = ring.priority;
             assert_eq!(lane, ring.current, "ring of priority {priority} is open");
         }
         assert_eq!(on_rings, self.on_rings, "lanes on rings");
         let (mut ready, mut paged) = (0, 0);
-        for (lane, it) in (0..).zip(self.lanes.iter()) {
-            it.assert_counts(keys.at(lane), lane);
-            it.assert_order(entries, keys.at(lane), lane);
-            let set = it.returned.as_ref();
+        for (lane, state) in (0..).zip(self.lanes.iter()) {
+            state.assert_counts(keys.at(lane), lane);
+            state.assert_order(entries, keys.at(lane), lane);
+            let set = state.returned.as_ref();
             let in_mixed_pages = set.map_or(0, |it| it.len() - it.count_before(u64::MAX, u64::MAX));
             let bookmarked = self.returned.paged_before(lane, u64::MAX);
             assert_eq!(
                 in_mixed_pages as u64, bookmarked,
                 "bookmarks of lane {lane}"
             );
-            ready += u64::from(it.ready);
-            let paged_part = it.paged_part.as_ref();
+            ready += u64::from(state.ready);
+            let paged_part = state.paged_part.as_ref();
             paged += paged_part.map_or(0, |paged_part| u64::from(paged_part.paged));
         }
         assert_eq!(ready, self.ready, "ready messages");

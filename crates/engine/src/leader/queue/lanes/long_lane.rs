@@ -5,6 +5,8 @@
 
 use super::Lanes;
 use super::oldest::Subset;
+use super::returned::lane_of;
+use crate::leader::queue::pages::bookmarks::{ListPosition, by_list};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, Location, NIL, Slot};
 use crate::storage::page_ref::PageRef;
@@ -14,7 +16,7 @@ use crate::storage::page_ref::PageRef;
 pub(crate) struct Fifo {
     pub(crate) head: Slot,
     pub(crate) tail: Slot,
-    pub(crate) tail_position: u64,
+    pub(super) tail_position: u64,
 }
 
 impl Fifo {
@@ -41,9 +43,9 @@ pub(crate) struct PagedPart {
     pub(super) first_paged: u64,
     pub(super) last_paged: u64,
     pub(crate) paged: u32,
-    pub(crate) back: Fifo,
+    pub(super) back: Fifo,
     /// Messages in the back.
-    pub(crate) back_len: u32,
+    pub(super) back_len: u32,
 }
 
 impl PagedPart {
@@ -80,16 +82,16 @@ impl PagedPart {
 
 impl Lanes {
     /// Adds a message to a lane that is or becomes long. The caller updates the counts.
-    pub(crate) fn push_long(&mut self, entries: &mut Entries, slot: Slot) {
+    pub(super) fn push_long(&mut self, entries: &mut Entries, slot: Slot) {
         let entry = entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
         let page_messages = self.page_messages;
-        let it = self.at_mut(lane);
-        let starts = it.front.head != NIL && position > it.front.tail_position;
-        if it.paged_part.is_none() && starts {
-            it.paged_part = Some(Box::new(PagedPart::new()));
+        let state = self.at_mut(lane);
+        let starts = state.front.head != NIL && position > state.front.tail_position;
+        if state.paged_part.is_none() && starts {
+            state.paged_part = Some(Box::new(PagedPart::new()));
         }
-        let Some(paged_part) = it.paged_part.as_deref_mut() else {
+        let Some(paged_part) = state.paged_part.as_deref_mut() else {
             return self.push_front(entries, slot);
         };
         let fresh = paged_part.is_empty();
@@ -109,10 +111,10 @@ impl Lanes {
     }
 
     /// Replaces an empty front with the back if there are no pages.
-    pub(crate) fn move_up(&mut self, lane: u32) {
-        let it = self.at_mut(lane);
-        if let Some(paged_part) = it.paged_part.take_if(|paged_part| paged_part.paged == 0) {
-            it.front = paged_part.back;
+    pub(super) fn move_up(&mut self, lane: u32) {
+        let state = self.at_mut(lane);
+        if let Some(paged_part) = state.paged_part.take_if(|paged_part| paged_part.paged == 0) {
+            state.front = paged_part.back;
         }
     }
 
@@ -190,10 +192,10 @@ impl Lanes {
     /// At the start: counts `count` paged messages of an open lane as ready.
     pub(crate) fn count_paged(&mut self, lane: u32, count: u32) {
         self.ready += u64::from(count);
-        let it = self.at_mut(lane);
-        it.ready += count;
-        let idle = it.pending == 0;
-        it.pending += count;
+        let state = self.at_mut(lane);
+        state.ready += count;
+        let idle = state.pending == 0;
+        state.pending += count;
         self.active += u64::from(idle);
     }
 
@@ -203,6 +205,36 @@ impl Lanes {
             self.join_ring(lane);
         }
         self.note_first(entries, lane);
+    }
+
+    /// At the start: counts messages in a mixed page as ready. `None` if too few are pending.
+    pub(crate) fn count_mixed_ready(&mut self, lane: u32, count: u32) -> Option<()> {
+        let lane = self.lanes.get_mut(lane as usize)?;
+        let ready = lane.ready.checked_add(count);
+        lane.ready = ready.filter(|ready| *ready <= lane.pending)?;
+        self.ready += u64::from(count);
+        Some(())
+    }
+
+    /// Notes that a mixed page holds `count` messages of a list, from `first` on.
+    pub(crate) fn add_bookmark(&mut self, page: u64, first: ListPosition, count: u32) {
+        let index = &mut self.returned;
+        index.bookmarks.add(page, first, count);
+        if let Some(lane) = self.lanes.get_mut(lane_of(first.list) as usize) {
+            index.add_paged(&mut lane.returned, first.position, count);
+        }
+    }
+
+    /// Call after the sorted `messages` of a mixed page have returned to their lanes.
+    pub(crate) fn remove_mixed_page(&mut self, entries: &Entries, messages: &[ListPosition]) {
+        self.returned.bookmarks.remove(messages);
+        for (first, count) in by_list(messages) {
+            let lane = lane_of(first.list);
+            if let Some(state) = self.lanes.get_mut(lane as usize) {
+                self.returned.remove_paged(&mut state.returned, lane, count);
+            }
+            self.end_stall(entries, lane);
+        }
     }
 
     /// The position of a lane's first message in a mixed page.
@@ -219,17 +251,17 @@ impl Lanes {
 
     /// Makes the messages of a lane's first page, which has been loaded, its front.
     pub(crate) fn take_page(&mut self, queue: &mut QueueState, lane: u32, front: &[Slot]) {
-        let it = self.at_mut(lane);
+        let state = self.at_mut(lane);
         debug_assert!(
-            it.front.head == NIL,
+            state.front.head == NIL,
             "a page was loaded into a non-empty front"
         );
         for slot in front {
             let position = queue.entries.at(*slot).position;
             queue.entries.set_location(*slot, Location::Ready);
-            it.front.push(&mut queue.entries, *slot, position);
+            state.front.push(&mut queue.entries, *slot, position);
         }
-        if let Some(paged_part) = &mut it.paged_part {
+        if let Some(paged_part) = &mut state.paged_part {
             paged_part.paged -= u32::try_from(front.len()).unwrap_or(u32::MAX);
             let next = queue.keys.at(lane).pages().front();
             paged_part.first_paged = next.map_or(0, |page| page.first);
@@ -240,15 +272,15 @@ impl Lanes {
 
     /// Makes a lane short again if it has no pages and no back.
     pub(super) fn drop_empty_paged_part(&mut self, lane: u32) {
-        let it = self.at_mut(lane);
-        it.paged_part.take_if(|paged_part| paged_part.is_empty());
+        let state = self.at_mut(lane);
+        state.paged_part.take_if(|paged_part| paged_part.is_empty());
     }
 
     /// Takes a lane with an unreadable page off its ring until [`Lanes::end_stall`].
     pub(crate) fn stall(&mut self, lane: u32) {
-        let it = self.at_mut(lane);
-        it.stalled = true;
-        let on_ring = it.is_on_ring();
+        let state = self.at_mut(lane);
+        state.stalled = true;
+        let on_ring = state.is_on_ring();
         if on_ring && let Some(ring) = self.ring_of(lane) {
             self.unlink(ring, lane);
         }
@@ -256,11 +288,11 @@ impl Lanes {
 
     /// Resumes a lane if it is stalled.
     pub(crate) fn end_stall(&mut self, entries: &Entries, lane: u32) {
-        let Some(it) = self.lanes.get_mut(lane as usize).filter(|it| it.stalled) else {
+        let Some(state) = self.lanes.get_mut(lane as usize).filter(|it| it.stalled) else {
             return;
         };
-        it.stalled = false;
-        if !it.blocked {
+        state.stalled = false;
+        if !state.blocked {
             self.join_ring(lane);
         }
         self.note_first(entries, lane);

@@ -32,16 +32,16 @@ use crate::state::queue::keys::{FairnessKey, FairnessKeys};
 /// One fairness key at one priority.
 #[derive(Debug)]
 pub(crate) struct Lane {
-    pub(crate) front: Fifo,
+    front: Fifo,
     /// The pages and back of a long lane.
-    pub(crate) paged_part: Option<Box<PagedPart>>,
+    paged_part: Option<Box<PagedPart>>,
     /// Deliveries left in the current turn.
     pub(crate) deficit: i64,
     /// Ready messages, including paged ones.
     pub(super) ready: u32,
     /// Neighbours on the ring; `NIL` if not on a ring.
-    pub(super) prev: u32,
-    pub(super) next: u32,
+    prev: u32,
+    next: u32,
     /// Ready messages outside of the FIFO.
     pub(super) returned: Option<Box<Returned>>,
     /// Pending messages: ready, delayed, behind, throttled.
@@ -54,7 +54,7 @@ pub(crate) struct Lane {
     /// The lane is blocked by its key's pause or limit, not by a throttle.
     pub(crate) held: bool,
     /// A page was unreadable, so the lane is off its ring until the retry.
-    pub(super) stalled: bool,
+    stalled: bool,
 }
 
 impl Lane {
@@ -79,7 +79,7 @@ impl Lane {
     }
 
     /// Whether the lane is on a ring, or will be when unblocked.
-    pub(super) const fn has_first(&self) -> bool {
+    const fn has_first(&self) -> bool {
         self.is_on_ring() || self.blocked
     }
 
@@ -95,30 +95,30 @@ pub(crate) struct Lanes {
     pub(crate) lanes: Chunks<Lane>,
     /// Highest priority first, then by size class.
     pub(super) rings: Vec<Ring>,
-    pub(super) size_classes: SizeClasses,
-    pub(super) ready: u64,
-    pub(super) quantum: i64,
+    size_classes: SizeClasses,
+    ready: u64,
+    quantum: i64,
     /// Weights are clamped to this.
     pub(super) weight_max: u32,
     /// Lanes with pending messages.
-    pub(super) active: u64,
+    active: u64,
     /// Lanes on rings.
     pub(super) on_rings: u32,
     /// Ready messages of blocked lanes.
-    pub(super) blocked_ready: u64,
+    blocked_ready: u64,
     /// Those of them in held lanes.
     pub(super) held_ready: u64,
     /// With time fairness: lanes that have joined or left a ring since they were ranked.
     pub(super) unranked: Option<Vec<u32>>,
-    pub(super) page_messages: u32,
+    page_messages: u32,
     /// Lane length from which paging starts; `u32::MAX` disables paging.
     pub(super) lane_hot: u32,
     /// Lanes whose back is long enough for a page.
-    pub(super) full: Vec<u32>,
+    full: Vec<u32>,
     /// Messages in lane pages.
-    pub(super) paged: u64,
+    paged: u64,
     pub(super) returned: ReturnedIndex,
-    pub(super) oldest: Oldest,
+    oldest: Oldest,
 }
 
 /// The settings from which [`Lanes`] is created.
@@ -209,7 +209,7 @@ impl Lanes {
 
     /// Counts the messages outside of a lane's FIFO before `position`. A mixed page counts whole.
     /// The count may stop at `most`.
-    pub(super) fn returned_before(&self, lane: u32, position: u64, most: u64) -> u64 {
+    fn returned_before(&self, lane: u32, position: u64, most: u64) -> u64 {
         let set = self.at(lane).returned.as_ref();
         set.map_or(0, |set| set.count_before(position, most) as u64)
             + self.returned.paged_before(lane, position)
@@ -224,11 +224,11 @@ impl Lanes {
     }
 
     /// Ready messages in lanes that a throttle blocks.
-    pub(crate) const fn throttled_ready(&self) -> u64 {
+    pub(super) const fn throttled_ready(&self) -> u64 {
         self.blocked_ready - self.held_ready
     }
 
-    pub(crate) const fn held_ready(&self) -> u64 {
+    pub(super) const fn held_ready(&self) -> u64 {
         self.held_ready
     }
 
@@ -281,8 +281,8 @@ impl Lanes {
         while self.lanes.len() <= lane as usize {
             self.lanes.push(Lane::IDLE);
         }
-        let it = self.at_mut(lane);
-        (it.priority, it.size_class) = (key.priority, key.size_class);
+        let state = self.at_mut(lane);
+        (state.priority, state.size_class) = (key.priority, key.size_class);
     }
 
     /// Call before a message leaves its lane in `keys`. The last one resets the lane.
@@ -295,12 +295,12 @@ impl Lanes {
         if key.size_class != 0 {
             self.size_classes.remove_lane(key.size_class);
         }
-        if let Some(it) = self.lanes.get_mut(lane as usize) {
+        if let Some(state) = self.lanes.get_mut(lane as usize) {
             assert!(
-                it.ready == 0 && it.pending == 0,
+                state.ready == 0 && state.pending == 0,
                 "lane {lane} is released with messages in it"
             );
-            *it = Lane::IDLE;
+            *state = Lane::IDLE;
         }
         if keys.len() == 1 {
             self.lanes = Chunks::new();
@@ -319,9 +319,9 @@ impl Lanes {
     }
 
     pub(crate) fn remove_pending(&mut self, lane: u32) {
-        let it = self.at_mut(lane);
-        it.pending -= 1;
-        if it.pending == 0 {
+        let state = self.at_mut(lane);
+        state.pending -= 1;
+        if state.pending == 0 {
             self.active -= 1;
         }
     }

@@ -1,7 +1,7 @@
 //! Finds a queue's oldest ready message, for drop-head, redrives, expiry and peeks.
 
 use super::min_tree::MinTree;
-use super::picks::Taken;
+use super::picks::{First, Taken};
 use super::{Lane, Lanes};
 use crate::state::queue::entries::{Entries, Slot};
 
@@ -68,7 +68,7 @@ impl Lanes {
     fn note(&mut self, entries: &Entries, lane: u32, subset: Subset) {
         let first = self.first_waiting(entries, lane, subset);
         self.build_index(entries, subset)
-            .set(lane, first.map(|it| it.0));
+            .set(lane, first.map(|it| it.position));
     }
 
     /// Builds the indexes that the queue's settings need, and drops those that are cheap to build.
@@ -86,22 +86,15 @@ impl Lanes {
         let index = self.oldest.index_mut(subset).take().unwrap_or_else(|| {
             let mut index = Box::<MinTree>::default();
             for (lane, _) in self.some(0, UNINDEXED_LANES_MAX).0 {
-                index.set(
-                    lane,
-                    self.first_waiting(entries, lane, subset).map(|it| it.0),
-                );
+                let first = self.first_waiting(entries, lane, subset);
+                index.set(lane, first.map(|it| it.position));
             }
             index
         });
         self.oldest.index_mut(subset).insert(index)
     }
 
-    fn first_waiting(
-        &self,
-        entries: &Entries,
-        lane: u32,
-        subset: Subset,
-    ) -> Option<(u64, Option<Slot>)> {
+    fn first_waiting(&self, entries: &Entries, lane: u32, subset: Subset) -> Option<First> {
         self.lane(lane).filter(|it| it.is_waiting())?;
         self.first_in_subset(entries, lane, subset)
     }
@@ -116,7 +109,10 @@ impl Lanes {
     /// Takes the oldest ready message if its position is below `limit`. Skips stalled lanes.
     pub(crate) fn take_oldest(&mut self, entries: &Entries, limit: u64) -> Taken {
         let oldest = self.peek_oldest(entries, Subset::All);
-        let below = |lane| self.first(entries, lane).is_some_and(|it| it.0 < limit);
+        let below = |lane| {
+            self.first(entries, lane)
+                .is_some_and(|it| it.position < limit)
+        };
         match oldest.filter(|(lane, _)| below(*lane)) {
             Some((lane, _)) => self.take_first(entries, lane),
             None => Taken::Nothing,
@@ -132,7 +128,7 @@ impl Lanes {
         loop {
             let (noted, lane) = self.oldest.index(subset)?.min()?;
             let first = self.first_waiting(entries, lane, subset);
-            if let Some((position, slot)) = first
+            if let Some(First { position, slot }) = first
                 && position == noted
             {
                 return Some((lane, slot));
@@ -151,7 +147,7 @@ impl Lanes {
     ) -> Option<(u32, Option<Slot>)> {
         let lanes = self.some(0, lanes_max).0.filter(|(_, it)| it.is_waiting());
         let firsts = lanes.filter_map(|(lane, _)| Some((self.first(entries, lane)?, lane)));
-        firsts.min().map(|((_, slot), lane)| (lane, slot))
+        firsts.min().map(|(first, lane)| (lane, first.slot))
     }
 
     /// Panics if an index is outdated, so that a search would be wrong or visit many lanes.
@@ -163,7 +159,9 @@ impl Lanes {
             for subset in BOTH {
                 let index = self.oldest.index(subset);
                 if index.is_some() || lane >= UNINDEXED_LANES_MAX {
-                    let first = self.first_waiting(entries, lane, subset).map(|it| it.0);
+                    let first = self
+                        .first_waiting(entries, lane, subset)
+                        .map(|it| it.position);
                     let noted = index.and_then(|it| it.get(lane));
                     assert_eq!(noted, first, "first position of lane {lane} in {subset:?}");
                 }

@@ -89,7 +89,10 @@ impl Lanes {
                     return PeekResult::Done;
                 }
                 let reader = readers.entry(lane).or_insert_with(|| self.reader(lane));
-                if self.first(entries, lane).is_some_and(|it| it.1.is_none()) {
+                if self
+                    .first(entries, lane)
+                    .is_some_and(|it| it.slot.is_none())
+                {
                     return PeekResult::InPage(lane);
                 }
                 if reader.is_over {
@@ -120,16 +123,16 @@ impl Lanes {
     }
 
     fn reader(&self, lane: u32) -> Reader<'_> {
-        let it = self.at(lane);
-        let paged_part = it.paged_part.as_ref().filter(|it| it.paged == 0);
+        let state = self.at(lane);
+        let paged_part = state.paged_part.as_ref().filter(|it| it.paged == 0);
         Reader {
-            chain: it.front.head,
+            chain: state.front.head,
             back: paged_part.map_or(NIL, |it| it.back.head),
-            returned: it.returned.as_deref(),
+            returned: state.returned.as_deref(),
             returned_from: 0,
-            paged_from: (self.returned.first_paged(lane, Subset::All)).map_or(u64::MAX, |it| it.0),
-            deficit: it.deficit,
-            next: it.next,
+            paged_from: self.first_in_mixed_page(lane).unwrap_or(u64::MAX),
+            deficit: state.deficit,
+            next: state.next,
             is_over: false,
         }
     }
@@ -144,21 +147,13 @@ impl Reader<'_> {
         let returned = self
             .returned
             .and_then(|set| set.first_from(self.returned_from));
-        let chain = (self.chain != NIL).then(|| (entries.at(self.chain).position, self.chain));
-        match (chain, returned) {
-            (Some(chain), Some(returned)) if returned.0 < chain.0 => self.take_returned(),
-            (Some((_, slot)), _) => {
-                self.chain = entries.at(slot).next;
-                Some(slot)
-            }
-            (None, Some(_)) => self.take_returned(),
-            (None, None) => None,
+        let linked = (self.chain != NIL).then(|| entries.at(self.chain));
+        if let Some((position, slot)) = returned
+            && linked.is_none_or(|entry| position < entry.position)
+        {
+            self.returned_from = position.saturating_add(1);
+            return Some(slot);
         }
-    }
-
-    fn take_returned(&mut self) -> Option<Slot> {
-        let (position, slot) = self.returned?.first_from(self.returned_from)?;
-        self.returned_from = position.saturating_add(1);
-        Some(slot)
+        Some(core::mem::replace(&mut self.chain, linked?.next))
     }
 }

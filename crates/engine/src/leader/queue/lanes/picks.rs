@@ -29,6 +29,14 @@ pub(crate) enum Taken {
     Nothing,
 }
 
+/// A lane's first message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct First {
+    pub(super) position: u64,
+    /// `None` while the message is in a page.
+    pub(super) slot: Option<Slot>,
+}
+
 impl Lanes {
     /// Inserts a message into its lane in position order.
     pub(crate) fn push(&mut self, entries: &mut Entries, slot: Slot) {
@@ -37,11 +45,11 @@ impl Lanes {
         let lane = entry.lane;
         let is_transient = entry.flags.has(Flags::TRANSIENT);
         let hot = self.lane_hot;
-        let it = self.at_mut(lane);
+        let state = self.at_mut(lane);
         // Transient messages and oversized lanes are never paged, so only one lane per key has
         // pages.
-        let stays = is_transient || it.size_class != 0;
-        if it.paged_part.is_none() && (stays || it.ready < hot) {
+        let stays = is_transient || state.size_class != 0;
+        if state.paged_part.is_none() && (stays || state.ready < hot) {
             self.push_front(entries, slot);
         } else {
             self.push_long(entries, slot);
@@ -60,9 +68,9 @@ impl Lanes {
     /// Counts an added message and schedules its lane.
     fn count_ready(&mut self, entries: &Entries, lane: u32) {
         self.ready += 1;
-        let it = self.at_mut(lane);
-        it.ready += 1;
-        let (blocked, held) = (it.blocked, it.held);
+        let state = self.at_mut(lane);
+        state.ready += 1;
+        let (blocked, held) = (state.blocked, state.held);
         if blocked {
             self.blocked_ready += 1;
             self.held_ready += u64::from(held);
@@ -85,20 +93,16 @@ impl Lanes {
     pub(super) fn push_front(&mut self, entries: &mut Entries, slot: Slot) {
         let entry = entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
-        let it = self.at_mut(lane);
-        if it.front.head == NIL || position > it.front.tail_position {
-            it.front.push(entries, slot, position);
+        let state = self.at_mut(lane);
+        if state.front.head == NIL || position > state.front.tail_position {
+            state.front.push(entries, slot, position);
         } else {
             self.insert_returned(slot, entry);
         }
     }
 
-    /// A lane's first position, and its slot unless paged.
-    pub(in crate::leader::queue) fn first(
-        &self,
-        entries: &Entries,
-        lane: u32,
-    ) -> Option<(u64, Option<Slot>)> {
+    /// `None` if the lane has no ready message.
+    pub(super) fn first(&self, entries: &Entries, lane: u32) -> Option<First> {
         self.first_in_subset(entries, lane, Subset::All)
     }
 
@@ -108,40 +112,42 @@ impl Lanes {
         entries: &Entries,
         lane: u32,
         subset: Subset,
-    ) -> Option<(u64, Option<Slot>)> {
-        let it = self.at(lane);
-        let back = it.returned.as_ref().and_then(|set| {
+    ) -> Option<First> {
+        let state = self.at(lane);
+        let first = |position, slot| First { position, slot };
+        let back = state.returned.as_ref().and_then(|set| {
             let in_memory = set
                 .first_in(subset)
-                .map(|(position, slot)| (position, Some(slot)));
-            if in_memory.is_some_and(|(position, _)| set.precedes_pages(position)) {
+                .map(|(position, slot)| first(position, Some(slot)));
+            if in_memory.is_some_and(|first| set.precedes_pages(first.position)) {
                 return in_memory;
             }
             let paged = set
                 .has_pages()
                 .then(|| self.returned.first_paged(lane, subset));
-            let paged = paged.flatten().map(|(position, _)| (position, None));
+            let paged = paged.flatten().map(|(position, _)| first(position, None));
             in_memory.into_iter().chain(paged).min()
         });
-        let front = if it.front.head == NIL {
-            let paged_part = it.paged_part.as_ref().filter(|it| it.paged > 0);
-            paged_part.map(|it| (it.first_paged, None))
+        let front = if state.front.head == NIL {
+            let paged_part = state.paged_part.as_ref().filter(|it| it.paged > 0);
+            paged_part.map(|it| first(it.first_paged, None))
         } else {
-            Some((entries.at(it.front.head).position, Some(it.front.head)))
+            let head = state.front.head;
+            Some(first(entries.at(head).position, Some(head)))
         };
         match (front, back) {
-            (Some(front), Some(back)) => Some(if front.0 < back.0 { front } else { back }),
+            (Some(front), Some(back)) => Some(front.min(back)),
             (front, back) => front.or(back),
         }
     }
 
     /// Takes a lane's first message, leaving the lane on its ring.
     fn pop_first(&mut self, entries: &Entries, lane: u32) -> Option<Slot> {
-        let it = self.at(lane);
-        let slot = if it.returned.is_none() {
-            (it.front.head != NIL).then_some(it.front.head)?
+        let state = self.at(lane);
+        let slot = if state.returned.is_none() {
+            (state.front.head != NIL).then_some(state.front.head)?
         } else {
-            self.first(entries, lane)?.1?
+            self.first(entries, lane)?.slot?
         };
         self.pop_slot(entries, lane, slot).then_some(slot)
     }
@@ -149,10 +155,10 @@ impl Lanes {
     /// Takes a message that is the head of its lane's FIFO or not in the FIFO.
     #[inline]
     fn pop_slot(&mut self, entries: &Entries, lane: u32, slot: Slot) -> bool {
-        let it = self.at_mut(lane);
-        if it.front.head == slot {
-            it.front.head = entries.at(slot).next;
-            if it.front.head == NIL && it.paged_part.is_some() {
+        let state = self.at_mut(lane);
+        if state.front.head == slot {
+            state.front.head = entries.at(slot).next;
+            if state.front.head == NIL && state.paged_part.is_some() {
                 self.move_up(lane);
             }
         } else if !self.remove_returned(entries.at(slot)) {
@@ -173,18 +179,18 @@ impl Lanes {
             return Taken::InPage(lane);
         }
         let (quantum, weight_max) = (self.quantum, self.weight_max);
-        let it = self.at_mut(lane);
-        if it.deficit <= 0 {
+        let state = self.at_mut(lane);
+        if state.deficit <= 0 {
             let weight = queue.weight_of(lane).min(weight_max).max(1);
-            it.deficit += i64::from(weight).saturating_mul(quantum);
+            state.deficit += i64::from(weight).saturating_mul(quantum);
         }
-        it.deficit -= 1;
-        let turn_over = it.deficit <= 0;
+        state.deficit -= 1;
+        let turn_over = state.deficit <= 0;
         let Some(slot) = self.pop_first(entries, lane) else {
             return Taken::Nothing;
         };
-        let it = self.at(lane);
-        let (next, is_empty) = (it.next, it.ready == 0);
+        let state = self.at(lane);
+        let (next, is_empty) = (state.next, state.ready == 0);
         if turn_over || is_empty {
             self.end_turn(ring);
         }
@@ -197,21 +203,23 @@ impl Lanes {
     }
 
     fn is_first_paged(&self, entries: &Entries, lane: u32) -> bool {
-        let it = self.at(lane);
-        let has_mixed_pages = it.returned.as_ref().is_some_and(|set| set.has_pages());
-        (has_mixed_pages || (it.front.head == NIL && it.paged_part.is_some()))
-            && self.first(entries, lane).is_some_and(|it| it.1.is_none())
+        let state = self.at(lane);
+        let has_mixed_pages = state.returned.as_ref().is_some_and(|set| set.has_pages());
+        (has_mixed_pages || (state.front.head == NIL && state.paged_part.is_some()))
+            && self
+                .first(entries, lane)
+                .is_some_and(|it| it.slot.is_none())
     }
 
     /// The mixed page that a subset of a lane needs next; `None` if it needs the lane's own first
     /// page, or none.
     pub(crate) fn next_mixed_page(&self, lane: u32, subset: Subset) -> Option<u64> {
         let (position, page) = self.returned.first_paged(lane, subset)?;
-        let it = self.at(lane);
-        let own = it
+        let state = self.at(lane);
+        let own = state
             .paged_part
             .as_ref()
-            .filter(|part| part.paged > 0 && it.front.head == NIL);
+            .filter(|part| part.paged > 0 && state.front.head == NIL);
         own.is_none_or(|part| position < part.first_paged)
             .then_some(page)
     }
@@ -219,8 +227,7 @@ impl Lanes {
     /// Peeks at a lane's first message.
     pub(crate) fn head_of(&self, entries: &Entries, lane: u32) -> Taken {
         match self.first(entries, lane) {
-            Some((_, Some(slot))) => Taken::Message(slot),
-            Some((_, None)) => Taken::InPage(lane),
+            Some(first) => first.slot.map_or(Taken::InPage(lane), Taken::Message),
             None => Taken::Nothing,
         }
     }
@@ -239,11 +246,11 @@ impl Lanes {
 
     /// Unschedules a lane emptied out of turn.
     fn leave_if_empty(&mut self, lane: u32) {
-        let it = self.at_mut(lane);
-        if it.ready == 0 {
-            (it.blocked, it.held, it.stalled) = (false, false, false);
-            if !it.is_on_ring() {
-                it.front = Fifo::EMPTY;
+        let state = self.at_mut(lane);
+        if state.ready == 0 {
+            (state.blocked, state.held, state.stalled) = (false, false, false);
+            if !state.is_on_ring() {
+                state.front = Fifo::EMPTY;
             } else if let Some(ring) = self.ring_of(lane) {
                 self.leave_ring(ring, lane);
             }
@@ -262,10 +269,10 @@ impl Lanes {
     }
 
     fn count_taken(&mut self, lane: u32) {
-        let it = self.at_mut(lane);
-        it.ready -= 1;
-        if it.blocked {
-            self.held_ready -= u64::from(it.held);
+        let state = self.at_mut(lane);
+        state.ready -= 1;
+        if state.blocked {
+            self.held_ready -= u64::from(state.held);
             self.blocked_ready -= 1;
         }
         self.ready -= 1;
@@ -280,12 +287,12 @@ impl Lanes {
         walk: &mut LaneWalk,
     ) -> Taken {
         while walk.visits > 0
-            && let Some(it) = self.lane(walk.lane)
+            && let Some(state) = self.lane(walk.lane)
         {
             walk.visits -= 1;
-            let (lane, may_take) = (walk.lane, it.has_first() && !it.is_stalled());
+            let (lane, may_take) = (walk.lane, state.has_first() && !state.is_stalled());
             let first = may_take.then(|| self.first(entries, lane)).flatten();
-            if first.is_some_and(|(position, _)| position < limit) {
+            if first.is_some_and(|first| first.position < limit) {
                 return self.take_first(entries, lane);
             }
             walk.lane += 1;

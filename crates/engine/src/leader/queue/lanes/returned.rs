@@ -182,12 +182,7 @@ impl ReturnedIndex {
     }
 
     /// Counts messages of `set` that are now in a mixed page.
-    pub(in crate::leader::queue) fn add_paged(
-        &mut self,
-        set: &mut Option<Box<Returned>>,
-        first: u64,
-        count: u32,
-    ) {
+    pub(super) fn add_paged(&mut self, set: &mut Option<Box<Returned>>, first: u64, count: u32) {
         let set = self.open(set);
         if set.precedes_pages(first) {
             set.paged_from = first;
@@ -196,12 +191,7 @@ impl ReturnedIndex {
     }
 
     /// Call after the messages of a loaded page have been inserted, and its bookmarks removed.
-    pub(in crate::leader::queue) fn remove_paged(
-        &self,
-        set: &mut Option<Box<Returned>>,
-        lane: u32,
-        count: u32,
-    ) {
+    pub(super) fn remove_paged(&self, set: &mut Option<Box<Returned>>, lane: u32, count: u32) {
         if let Some(set) = set {
             set.paged -= count;
             set.paged_from = self

@@ -28,8 +28,8 @@ impl Lanes {
         if let Some(unranked) = &mut self.unranked {
             unranked.push(lane);
         }
-        let it = self.at(lane);
-        let (priority, size_class) = (it.priority, it.size_class);
+        let state = self.at(lane);
+        let (priority, size_class) = (state.priority, state.size_class);
         let index = match self.find_ring(priority, size_class) {
             Ok(index) => index,
             Err(index) => {
@@ -53,13 +53,13 @@ impl Lanes {
         let current = ring.current;
         if current == NIL {
             ring.current = lane;
-            let it = self.at_mut(lane);
-            (it.prev, it.next) = (lane, lane);
+            let state = self.at_mut(lane);
+            (state.prev, state.next) = (lane, lane);
             return;
         }
         let last = self.at(current).prev;
-        let it = self.at_mut(lane);
-        (it.prev, it.next) = (last, current);
+        let state = self.at_mut(lane);
+        (state.prev, state.next) = (last, current);
         self.at_mut(last).next = lane;
         self.at_mut(current).prev = lane;
     }
@@ -75,10 +75,10 @@ impl Lanes {
         if let Some(unranked) = &mut self.unranked {
             unranked.push(lane);
         }
-        let it = self.at_mut(lane);
-        it.deficit = 0;
-        let (prev, next) = (it.prev, it.next);
-        (it.prev, it.next) = (NIL, NIL);
+        let state = self.at_mut(lane);
+        state.deficit = 0;
+        let (prev, next) = (state.prev, state.next);
+        (state.prev, state.next) = (NIL, NIL);
         self.on_rings -= 1;
         let index = ring;
         let Some(ring) = self.rings.get_mut(index) else {
@@ -145,7 +145,7 @@ impl Lanes {
         let (_, first) = rings().next()?;
         let is_one_key = rings().all(|(_, ring)| ring.lanes == 1 && key(ring) == key(first));
         let next = if is_one_key {
-            rings().min_by_key(|(_, ring)| self.first(&queue.entries, ring.current).map(|it| it.0))
+            rings().min_by_key(|(_, ring)| self.first(&queue.entries, ring.current))
         } else {
             // A ring that was long unservable catches up by one round at most.
             let least = rings()
@@ -202,7 +202,7 @@ impl Lanes {
             .filter(|it| exceeds_all(it.size_class))
             .filter_map(|it| self.first(entries, it.current))
             .min();
-        (messages, first.and_then(|(_, slot)| slot))
+        (messages, first.and_then(|first| first.slot))
     }
 
     /// Whether a lane's messages fit any of `limits`.
@@ -220,9 +220,9 @@ impl Lanes {
 
     /// Takes a lane off its ring until it is unblocked.
     pub(crate) fn block(&mut self, lane: u32) {
-        let it = self.at(lane);
-        let (on_ring, ready) = (it.is_on_ring(), it.ready);
-        if it.blocked {
+        let state = self.at(lane);
+        let (on_ring, ready) = (state.is_on_ring(), state.ready);
+        if state.blocked {
             return;
         }
         if on_ring && let Some(ring) = self.ring_of(lane) {
@@ -234,16 +234,16 @@ impl Lanes {
 
     /// Reschedules a lane if a throttle blocks it.
     pub(crate) fn unblock(&mut self, lane: u32) {
-        let Some(it) = self
+        let Some(state) = self
             .lanes
             .get_mut(lane as usize)
             .filter(|it| it.blocked && !it.held)
         else {
             return;
         };
-        it.blocked = false;
-        self.blocked_ready -= u64::from(it.ready);
-        if it.ready > 0 && !it.stalled {
+        state.blocked = false;
+        self.blocked_ready -= u64::from(state.ready);
+        if state.ready > 0 && !state.stalled {
             self.join_ring(lane);
         }
     }
@@ -256,9 +256,9 @@ impl Lanes {
     }
 
     pub(in crate::leader::queue) fn end_hold(&mut self, lane: u32) {
-        if let Some(it) = self.lanes.get_mut(lane as usize).filter(|it| it.held) {
-            it.held = false;
-            self.held_ready -= u64::from(it.ready);
+        if let Some(state) = self.lanes.get_mut(lane as usize).filter(|it| it.held) {
+            state.held = false;
+            self.held_ready -= u64::from(state.ready);
             self.unblock(lane);
         }
     }
@@ -277,8 +277,8 @@ impl Lanes {
 
     /// The index of a lane's ring, if it exists.
     pub(super) fn ring_of(&self, lane: u32) -> Option<usize> {
-        let it = self.at(lane);
-        self.find_ring(it.priority, it.size_class).ok()
+        let state = self.at(lane);
+        self.find_ring(state.priority, state.size_class).ok()
     }
 
     /// Binary-searches for a ring.

@@ -29,7 +29,7 @@ struct Used {
 
 /// The size classes in use, numbered from 1. Class 0 has not exceeded any frame size.
 #[derive(Debug, Default)]
-pub(crate) struct SizeClasses {
+pub(super) struct SizeClasses {
     used: Vec<Used>,
 }
 
@@ -71,7 +71,7 @@ impl SizeClass {
 impl SizeClasses {
     /// Whether no message is known to be oversized.
     #[inline]
-    pub(in crate::leader::queue) const fn is_empty(&self) -> bool {
+    pub(super) const fn is_empty(&self) -> bool {
         self.used.is_empty()
     }
 
@@ -92,7 +92,7 @@ impl SizeClasses {
     }
 
     /// The class for a message of class `number` that also exceeded `limit`.
-    pub(in crate::leader::queue) fn over(&mut self, number: u8, limit: FrameLimit) -> u8 {
+    pub(super) fn over(&mut self, number: u8, limit: FrameLimit) -> u8 {
         let wanted = self.at(number).over(limit);
         if wanted == SizeClass::default() {
             return number;
@@ -129,13 +129,13 @@ impl SizeClasses {
         Some(index)
     }
 
-    pub(in crate::leader::queue) fn add_lane(&mut self, number: u8) {
+    pub(super) fn add_lane(&mut self, number: u8) {
         if let Some(used) = self.used_mut(number) {
             used.lanes += 1;
         }
     }
 
-    pub(in crate::leader::queue) fn add_message(&mut self, number: u8) {
+    pub(super) fn add_message(&mut self, number: u8) {
         if let Some(used) = self.used_mut(number) {
             used.messages += 1;
         }
@@ -148,7 +148,7 @@ impl SizeClasses {
     }
 
     /// Uncounts a lane; the last one frees its class.
-    pub(in crate::leader::queue) fn remove_lane(&mut self, number: u8) {
+    pub(super) fn remove_lane(&mut self, number: u8) {
         if let Some(used) = self.used_mut(number) {
             used.lanes -= 1;
         }
@@ -159,7 +159,7 @@ impl SizeClasses {
     }
 
     /// The classes in use, with their message counts.
-    pub(in crate::leader::queue) fn iter(&self) -> impl Iterator<Item = (u8, u64)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u8, u64)> {
         let used = self.used.iter().enumerate().filter(|(_, it)| it.lanes > 0);
         used.map(|(index, it)| (number_of(index), it.messages))
     }

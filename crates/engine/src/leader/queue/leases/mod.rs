@@ -30,6 +30,11 @@ impl Lease {
         self.holder == Holder::RECLAIM
     }
 
+    const fn end(&self) -> End {
+        let (at, slot) = (self.expires_at, self.slot);
+        End { at, slot }
+    }
+
     /// Whether the lease outlives its connection.
     pub(crate) fn is_timed(&self) -> bool {
         self.expires_at != Millis::NEVER && !self.is_reclaim()
@@ -61,6 +66,13 @@ impl Lease {
     }
 }
 
+/// When the lease of a message expires. It is stale once that lease has ended or changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct End {
+    at: Millis,
+    slot: Slot,
+}
+
 /// Chunks of `ends` swept per step; more than one step can settle.
 const SWEEP_CHUNKS: usize = 4;
 /// A table of more than this size is rebuilt once it holds so few leases.
@@ -75,8 +87,8 @@ const SPARSE_LEASES: usize = 1024;
 #[derive(Debug)]
 pub(crate) struct Leases {
     by_id: IncrementalMap<MessageId, Lease>,
-    ends: ChunkedDeque<(Millis, Slot)>,
-    unordered_ends: BTreeSet<(Millis, Slot)>,
+    ends: ChunkedDeque<End>,
+    unordered_ends: BTreeSet<End>,
 }
 
 impl Leases {
@@ -109,8 +121,8 @@ impl Leases {
         if lease.expires_at == Millis::NEVER {
             return;
         }
-        let end = (lease.expires_at, lease.slot);
-        if self.ends.back().is_none_or(|last| last.0 <= end.0) {
+        let end = lease.end();
+        if self.ends.back().is_none_or(|last| last.at <= end.at) {
             self.ends.push_back(end);
         } else {
             self.unordered_ends.insert(end);
@@ -125,20 +137,20 @@ impl Leases {
 
     fn remove_unordered_end(&mut self, lease: &Lease) {
         if !self.unordered_ends.is_empty() {
-            self.unordered_ends.remove(&(lease.expires_at, lease.slot));
+            self.unordered_ends.remove(&lease.end());
         }
     }
 
-    fn is_live(&self, entries: &Entries, end: (Millis, Slot)) -> bool {
-        let (at, slot) = end;
-        let Some(entry) = entries.live(slot) else {
-            return false;
-        };
-        entry.location == Location::Leased
-            && self
-                .by_id
-                .get(&entry.id)
-                .is_some_and(|l| l.expires_at == at && l.slot == slot)
+    fn is_live(&self, entries: &Entries, end: End) -> bool {
+        self.of_slot(entries, end.slot)
+            .is_some_and(|lease| lease.expires_at == end.at)
+    }
+
+    #[inline]
+    fn of_slot(&self, entries: &Entries, slot: Slot) -> Option<&Lease> {
+        let entry = entries.live(slot);
+        let entry = entry.filter(|it| it.location == Location::Leased)?;
+        self.by_id.get(&entry.id).filter(|lease| lease.slot == slot)
     }
 
     /// Drops stale entries from the front, and some others while they are the majority.
@@ -164,9 +176,9 @@ impl Leases {
 
     /// When the next lease ends. Call after [`Leases::sweep`].
     pub(crate) fn next_end(&self) -> Option<Millis> {
-        let odd = self.unordered_ends.first().map(|end| end.0);
-        let even = self.ends.front().map(|end| end.0);
-        match (odd, even) {
+        let unordered = self.unordered_ends.first().map(|end| end.at);
+        let ordered = self.ends.front().map(|end| end.at);
+        match (unordered, ordered) {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
         }
@@ -176,13 +188,13 @@ impl Leases {
     pub(crate) fn pop_ended(&mut self, entries: &Entries, now: Millis) -> Option<Slot> {
         loop {
             let next = self.next_end().filter(|at| *at <= now)?;
-            let end = if self.ends.front().is_some_and(|end| end.0 == next) {
+            let end = if self.ends.front().is_some_and(|end| end.at == next) {
                 self.ends.pop_front()
             } else {
                 self.unordered_ends.pop_first()
             }?;
             if self.is_live(entries, end) {
-                return Some(end.1);
+                return Some(end.slot);
             }
         }
     }
@@ -200,8 +212,8 @@ impl Leases {
             );
             let Some(lease) = lease else { continue };
             leased += 1;
-            let end = (lease.expires_at, slot);
-            let armed = end.0 == Millis::NEVER
+            let end = lease.end();
+            let armed = end.at == Millis::NEVER
                 || self.ends.iter().any(|it| *it == end)
                 || self.unordered_ends.contains(&end);
             assert!(armed, "the lease of {} has no timer", entry.id);
@@ -211,12 +223,8 @@ impl Leases {
 
     /// Whether the message leased to `consumer` at `at` is still leased to it.
     pub(crate) fn is_held(&self, entries: &Entries, consumer: u64, at: Millis, slot: Slot) -> bool {
-        let entry = entries.live(slot);
-        let Some(entry) = entry.filter(|it| it.location == Location::Leased) else {
-            return false;
-        };
-        let lease = self.find(entry.id);
-        lease.is_some_and(|it| it.consumer == consumer && it.slot == slot && it.since == at)
+        let lease = self.of_slot(entries, slot);
+        lease.is_some_and(|it| it.consumer == consumer && it.since == at)
     }
 
     /// The lease that a settlement refers to.

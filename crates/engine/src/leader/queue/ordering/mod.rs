@@ -120,7 +120,7 @@ impl OrderingGroups {
     }
 
     /// Whether `slot` is the head of `group`, which may no longer exist.
-    pub(crate) fn is_head(&self, group: u32, slot: Slot) -> bool {
+    pub(super) fn is_head(&self, group: u32, slot: Slot) -> bool {
         let group = self.groups.get(group as usize);
         group.is_some_and(|group| group.head == slot)
     }
@@ -140,20 +140,20 @@ impl OrderingGroups {
         // After a restart, the messages in memory join a group that has its pages already.
         let position = entries.at(slot).position;
         let is_first = |(first, _)| position < first;
-        let it = self.at(group);
-        if it.head == NIL
-            && (it.waiting == 0 || self.tails.bookmarks.first(group).is_some_and(is_first))
+        let members = self.at(group);
+        if members.head == NIL
+            && (members.waiting == 0 || self.tails.bookmarks.first(group).is_some_and(is_first))
         {
             self.at_mut(group).head = slot;
             return true;
         }
-        let it = self.at_mut(group);
-        if it.linked == it.waiting && it.linked < linked_max {
-            match it.first {
-                NIL => it.first = slot,
-                _ => entries.set_next(it.last, slot),
+        let members = self.at_mut(group);
+        if members.linked == members.waiting && members.linked < linked_max {
+            match members.first {
+                NIL => members.first = slot,
+                _ => entries.set_next(members.last, slot),
             }
-            (it.last, it.linked) = (slot, it.linked + 1);
+            (members.last, members.linked) = (slot, members.linked + 1);
         } else {
             self.tails.insert(slot, entries.at(slot));
         }
@@ -211,9 +211,9 @@ impl OrderingGroups {
 
     /// Replaces the head by the next message, and returns that unless it is in a page.
     pub(crate) fn advance(&mut self, entries: &mut Entries, group: u32) -> Option<Slot> {
-        let it = self.at(group);
-        let next = match it.first {
-            NIL if it.waiting == 0 => None,
+        let members = self.at(group);
+        let next = match members.first {
+            NIL if members.waiting == 0 => None,
             NIL => self.tails.next(group),
             first => Some(first),
         };
@@ -238,8 +238,8 @@ impl OrderingGroups {
     /// no longer needs it.
     pub(crate) fn wanted_pages(&self) -> impl ExactSizeIterator<Item = Option<u64>> {
         self.headless.iter().rev().map(|group| {
-            let it = self.groups.get(*group as usize);
-            it.filter(|it| it.head == NIL && it.waiting > 0)?;
+            let members = self.groups.get(*group as usize);
+            members.filter(|it| it.head == NIL && it.waiting > 0)?;
             self.tails.bookmarks.first(*group).map(|(_, page)| page)
         })
     }
@@ -266,7 +266,7 @@ impl OrderingGroups {
 
     /// Removes a message that is behind its group's head. Returns false if it is linked and more
     /// than `most` precede it.
-    pub(crate) fn take_waiting(
+    pub(super) fn take_waiting(
         &mut self,
         entries: &mut Entries,
         group: u32,
@@ -290,15 +290,15 @@ impl OrderingGroups {
     }
 
     fn unlink(&mut self, entries: &mut Entries, group: u32, before: Slot, slot: Slot) {
-        let (it, next) = (self.at_mut(group), entries.at(slot).next);
+        let (members, next) = (self.at_mut(group), entries.at(slot).next);
         match before {
-            NIL => it.first = next,
+            NIL => members.first = next,
             _ => entries.set_next(before, next),
         }
-        if it.last == slot {
-            it.last = before;
+        if members.last == slot {
+            members.last = before;
         }
-        it.linked -= 1;
+        members.linked -= 1;
         entries.set_next(slot, NIL);
     }
 
@@ -311,10 +311,10 @@ impl OrderingGroups {
         limit: u64,
     ) -> Option<Slot> {
         while cursor.visits > 0
-            && let Some(it) = self.groups.get(cursor.group as usize)
+            && let Some(members) = self.groups.get(cursor.group as usize)
         {
             cursor.visits -= 1;
-            let first = match it.first {
+            let first = match members.first {
                 NIL => self.tails.of(cursor.group).next().map(|(_, slot)| slot),
                 first => Some(first),
             };
@@ -328,7 +328,7 @@ impl OrderingGroups {
     }
 
     /// Live groups from `from` on.
-    pub(crate) fn live_from(&self, from: u32) -> impl Iterator<Item = u32> {
+    pub(super) fn live_from(&self, from: u32) -> impl Iterator<Item = u32> {
         #[expect(
             clippy::cast_possible_truncation,
             reason = "one group per message at most"
@@ -347,33 +347,33 @@ impl OrderingGroups {
     pub(crate) fn assert_invariants(&self, entries: &Entries) {
         let mut waiting = 0;
         for group in self.live_from(0) {
-            let it = self.at(group);
+            let members = self.at(group);
             let tail = self.tails.of(group).map(|(_, slot)| slot);
-            let behind: Vec<_> = links(entries, it.first).chain(tail).collect();
+            let behind: Vec<_> = links(entries, members.first).chain(tail).collect();
             let all: Vec<_> = self.head(group).into_iter().chain(behind.clone()).collect();
             let is_member = |slot: &Slot| entries.at(*slot).group == group;
             assert!(all.iter().all(is_member), "messages of group {group}");
             let is_sorted = all.is_sorted_by_key(|slot| entries.at(*slot).position);
             assert!(is_sorted, "group {group} is out of order");
-            let linked = links(entries, it.first).count();
+            let linked = links(entries, members.first).count();
             assert_eq!(
-                linked, it.linked as usize,
+                linked, members.linked as usize,
                 "linked messages of group {group}"
             );
-            let first_paged = self
-                .tails
-                .bookmarks
-                .first(group)
-                .map_or(u64::MAX, |it| it.0);
-            let unpaged = self.head(group).into_iter().chain(links(entries, it.first));
+            let first_paged = self.tails.bookmarks.first(group);
+            let first_paged = first_paged.map_or(u64::MAX, |(position, _)| position);
+            let unpaged = self
+                .head(group)
+                .into_iter()
+                .chain(links(entries, members.first));
             let last = unpaged.last().map_or(0, |slot| entries.at(slot).position);
             assert!(last < first_paged, "group {group} has passed a page");
-            let is_stuck = it.head == NIL && self.tails.next(group).is_some();
+            let is_stuck = members.head == NIL && self.tails.next(group).is_some();
             assert!(!is_stuck, "group {group} has no head");
             let count = behind.len() as u64 + self.tails.bookmarks.count_before(group, u64::MAX);
             assert_eq!(
                 count,
-                u64::from(it.waiting),
+                u64::from(members.waiting),
                 "waiting messages of group {group}"
             );
             waiting += count;

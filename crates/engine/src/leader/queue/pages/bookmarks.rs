@@ -100,7 +100,7 @@ impl Bookmarks {
 }
 
 /// The first message and the number of messages of each list in sorted `messages`.
-pub(super) fn by_list(messages: &[ListPosition]) -> impl Iterator<Item = (ListPosition, u32)> {
+pub(crate) fn by_list(messages: &[ListPosition]) -> impl Iterator<Item = (ListPosition, u32)> {
     let lists = messages.chunk_by(|a, b| a.list == b.list);
     lists.filter_map(|list| Some((*list.first()?, u32::try_from(list.len()).ok()?)))
 }

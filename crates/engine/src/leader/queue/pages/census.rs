@@ -53,21 +53,11 @@ impl<'a> PageCensus<'a> {
                 queue.groups.tails.bookmarks.add(page.id, first, count);
                 continue;
             }
-            let (lanes, number) = (&mut *queue.lanes, *self.lanes_by_hash.get(&part.owner)?);
-            let lane = lanes.lanes.get_mut(number as usize)?;
-            lane.ready = lane
-                .ready
-                .checked_add(count)
-                .filter(|ready| *ready <= lane.pending)?;
-            lanes.ready += u64::from(count);
-            lanes
-                .returned
-                .add_paged(&mut lane.returned, position, count);
-            let list = list_number(number, part.has_own_expiry);
-            lanes
-                .returned
-                .bookmarks
-                .add(page.id, ListPosition { list, position }, count);
+            let lane = *self.lanes_by_hash.get(&part.owner)?;
+            let list = list_number(lane, part.has_own_expiry);
+            let first = ListPosition { list, position };
+            queue.lanes.count_mixed_ready(lane, count)?;
+            queue.lanes.add_bookmark(page.id, first, count);
         }
         Some(())
     }

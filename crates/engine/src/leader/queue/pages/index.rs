@@ -28,7 +28,7 @@ pub(crate) struct PageIndex {
     /// The last page that could not be read, and the time of its retry.
     unreadable: Option<(u64, Millis)>,
     /// The size of the page that consumers loaded last.
-    pub(crate) last_loaded: u32,
+    pub(super) last_loaded: u32,
     pub(super) cursors: Cursors,
 }
 

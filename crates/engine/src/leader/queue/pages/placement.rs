@@ -6,7 +6,7 @@ use tanda_model::Millis;
 use super::bookmarks::{ListPosition, by_list};
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::Found;
-use crate::leader::queue::lanes::returned::{lane_of, list_number};
+use crate::leader::queue::lanes::returned::list_number;
 use crate::leader::queue::throttled::wait_pages::WaitPages;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::storage::page::PageKind;
@@ -66,17 +66,7 @@ impl Placement<'_> {
         match self.page.kind {
             PageKind::Delayed => return,
             PageKind::Lane | PageKind::Ready => {
-                queue.lanes.returned.bookmarks.remove(&listed);
-                for (first, count) in by_list(&listed) {
-                    let lane = lane_of(first.list);
-                    let lanes = &mut *queue.lanes;
-                    if let Some(state) = lanes.lanes.get_mut(lane as usize) {
-                        lanes
-                            .returned
-                            .remove_paged(&mut state.returned, lane, count);
-                    }
-                    queue.lanes.end_stall(&queue.state.entries, lane);
-                }
+                queue.lanes.remove_mixed_page(&queue.state.entries, &listed);
             }
             PageKind::Behind => {
                 queue.groups.tails.bookmarks.remove(&listed);
@@ -141,14 +131,8 @@ impl Placement<'_> {
             PageKind::Delayed => {}
             PageKind::Behind => queue.groups.tails.bookmarks.insert(self.page.id, listed),
             PageKind::Lane | PageKind::Ready => {
-                let lanes = &mut *queue.lanes;
-                lanes.returned.bookmarks.insert(self.page.id, listed);
                 for (first, count) in by_list(listed) {
-                    if let Some(lane) = lanes.lanes.get_mut(lane_of(first.list) as usize) {
-                        lanes
-                            .returned
-                            .add_paged(&mut lane.returned, first.position, count);
-                    }
+                    queue.lanes.add_bookmark(self.page.id, first, count);
                 }
             }
         }

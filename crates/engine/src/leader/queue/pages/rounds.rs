@@ -11,7 +11,7 @@ use tanda_model::{EngineConfig, Millis};
 
 use super::bookmarks::{Bookmarks, ListPosition};
 use super::residency::Residency;
-use super::sweep::{Choice, Eligibility};
+use super::sweep::{Choice, may_page};
 use crate::leader::queue::Queue;
 use crate::leader::queue::lanes::returned::lane_of;
 use crate::page_bytes;
@@ -253,10 +253,7 @@ impl Rounds<'_> {
     }
 
     fn may_page(&self, slot: Slot) -> bool {
-        let Self {
-            queue, now, kind, ..
-        } = *self;
-        Eligibility { queue, now }.allows(kind, slot)
+        may_page(self.queue, self.now, self.kind, slot)
     }
 }
 

@@ -25,8 +25,12 @@ const MERGED_PAGES: usize = 8;
 /// Merging may rewrite this many messages for each new one.
 const MERGED_PER_MESSAGE: u64 = 4;
 
-/// A due time or a list, and a position.
-type Key = (u64, u64);
+/// A message's place in a sweep.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, derive_more::Constructor)]
+struct Key {
+    due_or_list: u64,
+    position: u64,
+}
 
 /// Where the sweeps of a queue continue.
 #[derive(Debug, Default)]
@@ -117,7 +121,7 @@ impl Sweep<'_> {
         }
         *self.cursor(kind) = found.messages.first()?.0;
         if let Some(pages) = self.pages_to_merge(kind, &found.messages) {
-            self.cursor(kind).1 = 0;
+            self.cursor(kind).position = 0;
             return Some(Choice::Merge(pages));
         }
         let slots = found.messages.into_iter().map(|(_, slot)| slot);
@@ -135,10 +139,10 @@ impl Sweep<'_> {
 
     fn collect(&self, kind: PageKind, from: Key) -> Found {
         let queue = &*self.queue;
-        let list = u32::try_from(from.0).unwrap_or(u32::MAX);
+        let list = u32::try_from(from.due_or_list).unwrap_or(u32::MAX);
         let start = ListPosition {
             list,
-            position: from.1,
+            position: from.position,
         };
         match kind {
             PageKind::Lane | PageKind::Ready => {
@@ -147,19 +151,21 @@ impl Sweep<'_> {
                     let from = start.max(ListPosition { list, position: 0 });
                     let set = queue.lanes.at(lane_of(list)).returned.iter();
                     let later = set.flat_map(move |set| set.later_from(from));
-                    later.map(move |(position, slot)| ((list.into(), position), slot))
+                    later.map(move |(position, slot)| (Key::new(list.into(), position), slot))
                 });
                 self.take(kind, messages)
             }
             PageKind::Delayed => {
-                let before = (Millis(from.0), from.1.saturating_sub(1));
+                let before = (Millis(from.due_or_list), from.position.saturating_sub(1));
                 let messages = queue.delayed.after(Some(before.max((self.now, u64::MAX))));
-                let messages = messages.map(|((due, position), slot)| ((due.0, position), slot));
+                let messages =
+                    messages.map(|((due, position), slot)| (Key::new(due.0, position), slot));
                 self.take(kind, messages)
             }
             PageKind::Behind => {
                 let messages = queue.groups.tails.from(start);
-                let messages = messages.map(|(at, slot)| ((at.list.into(), at.position), slot));
+                let messages =
+                    messages.map(|(at, slot)| (Key::new(at.list.into(), at.position), slot));
                 self.take(kind, messages)
             }
         }
@@ -174,14 +180,9 @@ impl Sweep<'_> {
                 break;
             }
             // The state does not know the due time of a short internal delay.
-            let is_logged = kind != PageKind::Delayed || queue.due(slot) == Some(Millis(key.0));
-            if is_logged
-                && (Eligibility {
-                    queue,
-                    now: self.now,
-                })
-                .allows(kind, slot)
-            {
+            let is_logged =
+                kind != PageKind::Delayed || queue.due(slot) == Some(Millis(key.due_or_list));
+            if is_logged && may_page(queue, self.now, kind, slot) {
                 found.messages.push((key, slot));
             }
         }
@@ -206,8 +207,9 @@ impl Sweep<'_> {
             return None;
         }
         let sparse = (self.config.page_messages / SPARSE_PART).max(2);
-        let lists = messages.chunk_by(|a, b| a.0.0 == b.0.0);
-        let mut lists = lists.filter_map(|it| u32::try_from(it.first()?.0.0).ok());
+        let lists = messages.chunk_by(|(a, _), (b, _)| a.due_or_list == b.due_or_list);
+        let firsts = lists.filter_map(<[_]>::first);
+        let mut lists = firsts.filter_map(|(key, _)| u32::try_from(key.due_or_list).ok());
         let list = lists.find(|list| {
             bookmarks
                 .sparse_pages(*list, sparse)
@@ -223,32 +225,25 @@ impl Sweep<'_> {
     }
 }
 
-/// Says which waiting messages a mixed page can hold.
-pub(super) struct Eligibility<'a> {
-    pub(in crate::leader::queue) queue: &'a Queue,
-    pub(in crate::leader::queue) now: Millis,
-}
-
-impl Eligibility<'_> {
-    pub(super) fn allows(&self, kind: PageKind, slot: Slot) -> bool {
-        let (queue, entry) = (self.queue, self.queue.entries.at(slot));
-        let key = queue.keys.at(entry.lane);
-        let fits_kind = match kind {
-            PageKind::Lane | PageKind::Ready => {
-                is_pageable(entry) && !queue.throttled.is_woken(entry.lane, slot)
-            }
-            PageKind::Delayed => is_pageable(entry),
-            PageKind::Behind => !entry.flags.has(Flags::TRANSIENT),
-        };
-        // A page names a lane by its key, which leaves out the size class.
-        fits_kind
-            && key.size_class == 0
-            && key.name.len() <= KEY_BYTES_MAX
-            && queue
-                .expiry
-                .expires_at(queue, slot)
-                .is_none_or(|at| at > self.now)
-    }
+/// Whether a mixed page of this kind can hold a waiting message.
+pub(super) fn may_page(queue: &Queue, now: Millis, kind: PageKind, slot: Slot) -> bool {
+    let entry = queue.entries.at(slot);
+    let key = queue.keys.at(entry.lane);
+    let fits_kind = match kind {
+        PageKind::Lane | PageKind::Ready => {
+            is_pageable(entry) && !queue.throttled.is_woken(entry.lane, slot)
+        }
+        PageKind::Delayed => is_pageable(entry),
+        PageKind::Behind => !entry.flags.has(Flags::TRANSIENT),
+    };
+    // A page names a lane by its key, which leaves out the size class.
+    fits_kind
+        && key.size_class == 0
+        && key.name.len() <= KEY_BYTES_MAX
+        && queue
+            .expiry
+            .expires_at(queue, slot)
+            .is_none_or(|at| at > now)
 }
 
 /// Messages with longer fairness keys stay in memory, since few of them would fit into a page.

@@ -44,6 +44,15 @@ pub(crate) struct Expiry {
 
 type Index = BTreeMap<(Millis, Slot), ExpiryLocation>;
 
+/// An indexed message, with the time at which it expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Listed {
+    at: Millis,
+    slot: Slot,
+    /// The time is the message's own, not the end of the queue's TTL.
+    is_own: bool,
+}
+
 /// The messages that are listed next.
 #[derive(Clone, Copy, Debug)]
 enum Indexing {
@@ -103,11 +112,13 @@ impl Expiry {
         self.indexing = Some(Indexing::DelayedAfter(None));
     }
 
-    /// The listed message that expires first, and whether it has its own time.
-    fn first(&self) -> Option<(Millis, Slot, bool)> {
-        let own = self.index.keys().next().map(|it| (it.0, it.1, true));
+    /// The listed message that expires first.
+    fn first(&self) -> Option<Listed> {
+        let listed = |at, slot, is_own| Listed { at, slot, is_own };
+        let own = self.index.keys().next();
+        let own = own.map(|&(at, slot)| listed(at, slot, true));
         let aged = self.by_age.keys().next().zip(self.ttl_ms);
-        let aged = aged.map(|((at, slot), ttl_ms)| (at.after_ms(ttl_ms), *slot, false));
+        let aged = aged.map(|(&(at, slot), ttl_ms)| listed(at.after_ms(ttl_ms), slot, false));
         own.into_iter().chain(aged).min()
     }
 
@@ -122,7 +133,7 @@ impl Expiry {
     /// When the next message expires, or a page must be read to find out.
     #[inline]
     pub(crate) fn next(&self, pages: &PageIndex) -> Option<Millis> {
-        let listed = self.first().map(|(at, ..)| at);
+        let listed = self.first().map(|first| first.at);
         let paged = pages.next_expiry(self.ttl_ms).map(|(at, _)| at);
         [listed, self.oldest, paged].into_iter().flatten().min()
     }
@@ -248,24 +259,21 @@ impl Expirer<'_> {
     /// Lists at most `budget` of the messages that preceded a new TTL or length limit. Returns true
     /// when done.
     pub(crate) fn index_backlog(&mut self, budget: u32) -> bool {
-        if self.0.delayed.is_indexing() {
-            self.0.delayed.index_slice();
+        let queue = &mut *self.0;
+        if queue.delayed.is_indexing() {
+            queue.delayed.index_slice();
             return false;
         }
-        self.0.expiry.indexing = match self.0.expiry.indexing {
+        queue.expiry.indexing = match queue.expiry.indexing {
             None => None,
             Some(Indexing::DelayedAfter(after)) => {
-                let some: Vec<_> = self
-                    .0
-                    .delayed
-                    .after(after)
-                    .take(budget as usize / 16)
-                    .collect();
+                let most = budget as usize / 16;
+                let some: Vec<_> = queue.delayed.after(after).take(most).collect();
                 for ((due, _), slot) in &some {
-                    self.0.expiry.list_delayed(&self.0.state, *slot, *due);
+                    queue.expiry.list_delayed(&queue.state, *slot, *due);
                 }
-                if some.len() < budget as usize / 16 {
-                    self.0.expiry.indexing = Some(Indexing::SlotsFrom(0));
+                if some.len() < most {
+                    queue.expiry.indexing = Some(Indexing::SlotsFrom(0));
                     return self.index_backlog(budget);
                 }
                 Some(Indexing::DelayedAfter(some.last().map(|(key, _)| *key)))
@@ -273,21 +281,19 @@ impl Expirer<'_> {
             Some(Indexing::SlotsFrom(from)) => {
                 use Location::{Behind, Parked, Ready, Stopped, Throttled};
                 let budget = budget / 4;
-                for slot in self.0.entries.live_slots(from, budget).collect::<Vec<_>>() {
-                    let entry = self.0.entries.at(slot);
+                for slot in queue.entries.live_slots(from, budget).collect::<Vec<_>>() {
+                    let entry = queue.entries.at(slot);
                     if matches!(entry.location, Behind | Parked | Stopped | Throttled)
                         || entry.location == Ready && entry.flags.has(Flags::EXPIRES)
                     {
-                        self.0
-                            .expiry
-                            .list(&self.0.state, slot, ExpiryLocation::Known);
+                        queue.expiry.list(&queue.state, slot, ExpiryLocation::Known);
                     }
                 }
                 let next = from.saturating_add(budget);
-                (next < self.0.entries.slots()).then_some(Indexing::SlotsFrom(next))
+                (next < queue.entries.slots()).then_some(Indexing::SlotsFrom(next))
             }
         };
-        self.0.expiry.indexing.is_none()
+        queue.expiry.indexing.is_none()
     }
 
     /// Recomputes when the oldest ready message expires.
@@ -310,21 +316,18 @@ impl Expirer<'_> {
 
     /// Takes a message that has expired by `now` from its lane or list.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
-        let paged = self
-            .0
-            .paged
-            .next_expiry(self.0.expiry.ttl_ms)
-            .filter(|it| it.0 <= now);
-        if let Some((at, page)) = paged
-            && self.0.expiry.first().is_none_or(|first| at < first.0)
+        let queue = &mut *self.0;
+        if let Some((at, page)) = queue.paged.next_expiry(queue.expiry.ttl_ms)
+            && at <= now
+            && queue.expiry.first().is_none_or(|first| at < first.at)
         {
             return Expired::InMixedPage(page);
         }
-        if let Some((_, slot, is_own)) = self.0.expiry.first().filter(|it| it.0 <= now)
-            && let Some((_, expiry_location)) = self.0.expiry.index_mut(is_own).pop_first()
+        if let Some(Listed { slot, is_own, .. }) = queue.expiry.first().filter(|it| it.at <= now)
+            && let Some((_, expiry_location)) = queue.expiry.index_mut(is_own).pop_first()
         {
             // The message may be in the other index too.
-            self.0.expiry.unlist_listed(&self.0.state, slot);
+            queue.expiry.unlist_listed(&queue.state, slot);
             return if self.take_listed(slot, expiry_location) {
                 Expired::Message(slot)
             } else {
@@ -335,19 +338,11 @@ impl Expirer<'_> {
         if self.0.expiry.oldest.is_none_or(|at| at > now) {
             return Expired::Nothing;
         }
-        let Some((lane, slot)) = self
-            .0
-            .lanes
-            .peek_oldest(&self.0.state.entries, Subset::QueueTtl)
-        else {
-            return Expired::Nothing;
-        };
-        match slot {
-            None => Expired::InPage(lane),
-            Some(slot) if self.0.lanes.take_slot(&self.0.state.entries, slot) => {
-                Expired::Message(slot)
-            }
-            Some(_) => Expired::Nothing,
+        let (lanes, entries) = (&mut self.0.lanes, &self.0.state.entries);
+        match lanes.peek_oldest(entries, Subset::QueueTtl) {
+            Some((lane, None)) => Expired::InPage(lane),
+            Some((_, Some(slot))) if lanes.take_slot(entries, slot) => Expired::Message(slot),
+            Some(_) | None => Expired::Nothing,
         }
     }
 
@@ -391,15 +386,14 @@ pub(crate) fn assert_invariants(queue: &Queue) {
     for ((at, slot), is_own) in own.chain(aged) {
         let is_there = queue.entries.live(*slot).is_some();
         assert!(is_there, "{name}: slot {slot} expires and is free");
+        let listed = queue.expiry.listed_at(queue, *slot);
         assert!(
-            queue
-                .expiry
-                .listed_at(queue, *slot)
-                .contains(&Some((*at, is_own))),
+            listed.contains(&Some((*at, is_own))),
             "{name}: {slot} expires"
         );
     }
-    let due: BTreeMap<_, _> = queue.delayed.after(None).map(|it| (it.1, it.0.0)).collect();
+    let delayed = queue.delayed.after(None);
+    let due: BTreeMap<_, _> = delayed.map(|((due, _), slot)| (slot, due)).collect();
     for slot in slots() {
         let Some(at) = queue.expiry.expires_at(queue, slot) else {
             continue;

@@ -108,10 +108,8 @@ impl LengthLimits<'_> {
     /// The limit that another message of average size would exceed.
     pub(crate) fn reached_limit(&self) -> Option<ReachedLimit> {
         let queue = self.0;
-        let (overflow, waiting) = (
-            queue.settings().overflow()?,
-            queue.pending_dead_letters.waiting.held_up(),
-        );
+        let overflow = queue.settings().overflow()?;
+        let waiting = queue.pending_dead_letters.waiting.held_up();
         let (mut messages, mut bytes) = (queue.depth(), queue.body_lens.pending);
         if overflow == Overflow::Reject && keeps_dead_letters(queue.settings()) {
             messages += waiting.messages;
@@ -147,15 +145,11 @@ impl LengthLimits<'_> {
 
     /// Whether this message, after `before` others, would exceed a limit.
     pub(crate) fn is_full_for(&self, form: Form, content: &[u8], before: u64) -> bool {
-        let queue = self.0;
-        let depth = queue.depth().saturating_add(before);
-        queue
-            .settings()
-            .max_messages
-            .is_some_and(|max| depth >= max)
-            || self
-                .max_bytes()
-                .is_some_and(|max| queue.body_lens.pending + body_bytes(form, content) > max)
+        let depth = self.0.depth().saturating_add(before);
+        let bytes = || self.0.body_lens.pending + body_bytes(form, content);
+        let max_messages = self.0.settings().max_messages;
+        max_messages.is_some_and(|max| depth >= max)
+            || self.max_bytes().is_some_and(|max| bytes() > max)
     }
 
     /// Waiting at-least-once dead letters count against the limits, or they would be unbounded.

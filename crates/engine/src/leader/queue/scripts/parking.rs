@@ -156,22 +156,22 @@ impl Parking {
             return None;
         }
         self.soon.remove(&position);
-        let it = self.parked.get_mut(&position)?;
-        it.next = NextTry::Running;
-        Some((position, it.slot))
+        let parked = self.parked.get_mut(&position)?;
+        parked.next = NextTry::Running;
+        Some((position, parked.slot))
     }
 
     pub(crate) fn set_next(&mut self, position: u64, next: NextTry) {
         self.unlist(position);
-        if let Some(it) = self.parked.get_mut(&position) {
-            it.next = next;
+        if let Some(parked) = self.parked.get_mut(&position) {
+            parked.next = next;
             self.list(position, next);
         }
     }
 
     pub(crate) fn set_error(&mut self, position: u64, error: &str) {
-        if let Some(it) = self.parked.get_mut(&position) {
-            it.error = error.into();
+        if let Some(parked) = self.parked.get_mut(&position) {
+            parked.error = error.into();
         }
     }
 
@@ -239,7 +239,7 @@ impl Parking {
     }
 
     /// Whether a stopped message no longer has an unclassified one ahead of it.
-    pub(crate) fn has_passable(&self) -> bool {
+    pub(super) fn has_passable(&self) -> bool {
         self.first_passable().is_some()
     }
 
@@ -260,17 +260,17 @@ impl Parking {
     }
 
     pub(crate) fn assert_invariants(&self, entries: &Entries) {
-        for (position, it) in &self.parked {
-            let entry = entries.at(it.slot);
+        for (position, parked) in &self.parked {
+            let entry = entries.at(parked.slot);
             assert_eq!(entry.position, *position, "position of {}", entry.id);
             assert_eq!(entry.location, Location::Parked, "location of {}", entry.id);
             assert!(self.ids.contains(&entry.id), "{} is not listed", entry.id);
             let lists = [
                 self.soon.contains(position),
                 self.on_change.contains(position),
-                matches!(it.next, NextTry::At(at) if self.timed.contains(&(at, *position))),
+                matches!(parked.next, NextTry::At(at) if self.timed.contains(&(at, *position))),
             ];
-            let expected = usize::from(it.next != NextTry::Running);
+            let expected = usize::from(parked.next != NextTry::Running);
             let listed = lists.into_iter().filter(|is_there| *is_there).count();
             assert_eq!(listed, expected, "lists that {} is on", entry.id);
         }

@@ -28,8 +28,14 @@ pub(super) struct ActiveKey {
     pub(super) weight: u32,
     /// The lease time per weight.
     pub(super) total: u128,
-    /// Each ranked lane, after its ring.
-    pub(super) lanes: Vec<(u16, u32)>,
+    pub(super) lanes: Vec<RankedLane>,
+}
+
+/// A ranked lane, with the number of its ring.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RankedLane {
+    pub(super) ring: u16,
+    pub(super) lane: u32,
 }
 
 impl ActiveKey {
@@ -81,7 +87,7 @@ impl ActiveKeys {
             .copied()
     }
 
-    /// The caller must give a new key a lease or a lane.
+    /// A new key counts as free until the caller adds a lease or a ranked lane to it.
     pub(super) fn find_or_add(&mut self, name: &str, guess: u32) -> u32 {
         self.find(name, guess).unwrap_or_else(|| self.add(name))
     }

@@ -104,10 +104,12 @@ impl TenantGate<'_> {
             .tenants
             .take_if(|it| it.ranking.is_some() != shares_time);
         let key = key.filter(|_| outdated.is_none());
-        if let Some(it) = queue.tenants.as_mut().or(outdated.as_mut()) {
-            let keys: Vec<Arc<str>> =
-                key.map_or_else(|| it.held.keys().cloned().collect(), |key| vec![key.into()]);
-            for lane in keys.iter().flat_map(|key| it.take_held(key)) {
+        if let Some(tenants) = queue.tenants.as_mut().or(outdated.as_mut()) {
+            let keys: Vec<Arc<str>> = key.map_or_else(
+                || tenants.held.keys().cloned().collect(),
+                |key| vec![key.into()],
+            );
+            for lane in keys.iter().flat_map(|key| tenants.take_held(key)) {
                 queue.lanes.end_hold(lane);
             }
         }
@@ -139,25 +141,25 @@ impl TenantGate<'_> {
     /// Takes account of the leases that have ended, and of the lanes that have changed.
     pub(crate) fn catch_up(&mut self, now: Millis) {
         let queue = &mut *self.0;
-        let Some(it) = queue.tenants.as_deref_mut() else {
+        let Some(tenants) = queue.tenants.as_deref_mut() else {
             return;
         };
-        while let Some((key, since)) = it.ended.pop() {
-            if let Some((name, held)) = it.held.remove_entry(&*it.keys.at(key).name) {
-                it.key_bytes -= name.len();
+        while let Some((key, since)) = tenants.ended.pop() {
+            if let Some((name, held)) = tenants.held.remove_entry(&*tenants.keys.at(key).name) {
+                tenants.key_bytes -= name.len();
                 held.into_iter().for_each(|lane| queue.lanes.end_hold(lane));
             }
-            if let Some(ranking) = &mut it.ranking {
+            if let Some(ranking) = &mut tenants.ranking {
                 // First, so that a key whose lane is back keeps its total.
-                ranking.follow(&mut queue.lanes, &queue.state, &mut it.keys);
-                ranking.charge(&mut it.keys, key, since.map_or(0, |it| it.until(now)));
+                ranking.follow(&mut queue.lanes, &queue.state, &mut tenants.keys);
+                ranking.charge(&mut tenants.keys, key, since.map_or(0, |it| it.until(now)));
             } else {
-                it.keys.at_mut(key).leases -= 1;
-                it.keys.remove_if_idle(key);
+                tenants.keys.at_mut(key).leases -= 1;
+                tenants.keys.remove_if_idle(key);
             }
         }
-        if let Some((ranking, lanes)) = it.ranking.as_mut().zip(queue.lanes.allocated_mut()) {
-            ranking.follow(lanes, &queue.state, &mut it.keys);
+        if let Some((ranking, lanes)) = tenants.ranking.as_mut().zip(queue.lanes.allocated_mut()) {
+            ranking.follow(lanes, &queue.state, &mut tenants.keys);
         }
     }
 
@@ -180,17 +182,17 @@ impl TenantGate<'_> {
         }
         let key = &*queue.state.keys.at(lane).name;
         let may_deliver = TenantLimits(queue).may_deliver_key(key);
-        let Some(it) = queue.tenants.as_deref_mut().filter(|_| !may_deliver) else {
+        let Some(tenants) = queue.tenants.as_deref_mut().filter(|_| !may_deliver) else {
             return Verdict::Deliver;
         };
-        let mut held = it.take_held(key);
+        let mut held = tenants.take_held(key);
         held.retain(|it| {
             queue.lanes.lane(*it).is_some_and(|it| it.held)
                 && *queue.state.keys.at(*it).name == *key
         });
         held.push(lane);
-        it.held.insert(key.into(), held);
-        it.key_bytes += key.len();
+        tenants.held.insert(key.into(), held);
+        tenants.key_bytes += key.len();
         queue.lanes.hold(lane);
         Verdict::Held(lane)
     }
@@ -198,17 +200,17 @@ impl TenantGate<'_> {
     /// Call after a message was taken for a consumer.
     pub(crate) fn on_delivery(&mut self, slot: Slot) {
         let queue = &mut *self.0;
-        let Some(it) = queue.tenants.as_deref_mut() else {
+        let Some(tenants) = queue.tenants.as_deref_mut() else {
             return;
         };
         let (state, entry) = (&queue.state, queue.state.entries.at(slot));
-        if it.ranking.is_some()
-            && let Some(key) = it.key_of(state, slot)
-            && let Some(ranking) = &mut it.ranking
+        if tenants.ranking.is_some()
+            && let Some(key) = tenants.key_of(state, slot)
+            && let Some(ranking) = &mut tenants.ranking
         {
-            ranking.on_delivery(it.keys.at_mut(key), entry, &queue.lanes, state);
+            ranking.on_delivery(tenants.keys.at_mut(key), entry, &queue.lanes, state);
         } else if entry.location == Location::Leased {
-            it.on_lease(state.key_of(slot));
+            tenants.on_lease(state.key_of(slot));
         }
     }
 }
@@ -257,7 +259,11 @@ impl TenantLimits<'_> {
     pub(super) fn assert_invariants(&self) {
         let queue = self.0;
         let mut held = 0;
-        for (lane, ready) in queue.lanes.blocked().filter(|it| queue.lanes.at(it.0).held) {
+        for (lane, ready) in queue
+            .lanes
+            .blocked()
+            .filter(|(lane, _)| queue.lanes.at(*lane).held)
+        {
             let key = &*queue.keys.at(lane).name;
             assert!(
                 !self.may_deliver_key(key),
@@ -271,25 +277,25 @@ impl TenantLimits<'_> {
             held += u64::from(ready);
         }
         assert_eq!(held, queue.lanes.held_ready, "held messages");
-        let Some(it) = &queue.tenants else {
+        let Some(tenants) = &queue.tenants else {
             return;
         };
         let mut leases = BTreeMap::new();
         for (_, lease) in queue.leases.iter() {
             *leases.entry(queue.key_of(lease.slot)).or_insert(0) += 1;
         }
-        let keys = it
+        let keys = tenants
             .keys
             .iter()
             .inspect(|(_, key)| assert!(!key.is_idle(), "{key:?} was not removed"));
         let counted = keys.map(|(_, key)| (&*key.name, key.leases));
         assert_eq!(
             leases,
-            counted.filter(|it| it.1 > 0).collect(),
+            counted.filter(|(_, leases)| *leases > 0).collect(),
             "leases by key"
         );
-        if let Some(ranking) = &it.ranking {
-            ranking.assert_invariants(&queue.lanes, queue, &it.keys);
+        if let Some(ranking) = &tenants.ranking {
+            ranking.assert_invariants(&queue.lanes, queue, &tenants.keys);
         }
     }
 }

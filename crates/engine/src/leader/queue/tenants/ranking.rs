@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use tanda_base::collections::Chunks;
 
-use super::active::{ActiveKey, ActiveKeys};
+use super::active::{ActiveKey, ActiveKeys, RankedLane};
 use crate::leader::queue::lanes::Lanes;
 use crate::leader::queue::lanes::rings::Ring;
 use crate::state::queue::QueueState;
@@ -85,23 +85,25 @@ impl Ranking {
         });
         if let Some(from) = self.backlog {
             let (some, next) = lanes.some(from, STEP_LANES);
-            changed.extend(some.map(|it| it.0));
+            changed.extend(some.map(|(lane, _)| lane));
             self.backlog = next;
         }
         for lane in changed.drain(..) {
             let old = self.last_key_of(lane);
             let was_ranked = keys
                 .get(old)
-                .is_some_and(|it| it.lanes.iter().any(|it| it.1 == lane));
+                .is_some_and(|key| key.lanes.iter().any(|it| it.lane == lane));
             if was_ranked {
-                self.change(keys.at_mut(old), |it| it.lanes.retain(|it| it.1 != lane));
+                self.change(keys.at_mut(old), |key| {
+                    key.lanes.retain(|it| it.lane != lane)
+                });
             }
             if let Some(it) = lanes.lane(lane).filter(|it| it.is_on_ring()) {
                 let key = keys.find_or_add(&queue.keys.at(lane).name, old);
                 let (ring, fair) = (ring_number(it.priority, it.size_class), self.fair_total);
                 self.change(keys.at_mut(key), |it| {
                     (it.weight, it.total) = (weight_of(lane, lanes, queue), it.total.max(fair));
-                    it.lanes.push((ring, lane));
+                    it.lanes.push(RankedLane { ring, lane });
                 });
                 self.set_key_of(lane, key);
             }
@@ -128,7 +130,7 @@ impl Ranking {
             it.total = total.saturating_add(SCALE / u128::from(it.weight));
             // Saves a rank that `follow` would remove at once.
             if it.leases > 0 && !lanes.lane(lane).is_some_and(|it| it.is_on_ring()) {
-                it.lanes.retain(|it| it.1 != lane);
+                it.lanes.retain(|it| it.lane != lane);
             }
         });
         self.fair_total = fair.max(total).saturating_add(SCALE / self.weights.max(1));
@@ -171,7 +173,7 @@ impl Ranking {
         for (number, key) in keys.iter() {
             expected.weights += u128::from(key.weight);
             expected.set_of(key).extend(ranks(key));
-            for &(_, lane) in &key.lanes {
+            for &RankedLane { lane, .. } in &key.lanes {
                 assert!(
                     lanes.at(lane).is_on_ring(),
                     "{key:?} is ranked without a turn"
@@ -216,7 +218,7 @@ impl Ranking {
 }
 
 fn ranks(key: &ActiveKey) -> impl Iterator<Item = Rank> {
-    key.lanes.iter().map(|&(ring, lane)| Rank {
+    key.lanes.iter().map(|&RankedLane { ring, lane }| Rank {
         ring,
         leases: (u64::from(key.leases) << 32) / u64::from(key.weight),
         total: key.total,

@@ -34,9 +34,9 @@ pub(crate) struct Throttled {
     pub(crate) active: Vec<Active>,
     pub(crate) lists: WaitLists,
     /// The lists of the woken messages that reserve capacity, by lane and slot.
-    pub(super) reserved: BTreeMap<(u32, Slot), u32>,
+    reserved: BTreeMap<(u32, Slot), u32>,
     /// The same for the other woken messages.
-    pub(super) unreserved: BTreeMap<(u32, Slot), u32>,
+    unreserved: BTreeMap<(u32, Slot), u32>,
     /// Buckets with a list that can go on, although their capacity has not changed.
     pub(crate) to_wake: BTreeSet<u32>,
     /// The throttled messages that the scheduler has met in a row.
@@ -81,7 +81,7 @@ pub(super) struct Wait {
     /// Messages in the wait lists.
     pub(super) in_wait_lists: u64,
     /// Woken messages that reserve capacity.
-    pub(super) reserved: u64,
+    reserved: u64,
 }
 
 impl Default for Wait {
@@ -155,10 +155,10 @@ impl Throttled {
 
     pub(crate) fn declare(&mut self, throttle: u32, scope: Scope) {
         let known = self.active.iter_mut().find(|it| it.throttle == throttle);
-        if let Some(it) = known {
-            it.subscribers += 1;
+        if let Some(active) = known {
+            active.subscribers += 1;
             // The index of a dropped throttle may have been reused.
-            it.scope = scope;
+            active.scope = scope;
             return;
         }
         self.active.push(Active {
@@ -172,18 +172,18 @@ impl Throttled {
     /// Removes one subscriber's declaration. Returns true if the throttle no longer applies.
     pub(crate) fn withdraw(&mut self, throttle: u32) -> bool {
         let known = self.active.iter_mut().find(|it| it.throttle == throttle);
-        let Some(it) = known else { return false };
-        it.subscribers -= 1;
-        it.subscribers == 0
+        let Some(active) = known else { return false };
+        active.subscribers -= 1;
+        active.subscribers == 0
     }
 
-    pub(super) fn wait(&self, hold: BucketRef, priority: u8) -> Option<&Wait> {
+    fn wait(&self, hold: BucketRef, priority: u8) -> Option<&Wait> {
         let mut active = self.active.iter();
         let active = active.find(|it| it.throttle == hold.throttle)?;
         active.waits.get(&(hold.bucket, priority))
     }
 
-    pub(super) fn wait_mut(&mut self, hold: BucketRef, priority: u8) -> Option<&mut Wait> {
+    fn wait_mut(&mut self, hold: BucketRef, priority: u8) -> Option<&mut Wait> {
         let mut active = self.active.iter_mut();
         let active = active.find(|it| it.throttle == hold.throttle)?;
         Some(active.waits.entry((hold.bucket, priority)).or_default())
@@ -252,11 +252,11 @@ impl Throttled {
             .copied()
     }
 
-    pub(crate) fn is_woken(&self, lane: u32, slot: Slot) -> bool {
+    pub(super) fn is_woken(&self, lane: u32, slot: Slot) -> bool {
         self.woken_from(lane, slot).is_some()
     }
 
-    pub(super) fn woken(&self) -> usize {
+    fn woken(&self) -> usize {
         self.reserved.len() + self.unreserved.len()
     }
 
@@ -265,15 +265,15 @@ impl Throttled {
     }
 
     /// Tracks a message that is about to return from `list` to its lane.
-    pub(super) fn add_woken(&mut self, list: u32, slot: Slot, reserves: bool) {
-        let it = self.lists.at_mut(list);
-        let key = (it.key.lane, slot);
-        it.woken += 1;
+    fn add_woken(&mut self, list: u32, slot: Slot, reserves: bool) {
+        let wait_list = self.lists.at_mut(list);
+        let key = (wait_list.key.lane, slot);
+        wait_list.woken += 1;
         if reserves {
             self.reserved.insert(key, list);
             self.change_wait(list, |wait| wait.reserved += 1);
         } else {
-            it.unreserved += 1;
+            wait_list.unreserved += 1;
             self.unreserved.insert(key, list);
         }
     }
@@ -281,11 +281,11 @@ impl Throttled {
     /// Untracks a woken message that left its lane and returns its bucket, which may wake another.
     pub(crate) fn unwake(&mut self, lane: u32, slot: Slot) -> Option<BucketRef> {
         let list = self.woken_from(lane, slot)?;
-        let it = self.lists.at_mut(list);
-        let hold = it.key.hold();
-        it.woken -= 1;
+        let wait_list = self.lists.at_mut(list);
+        let hold = wait_list.key.hold();
+        wait_list.woken -= 1;
         if self.unreserved.remove(&(lane, slot)).is_some() {
-            it.unreserved -= 1;
+            wait_list.unreserved -= 1;
         } else {
             self.reserved.remove(&(lane, slot));
             self.change_wait(list, |wait| wait.reserved -= 1);
@@ -301,26 +301,26 @@ impl Throttled {
             self.reserved.remove(&key);
             self.unreserved.insert(key, list);
             self.change_wait(list, |wait| wait.reserved -= 1);
-            let it = self.lists.at_mut(list);
-            it.unreserved += 1;
-            out.push(it.key.hold());
+            let wait_list = self.lists.at_mut(list);
+            wait_list.unreserved += 1;
+            out.push(wait_list.key.hold());
         }
     }
 
     /// Marks the wait as registered with the bucket. Returns true if it was not.
     pub(super) fn list(&mut self, hold: BucketRef, priority: u8) -> bool {
-        let it = self.wait_mut(hold, priority);
-        it.is_some_and(|it| !core::mem::replace(&mut it.listed, true))
+        let wait = self.wait_mut(hold, priority);
+        wait.is_some_and(|it| !core::mem::replace(&mut it.listed, true))
     }
 
     /// Marks the wait as deregistered. Returns true if something still waits and it must register
     /// again.
     pub(crate) fn unlist(&mut self, hold: BucketRef, priority: u8) -> bool {
-        let Some(it) = self.wait_mut(hold, priority) else {
+        let Some(wait) = self.wait_mut(hold, priority) else {
             return false;
         };
-        it.listed = false;
-        let waits = it.waits();
+        wait.listed = false;
+        let waits = wait.waits();
         self.drop_empty(hold, priority);
         waits
     }
@@ -332,10 +332,10 @@ impl Throttled {
 
     /// Blocks the whole queue on a bucket. Returns true if it must register with the bucket.
     pub(crate) fn close(&mut self, hold: BucketRef) -> bool {
-        let Some(it) = self.wait_mut(hold, 0) else {
+        let Some(wait) = self.wait_mut(hold, 0) else {
             return false;
         };
-        if !core::mem::replace(&mut it.closed, true) {
+        if !core::mem::replace(&mut wait.closed, true) {
             self.closed += 1;
         }
         self.list(hold, 0)
@@ -344,7 +344,9 @@ impl Throttled {
     /// Buckets that this queue is registered with.
     pub(crate) fn listed(&self) -> impl Iterator<Item = u32> {
         let waits = self.active.iter().flat_map(|it| &it.waits);
-        waits.filter(|(_, it)| it.listed).map(|(key, _)| key.0)
+        waits
+            .filter(|(_, it)| it.listed)
+            .map(|(&(bucket, _), _)| bucket)
     }
 
     /// Drops some waits of a deleted queue, adding their registered buckets to `out`. Returns true
@@ -376,9 +378,9 @@ impl Throttled {
     }
 
     /// Changes the wait that a list belongs to, unless the list is detached.
-    pub(super) fn change_wait(&mut self, list: u32, change: impl FnOnce(&mut Wait)) {
-        let it = self.lists.at(list);
-        let (hold, priority) = (it.key.hold(), it.priority);
+    fn change_wait(&mut self, list: u32, change: impl FnOnce(&mut Wait)) {
+        let wait_list = self.lists.at(list);
+        let (hold, priority) = (wait_list.key.hold(), wait_list.priority);
         if let Some(wait) = self.wait_mut(hold, priority) {
             change(wait);
             if wait.is_empty() {
@@ -389,11 +391,12 @@ impl Throttled {
 
     /// Counts a new message of a list. A list that it may let go on joins the end of the round.
     pub(super) fn count_added(&mut self, list: u32, signature: Option<u64>) {
-        let it = self.lists.at_mut(list);
-        let joins = it.len == 0 || it.signature != signature;
-        it.signature = signature.filter(|_| it.len == 0 || it.signature == signature);
-        it.len += 1;
-        let joins = joins && it.next == NIL;
+        let wait_list = self.lists.at_mut(list);
+        let joins = wait_list.len == 0 || wait_list.signature != signature;
+        wait_list.signature =
+            signature.filter(|_| wait_list.len == 0 || wait_list.signature == signature);
+        wait_list.len += 1;
+        let joins = joins && wait_list.next == NIL;
         self.in_wait_lists += 1;
         self.change_wait(list, |wait| wait.in_wait_lists += 1);
         if joins {
@@ -404,10 +407,10 @@ impl Throttled {
     /// Takes a message in memory from anywhere in its list.
     pub(super) fn take(&mut self, at: ListPosition) {
         self.lists.remove(at);
-        let it = self.lists.at_mut(at.list);
-        it.len -= 1;
-        if it.len == 0 {
-            it.deficit = 0;
+        let wait_list = self.lists.at_mut(at.list);
+        wait_list.len -= 1;
+        if wait_list.len == 0 {
+            wait_list.deficit = 0;
             self.suspend(at.list);
         }
         self.in_wait_lists -= 1;
@@ -419,10 +422,10 @@ impl Throttled {
     /// A message with this signature has found the bucket `full`. If all the messages of its former
     /// list need the same buckets, they stay there instead of following it one by one.
     pub(crate) fn suspend_for(&mut self, list: u32, full: BucketRef, signature: u64) {
-        if let Some(it) = self.lists.get(list)
-            && it.signature == Some(signature)
-            && it.key.hold() != full
-            && let Some(wait) = self.wait_mut(full, it.priority)
+        if let Some(wait_list) = self.lists.get(list)
+            && wait_list.signature == Some(signature)
+            && wait_list.key.hold() != full
+            && let Some(wait) = self.wait_mut(full, wait_list.priority)
         {
             if wait.suspended.last() != Some(&list) {
                 wait.suspended.push(list);
@@ -432,16 +435,16 @@ impl Throttled {
     }
 
     /// Takes a list off its bucket's ring.
-    pub(super) fn suspend(&mut self, list: u32) {
-        let it = self.lists.at_mut(list);
-        let (prev, next) = (it.prev, it.next);
+    fn suspend(&mut self, list: u32) {
+        let wait_list = self.lists.at_mut(list);
+        let (prev, next) = (wait_list.prev, wait_list.next);
         if next == NIL {
             return;
         }
         self.lists.at_mut(prev).next = next;
         self.lists.at_mut(next).prev = prev;
-        let it = self.lists.at_mut(list);
-        (it.prev, it.next) = (NIL, NIL);
+        let wait_list = self.lists.at_mut(list);
+        (wait_list.prev, wait_list.next) = (NIL, NIL);
         self.change_wait(list, |wait| {
             if wait.current == list {
                 wait.current = if next == list { NIL } else { next };
@@ -450,7 +453,7 @@ impl Throttled {
     }
 
     /// Gives a suspended list the turn that it has missed.
-    pub(super) fn resume(&mut self, list: u32) {
+    fn resume(&mut self, list: u32) {
         if self
             .lists
             .get(list)
@@ -461,7 +464,7 @@ impl Throttled {
         }
     }
 
-    pub(super) fn wake_again(&mut self, list: u32) {
+    fn wake_again(&mut self, list: u32) {
         self.to_wake
             .extend(self.lists.get(list).map(|it| it.key.bucket));
     }
@@ -477,8 +480,8 @@ impl Throttled {
         } else {
             self.lists.at(next).prev
         };
-        let it = self.lists.at_mut(list);
-        (it.prev, it.next) = (prev, next);
+        let wait_list = self.lists.at_mut(list);
+        (wait_list.prev, wait_list.next) = (prev, next);
         self.lists.at_mut(prev).next = list;
         self.lists.at_mut(next).prev = list;
     }

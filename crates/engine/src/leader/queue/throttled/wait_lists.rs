@@ -70,7 +70,7 @@ pub(super) struct WaitList {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
     pub(super) list: u32,
-    pub(super) count: u32,
+    count: u32,
 }
 
 /// Where the first message of a list is.
@@ -217,10 +217,10 @@ impl WaitLists {
     }
 
     fn count_pageable(&mut self, list: u32, change: i32) {
-        let it = self.at_mut(list);
-        let before = it.surplus();
-        it.pageable = it.pageable.saturating_add_signed(change);
-        let after = it.surplus();
+        let wait_list = self.at_mut(list);
+        let before = wait_list.surplus();
+        wait_list.pageable = wait_list.pageable.saturating_add_signed(change);
+        let after = wait_list.surplus();
         self.surplus = self.surplus + u64::from(after) - u64::from(before);
         let [before, after] = [before, after].map(|it| Some((it.checked_ilog2()?, list)));
         if before != after {
@@ -260,10 +260,8 @@ impl WaitLists {
             };
             run.iter().for_each(|at| self.remove(*at));
             let bookmarks = &mut self.at_mut(list).bookmarks;
-            bookmarks.insert(
-                bookmarks.partition_point(|it| it.0 < position),
-                (position, page),
-            );
+            let at = bookmarks.partition_point(|(first, _)| *first < position);
+            bookmarks.insert(at, (position, page));
             let count = u32::try_from(run.len()).unwrap_or(u32::MAX);
             runs.push(Run { list, count });
         }
@@ -351,21 +349,28 @@ impl WaitLists {
         for run in self.pages.values().flatten() {
             paged.entry(run.list).or_default().push(run.count);
         }
-        for (&list, it) in &self.lists {
+        for (&list, wait_list) in &self.lists {
             let runs = paged.remove(&list).unwrap_or_default();
-            assert_eq!(runs.len(), it.bookmarks.len(), "bookmarks of {it:?}");
+            assert_eq!(
+                runs.len(),
+                wait_list.bookmarks.len(),
+                "bookmarks of {wait_list:?}"
+            );
             let [pageable, pinned] = [&self.pageable, &self.pinned]
                 .map(|messages| messages.range(ListPosition::all_of(list)).count());
             assert_eq!(
-                pageable, it.pageable as usize,
-                "pageable messages of {it:?}"
+                pageable, wait_list.pageable as usize,
+                "pageable messages of {wait_list:?}"
             );
             let len = pageable + pinned + runs.iter().sum::<u32>() as usize;
-            assert_eq!(len, it.len as usize, "messages of {it:?}");
-            assert!(it.len + it.woken > 0, "{it:?} is unused");
+            assert_eq!(len, wait_list.len as usize, "messages of {wait_list:?}");
+            assert!(
+                wait_list.len + wait_list.woken > 0,
+                "{wait_list:?} is unused"
+            );
             if let Some((_, Head::InPage(page))) = self.first(list) {
                 let is_due = self.wanted.contains(&page) || self.is_unreadable(page);
-                assert!(is_due, "the first page of {it:?} is never loaded");
+                assert!(is_due, "the first page of {wait_list:?} is never loaded");
             }
         }
         assert!(paged.is_empty(), "pages of removed wait lists: {paged:?}");

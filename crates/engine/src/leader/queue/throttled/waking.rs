@@ -106,13 +106,13 @@ impl<'a> Waker<'a> {
                 woken.more = woken.steps > 0;
                 break;
             };
-            let it = lists.at(list);
-            let has_enough = u64::from(it.woken) >= room
+            let wait_list = lists.at(list);
+            let has_enough = u64::from(wait_list.woken) >= room
                 || self.throttled.woken() >= woken_max
-                    && it.woken as usize > woken_max / lists.len();
+                    && wait_list.woken as usize > woken_max / lists.len();
             match head {
                 Head::Message(slot) if !has_enough => self.wake_message(list, slot),
-                _ if has_enough && it.unreserved > 0 => self.throttled.suspend(list),
+                _ if has_enough && wait_list.unreserved > 0 => self.throttled.suspend(list),
                 Head::InPage(page) if lists.is_unreadable(page) => self.throttled.suspend(list),
                 // The list keeps its turn until a woken message has left or the page is loaded.
                 Head::Message(_) | Head::InPage(_) => break,
@@ -140,14 +140,14 @@ impl<'a> Waker<'a> {
 
     /// Wakes the first message of the list whose turn it is.
     fn wake_message(&mut self, list: u32, slot: Slot) {
-        let it = self.throttled.lists.at_mut(list);
-        let (lane, next) = (it.key.lane, it.next);
-        if it.deficit <= 0 {
+        let wait_list = self.throttled.lists.at_mut(list);
+        let (lane, next) = (wait_list.key.lane, wait_list.next);
+        if wait_list.deficit <= 0 {
             let weight = self.state.weight_of(lane).max(1);
-            it.deficit = i64::from(weight).saturating_mul(self.lanes.quantum());
+            wait_list.deficit = i64::from(weight).saturating_mul(self.lanes.quantum());
         }
-        it.deficit -= 1;
-        if it.deficit <= 0 {
+        wait_list.deficit -= 1;
+        if wait_list.deficit <= 0 {
             self.throttled.change_wait(list, |wait| wait.current = next);
         }
         // Messages in a blocked or oversized lane do not use up capacity that others could take.
@@ -230,16 +230,16 @@ impl<'a> Waker<'a> {
     }
 
     fn drain_list(&mut self, list: u32, left: &mut usize) {
-        let it = self.throttled.lists.at(list);
-        let (hold, priority) = (it.key.hold(), it.priority);
+        let wait_list = self.throttled.lists.at(list);
+        let (hold, priority) = (wait_list.key.hold(), wait_list.priority);
         while *left > 0
             && let Some((_, Head::Message(slot))) = self.throttled.lists.first(list)
         {
             self.rejoin_lane(slot);
             *left -= 1;
         }
-        if let Some(it) = self.throttled.lists.get(list).filter(|it| it.len == 0) {
-            let reserved = u64::from(it.woken - it.unreserved);
+        if let Some(wait_list) = self.throttled.lists.get(list).filter(|it| it.len == 0) {
+            let reserved = u64::from(wait_list.woken - wait_list.unreserved);
             self.throttled
                 .change_wait(list, |wait| wait.reserved -= reserved);
             self.throttled.lists.detach(list);
