@@ -1,28 +1,34 @@
 //! `Engine` only dispatches: it has few methods, and the leader's other modules do not know it.
+//! `Queue` also has a limit on its methods, so that new behaviour goes to its parts.
 
 use crate::Finding;
 use crate::imports::{ENGINE_SOURCES, is_identifier, modules};
 use crate::tree::SourceFile;
 
-/// The most functions in the `impl` blocks of `Engine`, outside test code.
-pub const METHODS_MAX: usize = 80;
+/// The most functions in the `impl` blocks of each type, outside test code.
+pub const METHODS_MAX: [(&str, usize); 2] = [("Engine", 80), ("Queue", 72)];
 
-/// `Engine` has at most [`METHODS_MAX`] methods.
+/// No type has more methods than [`METHODS_MAX`] allows.
 #[must_use]
-pub fn method_count(files: &[SourceFile]) -> Option<Finding> {
+pub fn method_counts(files: &[SourceFile]) -> Vec<Finding> {
+    let check = |(name, max)| method_count(files, name, max);
+    METHODS_MAX.into_iter().filter_map(check).collect()
+}
+
+fn method_count(files: &[SourceFile], name: &str, max: usize) -> Option<Finding> {
     let (mut count, mut in_impl) = (0, false);
     for line in modules(ENGINE_SOURCES, files)
         .iter()
         .flat_map(|it| it.code.lines())
     {
         if line.starts_with("impl") || line == "}" {
-            in_impl = line.ends_with("Engine {") && has_word(line, "Engine");
+            in_impl = line.ends_with(&format!("{name} {{")) && has_word(line, name);
         }
         let is_item = line.len() - line.trim_start().len() == 4;
         count += usize::from(in_impl && is_item && line.contains(" fn "));
     }
-    let what = format!("Engine has {count} methods, over {METHODS_MAX}; move some to a new type");
-    (count > METHODS_MAX).then(|| Finding::whole(ENGINE_SOURCES, what))
+    let what = format!("{name} has {count} methods, over {max}; move some to a new type");
+    (count > max).then(|| Finding::whole(ENGINE_SOURCES, what))
 }
 
 /// No module of `leader` other than `engine` names `Engine` outside comments and test code.
@@ -54,17 +60,19 @@ mod tests {
 
     #[test]
     fn methods_are_counted_across_files() {
-        let methods = "    pub const fn f() {\n        fn g() {}\n    }\n".repeat(METHODS_MAX);
-        let full = file("a", &format!("impl Engine {{\n{methods}}}\n"));
-        for (head, is_counted) in [
-            ("impl super::Engine", true),
-            ("impl Host for Engine", true),
-            ("impl ScriptEngine", false),
-            ("#[cfg(test)]\nimpl Engine", false),
-        ] {
-            let extra = file("b", &format!("{head} {{\n    fn f() {{}}\n}}\n"));
-            let finding = method_count(&[full.clone(), extra]);
-            assert_eq!(finding.is_some(), is_counted, "{head}");
+        for (name, max) in METHODS_MAX {
+            let methods = "    pub const fn f() {\n        fn g() {}\n    }\n".repeat(max);
+            let full = file("a", &format!("impl {name} {{\n{methods}}}\n"));
+            for (head, is_counted) in [
+                ("impl super::", true),
+                ("impl Host for ", true),
+                ("impl Script", false),
+                ("#[cfg(test)]\nimpl ", false),
+            ] {
+                let extra = file("b", &format!("{head}{name} {{\n    fn f() {{}}\n}}\n"));
+                let findings = method_counts(&[full.clone(), extra]);
+                assert_eq!(findings.len(), usize::from(is_counted), "{head}{name}");
+            }
         }
     }
 

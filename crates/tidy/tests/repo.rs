@@ -61,7 +61,7 @@ fn modules_import_only_downwards() {
 #[test]
 fn the_engine_only_dispatches() {
     let files = files();
-    assert_none(dispatch::method_count(&files).as_slice());
+    assert_none(&dispatch::method_counts(&files));
     assert_none(&dispatch::mentions(&files));
 }
 
