@@ -44,12 +44,12 @@ impl Queue {
     fn enter(&mut self, slot: Slot, due: Option<Millis>) {
         let position = self.entries.at(slot).position;
         if self.is_stopped(position) {
-            self.hold(slot, Location::Stopped, due);
+            self.keep_waiting(slot, Location::Stopped, due);
             self.parking.stop(slot, position);
         } else if self.join_group(slot) {
             self.make_ready_or_delayed(slot, due);
         } else {
-            self.hold(slot, Location::Behind, due);
+            self.keep_waiting(slot, Location::Behind, due);
         }
     }
 
@@ -133,7 +133,7 @@ impl Queue {
     }
 
     /// Keeps a pending message out of its lane, where it can still expire.
-    pub(super) fn hold(&mut self, slot: Slot, location: Location, due: Option<Millis>) {
+    pub(super) fn keep_waiting(&mut self, slot: Slot, location: Location, due: Option<Millis>) {
         self.state.entries.set_location(slot, location);
         self.expiry.list(&self.state, slot, ExpiryLocation::Known);
         self.keep_due(slot, due);
@@ -148,7 +148,7 @@ impl Queue {
     /// Parks a new message for classification, retaining its group and not-before time.
     /// `error` is the last attempt's error.
     pub(crate) fn park(&mut self, slot: Slot, due: Option<Millis>, next: NextTry, error: &str) {
-        self.hold(slot, Location::Parked, due);
+        self.keep_waiting(slot, Location::Parked, due);
         let entry = self.state.entries.at(slot);
         self.lanes.add_pending(entry.lane, &self.state.keys);
         self.parking.park(slot, entry, next, error);
@@ -230,7 +230,7 @@ impl Queue {
         self.lanes.open(lane, self.state.keys.at(lane));
         if !self.join_group(slot) {
             self.add_pending(slot);
-            return self.hold(slot, Location::Behind, None);
+            return self.keep_waiting(slot, Location::Behind, None);
         }
         self.lease(lease);
         if let Some(tenants) = &mut self.tenants {

@@ -51,8 +51,8 @@ impl Lease {
         }
     }
 
-    /// Whether the lease is that of this consumer, delivery count and redrive count. The consumer of
-    /// an inherited lease is not known.
+    /// Whether the lease is that of this consumer, delivery count and redrive count. The consumer
+    /// of an inherited lease is not known.
     pub(crate) fn is_delivery(
         &self,
         entries: &Entries,

@@ -100,7 +100,7 @@ impl Placement<'_> {
                     .tails
                     .insert(slot, queue.state.entries.at(slot));
                 let due = queue.due(slot).filter(|due| *due > now);
-                queue.hold(slot, Location::Behind, due);
+                queue.keep_waiting(slot, Location::Behind, due);
             }
         }
     }
