@@ -37,7 +37,8 @@ done
 artifacts=$(${CARGO:-cargo} test --workspace --all-features --no-run --message-format json-render-diagnostics)
 built=$(cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 flags=(--edition 2024 --cap-lints allow -L "dependency=$built/deps")
-for crate in tanda_client tanda_server tanda_wire bytes data_encoding opentelemetry serde serde_json tokio; do
+# The crates that the examples import.
+for crate in tanda_client tanda_server tanda_wire data_encoding opentelemetry serde serde_json tokio; do
     flags+=(--extern "$crate=$(grep -o "[^\"]*/lib$crate-[0-9a-f]*\.rlib" <<<"$artifacts")")
 done
 for example in "$tree"/crates/*/examples/*; do
