@@ -9,6 +9,7 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use crate::config::{ELECTION_TICKS, TIMEOUT_TICKS, raft_config};
+use crate::guards::{confirms_resent_entries, wins_too_early};
 use crate::index::{BATCH_BYTES, ENTRY_BYTES, Index};
 use crate::message::{narrow, read_id};
 use crate::state::{Suspect, raft_state};
@@ -213,11 +214,11 @@ impl Group {
             | Body::ReadIndex(_)
             | Body::ReadIndexResponse(..) => {}
         }
-        if self.wins_too_early(message) {
+        if wins_too_early(&self.raw.raft, message) {
             return Step::Done;
         }
         let first = stepped.index.saturating_add(1);
-        let is_resent = self.confirms_resent_entries(from, message);
+        let is_resent = confirms_resent_entries(&self.raw.raft, from, message);
         // An error means that the sender is no member.
         drop(self.raw.step(stepped));
         if is_resent && let Some(progress) = self.raw.raft.mut_prs().get_mut(from) {
@@ -230,34 +231,6 @@ impl Group {
         } else {
             Step::Done
         }
-    }
-
-    /// A late rejection can lower `next_idx` to `matched` or below. `raft` then resends confirmed
-    /// entries, and waits for a heartbeat after each message unless it is resumed. Raising
-    /// `next_idx` instead would make a member that has lost those entries reject every append.
-    fn confirms_resent_entries(&self, from: u64, message: &Message) -> bool {
-        let Body::Appended {
-            index,
-            rejection: None,
-            ..
-        } = message.body
-        else {
-            return false;
-        };
-        let progress = self.raw.raft.prs().get(from);
-        self.is_leader()
-            && message.term == self.vote.term
-            && progress.is_some_and(|it| (it.next_idx..=it.matched).contains(&index))
-    }
-
-    /// `raft` requires that a new leader's log is durable. A correct vote implies that, because its
-    /// request waited for the log.
-    fn wins_too_early(&self, message: &Message) -> bool {
-        let raft = &self.raw.raft;
-        let is_alone = || raft.prs().conf().voters().ids().iter().eq([raft.id]);
-        let may_win = matches!(message.body, Body::Vote { .. })
-            || (message.body == Body::TimeoutNow && is_alone());
-        may_win && raft.raft_log.persisted < raft.raft_log.last_index()
     }
 
     /// Appends the leader's entries, at most one message's worth. Returns how many it took, which

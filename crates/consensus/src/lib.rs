@@ -11,6 +11,7 @@
 
 mod config;
 mod group;
+mod guards;
 mod index;
 mod message;
 mod state;
