@@ -21,7 +21,7 @@ use commands::{
     permission, policy, queue, quota, redrive, repair, send, serve, status, throttle, top, user,
     vhost,
 };
-use connect::{credentials, target::TargetArgs};
+use connect::{TargetArgs, credentials};
 use failure::Failure;
 
 const AFTER_HELP: &str = "\

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::{connect::target::TargetArgs, output::listing::Selection};
+use crate::{connect::TargetArgs, output::Selection};
 
 #[derive(Args, Debug)]
 pub(crate) struct ListArgs {

@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 
-use crate::{failure::Failure, output::Output, text::note::note};
+use crate::{failure::Failure, output::Output, text::note};
 
 #[derive(Args, Debug)]
 pub(crate) struct Create<T: Args> {

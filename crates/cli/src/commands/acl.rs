@@ -6,14 +6,11 @@ use tanda_api::key::{ApiKey, Grant};
 use tanda_client::admin::{KeyAcl, Permission, PermissionKind};
 
 use crate::{
-    connect::{
-        http_client::decode,
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode},
     failure::Failure,
     output::Output,
     resources::grants::{Grants, KEYS_PATH, grant_json, parse_grants, set},
-    text::{printable, table::Table},
+    text::{Table, printable},
 };
 
 #[derive(Debug, Subcommand)]

@@ -12,10 +12,10 @@ use clap::Args;
 use serde_json::json;
 
 use crate::{
-    connect::{credentials::UnusedKeyArgs, target::TargetArgs},
+    connect::{TargetArgs, credentials::UnusedKeyArgs},
     failure::Failure,
     output::Output,
-    text::table::grouped,
+    text::grouped,
 };
 
 /// Applies to the start of the download and to each chunk.
@@ -82,7 +82,7 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
 
 /// Downloads, verifies and renames the backup. Returns its record and byte counts.
 async fn write(
-    api: &crate::connect::http_client::HttpClient,
+    api: &crate::connect::HttpClient,
     file: &mut File,
     partial: &Path,
     path: &Path,

@@ -10,10 +10,10 @@ use tanda_client::{
 };
 
 use crate::{
-    connect::target::{Protocol, Target, TargetArgs},
+    connect::{Protocol, Target, TargetArgs},
     failure::Failure,
     output::Output,
-    text::{note::note, table::grouped, timestamps},
+    text::{grouped, note, timestamps},
 };
 
 const BATCHES_IN_FLIGHT: usize = 8;

@@ -9,7 +9,7 @@ use tanda_server::config::{Config, Loaded};
 
 use crate::{
     args::config_args::ConfigArgs,
-    text::note::{note, note_lines},
+    text::{note, note_lines},
 };
 
 pub(crate) fn run(args: &ConfigArgs) -> ExitCode {

@@ -7,12 +7,9 @@ use tanda_client::RequestError;
 
 use crate::{
     args::verb::{Create, Object, Verb},
-    connect::{http_client::segment, target::TargetArgs},
+    connect::{TargetArgs, segment},
     failure::Failure,
-    output::{
-        Output, done,
-        listing::{Listing, Selection},
-    },
+    output::{Listing, Output, Selection, done},
 };
 
 #[derive(Debug, Subcommand)]

@@ -6,19 +6,13 @@ use tanda_api::connection::{Channel, Connection};
 
 use crate::{
     args::list::ListArgs,
-    connect::{
-        http_client::{HttpClient, decode, segment},
-        target::TargetArgs,
-    },
+    connect::{HttpClient, TargetArgs, decode, segment},
     failure::Failure,
-    input::confirm::ConfirmArgs,
-    output::{
-        Output, done,
-        listing::{Cell, Listing, cells},
-    },
+    input::ConfirmArgs,
+    output::{Cell, Listing, Output, cells, done},
     resources::lists::name_missing_vhost,
     text::{
-        table::{Table, counted, grouped},
+        Table, counted, grouped,
         timestamps::{now_ms, utc},
     },
 };

@@ -5,14 +5,11 @@ use serde_json::Value;
 use tanda_api::connection::Consumer;
 
 use crate::{
-    connect::{
-        http_client::{decode, segment},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, segment},
     failure::Failure,
-    output::listing::{Cell, Listing, Selection, cells},
+    output::{Cell, Listing, Selection, cells},
     resources::lists::name_missing_vhost,
-    text::table::grouped,
+    text::grouped,
 };
 
 #[derive(Debug, Subcommand)]

@@ -11,17 +11,14 @@ use serde_json::Value;
 use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
 
 use crate::{
-    connect::{
-        http_client::{decode, segment},
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode, segment},
     failure::Failure,
     output::Output,
     resources::{
         definitions::{DRY_RUN_PATH, IMPORT_TIMEOUT, PATH, counted_entries},
         losses,
     },
-    text::note::note,
+    text::note,
 };
 
 #[derive(Debug, Subcommand)]

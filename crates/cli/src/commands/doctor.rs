@@ -4,9 +4,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_server::doctor::{self, Level};
 
-use crate::{
-    args::config_args::ConfigArgs, connect::target::TargetArgs, failure::Failure, output::Output,
-};
+use crate::{args::config_args::ConfigArgs, connect::TargetArgs, failure::Failure, output::Output};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\

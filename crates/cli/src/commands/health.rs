@@ -10,14 +10,11 @@ use tanda_text::durations;
 use tokio::time::sleep;
 
 use crate::{
-    connect::{
-        http_client::decode,
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode},
     failure::Failure,
     output::Output,
     resources::health::{alarms, note_warnings, summary},
-    text::note::note,
+    text::note,
 };
 
 /// A node may stop only during one second of its turn.

@@ -15,14 +15,11 @@ use crate::{
         list::ListArgs,
         verb::{Create, Object},
     },
-    connect::{
-        http_client::{decode, segment},
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode, segment},
     failure::Failure,
-    output::{Output, listing::Listing},
+    output::{Listing, Output},
     resources::grants::{self, Grants, KEYS_PATH, grants, parse_grants},
-    text::{note::note, printable, timestamps},
+    text::{note, printable, timestamps},
 };
 
 #[derive(Debug, Subcommand)]
@@ -379,7 +376,7 @@ async fn revoke(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::listing::Selection;
+    use crate::output::Selection;
 
     #[test]
     fn expiry_is_relative_to_now() {

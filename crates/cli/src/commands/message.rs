@@ -6,17 +6,11 @@ use tanda_api::message::{MessageDetails, MessageHistory};
 use tanda_client::MessageId;
 
 use crate::{
-    connect::{
-        http_client::{decode, queue_path, segment},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, queue_path, segment},
     failure::Failure,
     output::Output,
     resources::messages,
-    text::{
-        table::{Table, counted},
-        timestamps::utc,
-    },
+    text::{Table, counted, timestamps::utc},
 };
 
 #[derive(Debug, Subcommand)]

@@ -10,15 +10,9 @@ use tanda_api::{
 
 use crate::{
     args::verb::{Create, Object, Verb},
-    connect::{
-        http_client::{decode, segment},
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode, segment},
     failure::Failure,
-    output::{
-        done,
-        listing::{Listing, Selection},
-    },
+    output::{Listing, Selection, done},
 };
 
 #[derive(Debug, Subcommand)]

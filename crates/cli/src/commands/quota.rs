@@ -6,15 +6,9 @@ use tanda_api::quota::Quota;
 
 use crate::{
     args::list::ListArgs,
-    connect::{
-        http_client::{HttpClient, decode, segment},
-        target::TargetArgs,
-    },
+    connect::{HttpClient, TargetArgs, decode, segment},
     failure::Failure,
-    output::{
-        done,
-        listing::{Listing, Selection, cells},
-    },
+    output::{Listing, Selection, cells, done},
 };
 
 const LIMITS: [&str; 5] = [

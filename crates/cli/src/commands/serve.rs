@@ -4,7 +4,7 @@ use std::{process::ExitCode, sync::mpsc, thread, time::Duration};
 
 use tanda_server::config::LogFormat;
 
-use crate::{args::config_args::ConfigArgs, text::note::note_lines};
+use crate::{args::config_args::ConfigArgs, text::note_lines};
 
 pub(crate) fn run(args: &ConfigArgs) -> ExitCode {
     let loaded = match args.load() {

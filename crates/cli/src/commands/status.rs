@@ -11,10 +11,7 @@ use tanda_api::{
 use tanda_text::{counted, durations::rough, utc};
 
 use crate::{
-    connect::{
-        http_client::{decode, segment},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, segment},
     failure::Failure,
     output::Output,
     resources::{health::summary, lists::name_missing_vhost},

@@ -16,18 +16,12 @@ use tanda_text::parse_duration;
 use tokio::time::sleep;
 
 use crate::{
-    connect::{
-        http_client::{HttpClient, decode, queue_path},
-        target::TargetArgs,
-    },
+    connect::{HttpClient, TargetArgs, decode, queue_path},
     failure::Failure,
-    input::signals::StopSignals,
+    input::StopSignals,
     output::Output,
     resources::lists::list_path,
-    text::{
-        table::{Table, counted, grouped},
-        timestamps,
-    },
+    text::{Table, counted, grouped, timestamps},
 };
 
 #[derive(Args, Debug)]

@@ -8,7 +8,7 @@ use std::{
 use clap::Args;
 
 use crate::{
-    connect::{login::Credentials, target::variable, token_file::TokenFile},
+    connect::{login::Credentials, token_file::TokenFile, variable},
     failure::Failure,
 };
 

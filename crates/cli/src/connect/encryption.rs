@@ -8,7 +8,7 @@ use std::{
 use clap::Args;
 use tanda_client::Tls;
 
-use crate::{connect::target::variable, failure::Failure};
+use crate::{connect::variable, failure::Failure};
 
 const TLS_ENV: &str = "TANDA_TLS";
 const CA_ENV: &str = "TANDA_CA";

@@ -11,8 +11,8 @@ use percent_encoding::percent_decode_str;
 use crate::{
     connect::{
         credentials::{KeyArgs, Secret},
-        target::variable,
         token_file::TokenFile,
+        variable,
     },
     failure::Failure,
     input::password,

@@ -2,7 +2,12 @@
 
 pub(crate) mod credentials;
 pub(crate) mod encryption;
-pub(crate) mod http_client;
+mod http_client;
 pub(crate) mod login;
-pub(crate) mod target;
+mod target;
 pub(crate) mod token_file;
+
+pub(crate) use http_client::{
+    HttpAddress, HttpClient, KeepAlive, UpgradeDial, decode, queue_path, refusal, segment,
+};
+pub(crate) use target::{Guard, Protocol, Target, TargetArgs, WhenLost, variable};

@@ -4,7 +4,7 @@ use std::{fmt, io, process::ExitCode};
 
 use tanda_client::{ConnectError, ErrorCode, RequestError, SubscriptionError};
 
-use crate::text::{note::note, printable};
+use crate::text::{note, printable};
 
 mod connect;
 mod hints;

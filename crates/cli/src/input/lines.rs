@@ -11,7 +11,7 @@ use tanda_text::Utf8Reader;
 use tokio::sync::mpsc;
 
 use super::messages::{BATCH_MESSAGES, Batch};
-use crate::{failure::Failure, text::note::note};
+use crate::{failure::Failure, text::note};
 
 /// A batch ends once it reaches this many bytes.
 const BATCH_BYTES: usize = 256 << 10;

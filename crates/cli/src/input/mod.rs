@@ -1,7 +1,10 @@
 //! What a command reads from the user while it runs.
 
-pub(crate) mod confirm;
+mod confirm;
 pub(crate) mod lines;
 pub(crate) mod messages;
 pub(crate) mod password;
-pub(crate) mod signals;
+mod signals;
+
+pub(crate) use confirm::ConfirmArgs;
+pub(crate) use signals::StopSignals;

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use crate::{failure::Failure, text::note::note};
+use crate::{failure::Failure, text::note};
 
 /// The first line of a file.
 pub(crate) fn from_file(path: &Path) -> Result<String, Failure> {

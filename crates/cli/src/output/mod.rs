@@ -1,8 +1,11 @@
 //! Buffered standard output. Commands print only through [`Output`], which escapes control
 //! characters so that client-supplied names and payloads cannot control a terminal.
 
-pub(crate) mod listing;
-pub(crate) mod progress;
+mod listing;
+mod progress;
+
+pub(crate) use listing::{Cell, Listing, Selection, cells};
+pub(crate) use progress::Progress;
 
 use std::{
     fmt,
@@ -12,7 +15,7 @@ use std::{
 use serde_json::Value;
 use tanda_text::{escape_controls, escape_json_controls, escape_lines};
 
-use crate::{failure::Failure, text::table::Table};
+use crate::{failure::Failure, text::Table};
 
 /// Moves the cursor to the top left and clears the screen (ECMA-48: CUP, ED).
 const HOME_AND_CLEAR: &[u8] = b"\x1b[H\x1b[J";

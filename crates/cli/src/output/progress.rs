@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::text::table::counted;
+use crate::text::counted;
 
 /// Time between updates, and before the first one.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -41,7 +41,7 @@ impl Progress {
             format!(" of {}", counted(total, "message"))
         });
         let count = if total.is_some() {
-            crate::text::table::grouped(done)
+            crate::text::grouped(done)
         } else {
             counted(done, "message")
         };

@@ -11,9 +11,9 @@ use tanda_api::{
 };
 
 use crate::{
-    connect::http_client::{HttpClient, decode, queue_path, refusal, segment},
+    connect::{HttpClient, decode, queue_path, refusal, segment},
     failure::Failure,
-    text::note::note,
+    text::note,
 };
 
 pub(crate) const DEAD_LETTER_SUFFIX: &str = ".dlq";

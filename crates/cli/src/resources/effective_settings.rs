@@ -9,12 +9,9 @@ use tanda_text::durations;
 
 use crate::{
     args::settings::{Given, Setting, shown},
-    connect::http_client::{HttpClient, decode},
+    connect::{HttpClient, decode},
     failure::Failure,
-    text::{
-        note::note,
-        table::{Table, counted},
-    },
+    text::{Table, counted, note},
 };
 
 pub(crate) struct Effective(pub(crate) Settings);

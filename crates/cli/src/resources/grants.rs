@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tanda_client::admin::{Permission, PermissionKind};
 
 use crate::{
-    connect::{http_client::segment, target::Target},
+    connect::{Target, segment},
     failure::Failure,
     output::Output,
     text::printable,

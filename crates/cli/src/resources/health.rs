@@ -3,7 +3,7 @@
 use tanda_api::{attention::AttentionCounts, health::Health};
 use tanda_text::{counted, grouped};
 
-use crate::text::note::note;
+use crate::text::note;
 
 /// The resources with an active alarm.
 pub(crate) fn alarms(names: &[String]) -> String {

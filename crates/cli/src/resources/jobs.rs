@@ -9,10 +9,10 @@ use tanda_api::redrive::{Job, State};
 use tokio::time::sleep;
 
 use crate::{
-    connect::http_client::{HttpClient, decode, segment},
+    connect::{HttpClient, decode, segment},
     failure::Failure,
-    input::signals::StopSignals,
-    output::progress::Progress,
+    input::StopSignals,
+    output::Progress,
 };
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);

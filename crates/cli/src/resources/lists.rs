@@ -1,6 +1,6 @@
 //! The lists of the RabbitMQ-compatible API.
 
-use crate::{connect::http_client::segment, failure::Failure};
+use crate::{connect::segment, failure::Failure};
 
 /// The management API path that lists `kind` in one virtual host or in all.
 pub(crate) fn list_path(kind: &str, vhost: Option<&str>) -> String {

@@ -6,11 +6,11 @@ use tanda_api::policy::PolicyDryRun;
 use tanda_text::counted;
 
 use crate::{
-    connect::http_client::{HttpClient, decode, refusal},
+    connect::{HttpClient, decode, refusal},
     failure::Failure,
-    input::confirm::ConfirmArgs,
+    input::ConfirmArgs,
     output::Output,
-    text::note::note,
+    text::note,
 };
 
 /// A dry run lists the other losses.

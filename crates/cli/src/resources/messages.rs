@@ -8,7 +8,7 @@ use tanda_api::message::{Encoding, Filter, Message, Page};
 use tanda_text::{counted, grouped};
 
 use crate::{
-    connect::http_client::{HttpClient, decode, segment},
+    connect::{HttpClient, decode, segment},
     failure::Failure,
     text::{plain, timestamps::utc},
 };

@@ -1,9 +1,12 @@
 //! Parses and formats values, and writes notes to standard error.
 
 pub(crate) mod key_parts;
-pub(crate) mod note;
-pub(crate) mod table;
+mod note;
+mod table;
 pub(crate) mod timestamps;
+
+pub(crate) use note::{note, note_lines};
+pub(crate) use table::{Table, counted, grouped};
 
 use serde_json::Value;
 use tanda_text::escape_controls;

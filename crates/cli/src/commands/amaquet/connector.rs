@@ -10,10 +10,7 @@ use tanda_client::{
 };
 
 use crate::{
-    connect::{
-        login::Credentials,
-        target::{Guard, Protocol, Target, TargetArgs, variable},
-    },
+    connect::{Guard, Protocol, Target, TargetArgs, login::Credentials, variable},
     failure::{Failure, HOW_TO_GIVE, IS_IT_RUNNING},
 };
 

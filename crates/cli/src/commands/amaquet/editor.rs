@@ -52,7 +52,7 @@ impl Terminal {
         if let Some(path) = &history
             && let Err(error) = editor.load_history(path)
         {
-            crate::text::note::note(format_args!("cannot read {}: {error}", path.display()));
+            crate::text::note(format_args!("cannot read {}: {error}", path.display()));
         }
         let printer = editor.create_external_printer();
         let printer = Box::new(printer.map_err(|error| failed(&error))?);

@@ -15,7 +15,7 @@ use std::io::{self, IsTerminal};
 
 use clap::Args;
 
-use crate::{connect::target::TargetArgs, failure::Failure};
+use crate::{connect::TargetArgs, failure::Failure};
 
 const AFTER_HELP: &str = "\
 Without a command, this starts a shell if standard input is a terminal. Otherwise it runs each \

@@ -14,7 +14,7 @@ use super::{
     request::{self, Channel},
     words,
 };
-use crate::{failure::Failure, input::signals::StopSignals, output::Output, text::note::note};
+use crate::{failure::Failure, input::StopSignals, output::Output, text::note};
 
 /// Maximum number of lines read ahead of the running command.
 const LINES_AHEAD: usize = 64;

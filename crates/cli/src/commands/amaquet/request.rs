@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tanda_client::amaquet::{AmaquetClient, Command, ErrorCode, Reply, RequestError};
 
-use crate::{failure::Failure, input::signals::StopSignals};
+use crate::{failure::Failure, input::StopSignals};
 
 /// How long to wait for the outcome of a cancelled command.
 const CANCEL_WAIT: Duration = Duration::from_secs(2);

@@ -16,8 +16,8 @@ use tokio::task::AbortHandle;
 use super::{arguments, connector::Connector, editor, history, page, request, words};
 use crate::{
     failure::Failure,
-    input::signals::StopSignals,
-    text::{note::note, printable},
+    input::StopSignals,
+    text::{note, printable},
 };
 use editor::{Terminal, Typed};
 

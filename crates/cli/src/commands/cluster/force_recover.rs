@@ -6,7 +6,7 @@ use tanda_server::{ForceRefused, Survivor, force_recover};
 
 use crate::{
     failure::Failure,
-    input::confirm::ConfirmArgs,
+    input::ConfirmArgs,
     output::{Output, done},
     resources::data_dir::{DataDirArgs, absent_json, absent_text},
 };

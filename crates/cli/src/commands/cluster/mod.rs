@@ -17,13 +17,10 @@ use tanda_api::cluster::{Cluster, Placement, RebalancingMode, SetRebalancing};
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    connect::{
-        http_client::{HttpClient, decode, queue_path, segment},
-        target::TargetArgs,
-    },
+    connect::{HttpClient, TargetArgs, decode, queue_path, segment},
     failure::Failure,
-    input::confirm::ConfirmArgs,
-    output::{done, progress::Progress},
+    input::ConfirmArgs,
+    output::{Progress, done},
 };
 
 const PATH: &str = "/api/tanda/cluster";

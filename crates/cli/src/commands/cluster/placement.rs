@@ -5,7 +5,7 @@ use tanda_api::cluster::{Cluster, Group, Membership, PlacedQueue, Placement, Rep
 use crate::{
     failure::Failure,
     output::Output,
-    text::table::{Table, grouped},
+    text::{Table, grouped},
 };
 
 /// More queues are listed only on request.

@@ -9,13 +9,10 @@ use tanda_text::escape_controls;
 use tokio::time::timeout;
 
 use crate::{
-    connect::{
-        http_client::{HttpClient, decode},
-        target::Target,
-    },
+    connect::{HttpClient, Target, decode},
     failure::Failure,
     output::Output,
-    text::table::{Table, grouped},
+    text::{Table, grouped},
 };
 
 pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure> {

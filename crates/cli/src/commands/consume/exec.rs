@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     failure::{Failure, explain},
-    text::{note::note, table::counted},
+    text::{counted, note},
 };
 
 /// Runs a command for each delivery. The subscription's prefetch equals the parallelism, so every

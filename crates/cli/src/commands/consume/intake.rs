@@ -9,7 +9,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use crate::{failure::Failure, input::signals::StopSignals};
+use crate::{failure::Failure, input::StopSignals};
 
 /// A subscription with its stop conditions.
 #[derive(Debug)]

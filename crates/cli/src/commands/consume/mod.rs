@@ -13,12 +13,9 @@ use tanda_client::{Client, ErrorCode, Subscription, Throttle};
 
 use crate::{
     args::throttle::parse_throttle,
-    connect::{
-        http_client::queue_path,
-        target::{Target, TargetArgs, WhenLost},
-    },
+    connect::{Target, TargetArgs, WhenLost, queue_path},
     failure::Failure,
-    input::signals::StopSignals,
+    input::StopSignals,
 };
 
 /// Default `--count` for a peek.

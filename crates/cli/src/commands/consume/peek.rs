@@ -7,11 +7,11 @@ use tokio::time::{Instant, sleep};
 
 use super::print::{Form, Shown};
 use crate::{
-    connect::http_client::HttpClient,
+    connect::HttpClient,
     failure::Failure,
     output::Output,
     resources::messages::read_page,
-    text::{note::note, plain, table::counted, timestamps::now_ms},
+    text::{counted, note, plain, timestamps::now_ms},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

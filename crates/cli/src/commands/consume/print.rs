@@ -7,7 +7,7 @@ use super::intake::{Intake, requeue};
 use crate::{
     failure::{Failure, explain},
     output::Output,
-    text::{note::note, printable, table::counted},
+    text::{counted, note, printable},
 };
 
 /// Number of messages printed and acknowledged together.

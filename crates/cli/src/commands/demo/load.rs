@@ -11,7 +11,7 @@ use tokio::{
 
 use super::{JOBS, ORDERS, REPORTS, WEBHOOKS};
 use crate::{
-    connect::{http_client::HttpClient, target::Target},
+    connect::{HttpClient, Target},
     failure::Failure,
 };
 

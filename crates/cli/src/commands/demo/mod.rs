@@ -13,12 +13,9 @@ use tanda_client::{
 use tokio::{task::JoinSet, time::sleep};
 
 use crate::{
-    connect::{
-        http_client::{HttpClient, decode, queue_path, segment},
-        target::{Protocol, Target, TargetArgs},
-    },
+    connect::{HttpClient, Protocol, Target, TargetArgs, decode, queue_path, segment},
     failure::Failure,
-    input::signals::StopSignals,
+    input::StopSignals,
     output::{self, Output},
 };
 

@@ -10,9 +10,9 @@ use tanda_text::{Endpoint, redact_url};
 
 use crate::{
     connect::{
-        http_client::segment,
+        Guard, Protocol, Target, TargetArgs,
         login::{Credentials, FireLogin},
-        target::{Guard, Protocol, Target, TargetArgs},
+        segment,
     },
     failure::{Failure, IS_IT_RUNNING},
 };

@@ -6,12 +6,9 @@ use tanda_api::topology::{Binding, DestinationType, Exchange};
 
 use crate::{
     args::{list::ListArgs, verb::Object},
-    connect::{
-        http_client::{decode, segment},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, segment},
     failure::Failure,
-    output::listing::{Listing, Selection},
+    output::{Listing, Selection},
     resources::lists::{flags, list_path},
 };
 

@@ -9,11 +9,11 @@ use tanda_client::fire::{
 
 use super::{Connection, ConnectionArgs, refused};
 use crate::{
-    connect::target::TargetArgs,
+    connect::TargetArgs,
     failure::Failure,
-    input::{lines::LineArgs, messages::Input, signals::StopSignals},
+    input::{StopSignals, lines::LineArgs, messages::Input},
     output::Output,
-    text::{printable, table::counted},
+    text::{counted, printable},
 };
 
 const PREFETCH: u32 = 100;

@@ -14,7 +14,7 @@ use crate::{
         list::ListArgs,
         verb::{Create, Verb},
     },
-    connect::target::TargetArgs,
+    connect::TargetArgs,
     failure::Failure,
 };
 use connect::{Connection, ConnectionArgs};

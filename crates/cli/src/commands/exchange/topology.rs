@@ -7,7 +7,7 @@ use tanda_client::fire::{Binding, Exchange, Fields, ReplyCode};
 use super::{Connection, ConnectionArgs, refused};
 use crate::{
     args::verb::{Object, Verb},
-    connect::target::TargetArgs,
+    connect::TargetArgs,
     failure::Failure,
     output::done,
 };

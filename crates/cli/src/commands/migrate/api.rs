@@ -9,7 +9,7 @@ use serde_json::Value;
 use tanda_api::identity::{self, Identity};
 
 use super::error::Error;
-use crate::connect::http_client::{HttpClient, KeepAlive, refusal, segment};
+use crate::connect::{HttpClient, KeepAlive, refusal, segment};
 
 /// RabbitMQ takes long to list many objects.
 const TIMEOUT: Duration = Duration::from_mins(2);

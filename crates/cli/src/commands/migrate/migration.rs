@@ -18,7 +18,7 @@ use super::{
     summary::Summary,
     transfer::{Context, QueueProgress, Transfer},
 };
-use crate::text::note::note;
+use crate::text::note;
 
 const TRANSFERS_MAX: usize = 4;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -38,11 +38,11 @@ use self::{
     transfer::Context,
 };
 use crate::{
-    connect::target::TargetArgs,
+    connect::TargetArgs,
     failure::Failure,
-    input::{confirm::ConfirmArgs, signals::StopSignals},
+    input::{ConfirmArgs, StopSignals},
     output::Output,
-    text::note::note,
+    text::note,
 };
 
 #[derive(Args, Debug)]

@@ -15,7 +15,7 @@ use super::{
     api::{Api, QueueName, text},
     error::Error,
 };
-use crate::{connect::http_client::segment, text::note::note};
+use crate::{connect::segment, text::note};
 
 pub(super) const PREFIX: &str = "migrate:";
 const PATH: &str = "/api/global-parameters";

@@ -6,7 +6,7 @@ use tanda_api::import::Imported;
 use tokio::time::{Instant, sleep};
 
 use super::api::{Api, QueueName, Queues};
-use crate::connect::http_client::queue_path;
+use crate::connect::queue_path;
 
 const TICK: Duration = Duration::from_millis(100);
 const INTERVAL_MAX: Duration = Duration::from_mins(1);

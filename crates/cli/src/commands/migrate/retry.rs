@@ -8,7 +8,7 @@ use std::{
 use tokio::time::sleep;
 
 use super::error::Error;
-use crate::text::note::note;
+use crate::text::note;
 
 const PAUSE: Duration = Duration::from_millis(500);
 const NOTE_INTERVAL: Duration = Duration::from_secs(10);

@@ -15,7 +15,7 @@ use super::{
     error::Error,
     retry::Retries,
 };
-use crate::connect::http_client::queue_path;
+use crate::connect::queue_path;
 
 /// How long a full queue's consumers get to free some room.
 const FULL_TIMEOUT: Duration = Duration::from_secs(30);

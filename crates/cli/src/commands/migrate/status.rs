@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tanda_text::{counted, durations, grouped};
 
 use super::{migration::Progress, transfer::QueueProgress};
-use crate::text::note::note;
+use crate::text::note;
 
 const FIRST_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(5);

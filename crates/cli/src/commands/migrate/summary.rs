@@ -15,7 +15,7 @@ use super::{
 use crate::{
     failure::Failure,
     output::Output,
-    text::{note::note, table::Table},
+    text::{Table, note},
 };
 
 /// Only RabbitMQ's statistics count unacknowledged messages. It updates them every 5 s.

@@ -17,7 +17,7 @@ use super::{
     sink::Sink,
     source::{Source, connection::Counts},
 };
-use crate::text::note::note;
+use crate::text::note;
 
 /// Without `--finish`, a long queue then lets the others move, and its consumers are checked again.
 const TURN: Duration = Duration::from_secs(5);

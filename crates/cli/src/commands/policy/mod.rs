@@ -12,16 +12,10 @@ use tanda_api::policy::{Policy, PolicyStatus};
 
 use crate::{
     args::verb::{Create, Verb},
-    connect::{
-        http_client::{HttpClient, decode, segment},
-        target::TargetArgs,
-    },
+    connect::{HttpClient, TargetArgs, decode, segment},
     failure::Failure,
-    input::confirm::ConfirmArgs,
-    output::{
-        Output, done,
-        listing::{Cell, Listing, Selection, cells},
-    },
+    input::ConfirmArgs,
+    output::{Cell, Listing, Output, Selection, cells, done},
     resources::losses,
 };
 use write::{SetArgs, UpdateArgs};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus, Target};
 
-use crate::text::table::grouped;
+use crate::text::grouped;
 
 /// Maximum number of names in one line; `--json` lists all.
 const NAMES_MAX: usize = 10;

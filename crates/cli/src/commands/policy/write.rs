@@ -10,14 +10,11 @@ use crate::{
         settings::{Given, Setting, parse_name},
         verb::{Object, Verb},
     },
-    connect::{
-        http_client::{decode, queue_path, segment},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, queue_path, segment},
     failure::Failure,
-    input::confirm::ConfirmArgs,
+    input::ConfirmArgs,
     resources::{effective_settings::Effective, losses},
-    text::note::note,
+    text::note,
 };
 
 /// Each check of a queue's settings is a request.

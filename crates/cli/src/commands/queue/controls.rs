@@ -8,13 +8,10 @@ use tanda_api::{controls::Controls, queue::Details};
 use tanda_text::durations;
 
 use crate::{
-    connect::{
-        http_client::{HttpClient, decode, queue_path, segment},
-        target::TargetArgs,
-    },
+    connect::{HttpClient, TargetArgs, decode, queue_path, segment},
     failure::Failure,
     output::done,
-    text::{note::note, table::counted},
+    text::{counted, note},
 };
 
 /// A queue, or one of its fairness keys.

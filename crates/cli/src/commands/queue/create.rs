@@ -15,10 +15,7 @@ use crate::{
         settings::{Given, NewQueue, Setting, SettingFlags},
         verb::{Create, Object},
     },
-    connect::{
-        http_client::decode,
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode},
     failure::Failure,
     output::done,
     resources::effective_settings::Effective,

@@ -6,14 +6,11 @@ use serde_json::json;
 use tanda_api::dead_letters::DeadLetterGroups;
 
 use crate::{
-    connect::{
-        http_client::{HttpClient, decode, queue_path, segment},
-        target::TargetArgs,
-    },
+    connect::{HttpClient, TargetArgs, decode, queue_path, segment},
     failure::Failure,
     output::Output,
     resources::dead_letters::{DEAD_LETTER_SUFFIX, Source, SourceFinder, Subset},
-    text::table::{Table, counted, grouped},
+    text::{Table, counted, grouped},
 };
 
 /// Beyond this many groups, the smallest are dropped before the end of the queue.

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use crate::{
-    connect::http_client::{HttpClient, segment},
+    connect::{HttpClient, segment},
     failure::Failure,
 };
 

@@ -5,10 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     args::settings::{Given, Setting, ValueType},
-    connect::{
-        http_client::{queue_path, segment},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, queue_path, segment},
     failure::Failure,
     output::done,
     resources::effective_settings::Effective,

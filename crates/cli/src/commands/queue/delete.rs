@@ -6,14 +6,11 @@ use tanda_api::queue::Details;
 use tanda_client::ErrorCode;
 
 use crate::{
-    connect::{
-        http_client::{decode, queue_path, segment},
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode, queue_path, segment},
     failure::Failure,
-    input::confirm::ConfirmArgs,
+    input::ConfirmArgs,
     output::Output,
-    text::table::counted,
+    text::counted,
 };
 
 #[derive(Args, Debug)]

@@ -6,10 +6,7 @@ use tanda_client::MessageId;
 use tanda_text::escape_controls;
 
 use crate::{
-    connect::{
-        http_client::{decode, queue_path},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, queue_path},
     failure::Failure,
     output::Output,
 };

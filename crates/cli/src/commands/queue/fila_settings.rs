@@ -14,7 +14,7 @@ use tanda_client::{
 
 use crate::{
     args::settings::{Given, Setting},
-    connect::{http_client::decode, target::Target},
+    connect::{Target, decode},
     failure::Failure,
     text::key_parts,
 };

@@ -2,10 +2,7 @@
 
 use tanda_api::ledger::Ledger;
 
-use crate::text::{
-    printable,
-    table::{Table, grouped},
-};
+use crate::text::{Table, grouped, printable};
 
 /// The indented rows add up to the arrivals.
 pub(super) fn table(ledger: &Ledger) -> Table {

@@ -13,14 +13,11 @@ use tanda_api::{
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    connect::{
-        http_client::decode,
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode},
     failure::Failure,
-    output::listing::{Listing, Selection, cells},
+    output::{Listing, Selection, cells},
     resources::lists::{flags, list_path},
-    text::{note::note, table::counted},
+    text::{counted, note},
 };
 
 /// The time after which a missing answer over Fila suggests that a group is unavailable.

@@ -19,7 +19,7 @@ mod update;
 
 use clap::Subcommand;
 
-use crate::{args::verb::Create, connect::target::TargetArgs, failure::Failure};
+use crate::{args::verb::Create, connect::TargetArgs, failure::Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {

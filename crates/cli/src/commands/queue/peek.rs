@@ -4,11 +4,11 @@ use clap::Args;
 use serde_json::json;
 
 use crate::{
-    connect::{http_client::queue_path, target::TargetArgs},
+    connect::{TargetArgs, queue_path},
     failure::Failure,
     output::Output,
     resources::messages::{FilterArgs, lines, read_page},
-    text::note::note,
+    text::note,
 };
 
 #[derive(Args, Debug)]

@@ -4,14 +4,11 @@ use clap::Args;
 use tanda_api::queue::{Details, Purged};
 
 use crate::{
-    connect::{
-        http_client::{decode, queue_path},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, queue_path},
     failure::Failure,
-    input::confirm::ConfirmArgs,
+    input::ConfirmArgs,
     output::Output,
-    text::table::counted,
+    text::counted,
 };
 
 #[derive(Args, Debug)]

@@ -7,15 +7,12 @@ use serde_json::Value;
 use tanda_api::removal::{Removal, StartRemoval};
 
 use crate::{
-    connect::{
-        http_client::{decode, queue_path},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, queue_path},
     failure::Failure,
-    input::confirm::ConfirmArgs,
+    input::ConfirmArgs,
     output::Output,
     resources::{jobs::Jobs, messages::FilterArgs},
-    text::table::counted,
+    text::counted,
 };
 
 #[derive(Args, Debug)]

@@ -5,12 +5,9 @@ use serde_json::{Value, json};
 
 use crate::{
     args::settings::{Given, Setting},
-    connect::{
-        http_client::{HttpClient, queue_path, refusal},
-        target::Target,
-    },
+    connect::{HttpClient, Target, queue_path, refusal},
     failure::Failure,
-    text::note::note,
+    text::note,
 };
 
 /// How a command reaches one queue. `T` is its request in Fila's form.

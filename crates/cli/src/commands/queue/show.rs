@@ -8,10 +8,7 @@ use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
 use super::{controls, declaration::Declaration, ledger};
 use crate::{
-    connect::{
-        http_client::{decode, queue_path},
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode, queue_path},
     failure::Failure,
     output::Output,
     resources::{
@@ -19,11 +16,7 @@ use crate::{
         health,
         throttles::{limits, summaries, summary_json},
     },
-    text::{
-        key_parts, printable,
-        table::{Table, counted, grouped},
-        timestamps,
-    },
+    text::{Table, counted, grouped, key_parts, printable, timestamps},
 };
 
 /// Maximum number of fairness keys in the table; `--json` lists all.

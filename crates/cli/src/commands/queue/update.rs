@@ -14,12 +14,9 @@ use crate::{
         settings::{Given, QueueChange, Setting, SettingFlags, parse_name},
         verb::Object,
     },
-    connect::{
-        http_client::{decode, queue_path},
-        target::{Target, TargetArgs},
-    },
+    connect::{Target, TargetArgs, decode, queue_path},
     failure::Failure,
-    input::confirm::ConfirmArgs,
+    input::ConfirmArgs,
     output::done,
     resources::{
         effective_settings::Effective,

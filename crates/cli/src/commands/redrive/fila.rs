@@ -10,7 +10,7 @@ use tanda_client::{
 };
 use tokio::time::sleep;
 
-use crate::{output::progress::Progress, resources::dead_letters::DEAD_LETTER_SUFFIX};
+use crate::{output::Progress, resources::dead_letters::DEAD_LETTER_SUFFIX};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -4,12 +4,9 @@ use serde_json::Value;
 use tanda_api::redrive::Job;
 
 use crate::{
-    connect::http_client::decode,
+    connect::decode,
     failure::Failure,
-    output::{
-        done,
-        listing::{Listing, Selection, cells},
-    },
+    output::{Listing, Selection, cells, done},
     text::timestamps::utc,
 };
 

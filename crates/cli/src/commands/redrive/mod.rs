@@ -10,18 +10,15 @@ use tanda_api::redrive::{self, Job, Start, State};
 use tanda_client::admin::Reclassify;
 
 use crate::{
-    connect::{
-        http_client::{decode, queue_path},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, queue_path},
     failure::Failure,
-    output::{Output, listing::Selection},
+    output::{Output, Selection},
     resources::{
         dead_letters::{DEAD_LETTER_SUFFIX, EXPIRED, Source, SourceFinder, Subset},
         jobs::Jobs,
         messages::FilterArgs,
     },
-    text::{note::note, table::counted},
+    text::{counted, note},
 };
 
 #[derive(Args, Debug)]

@@ -9,7 +9,7 @@ use crate::{
     failure::Failure,
     output::Output,
     resources::data_dir::{DataDirArgs, failure},
-    text::table::{counted, grouped},
+    text::{counted, grouped},
 };
 
 #[derive(Args, Debug)]

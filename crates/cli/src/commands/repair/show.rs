@@ -14,7 +14,7 @@ use crate::{
     failure::Failure,
     output::Output,
     resources::data_dir::{DataDirArgs, failure},
-    text::table::{Table, counted, grouped},
+    text::{Table, counted, grouped},
 };
 
 #[derive(Args, Debug)]

@@ -11,7 +11,7 @@ use crate::{
     failure::Failure,
     output::Output,
     resources::data_dir::{DataDirArgs, absent_json, absent_text, failure},
-    text::table::{counted, grouped},
+    text::{counted, grouped},
 };
 
 #[derive(Args, Debug)]

@@ -8,7 +8,7 @@ use clap::Args;
 use tanda_client::{Client, ErrorCode, Message};
 
 use crate::{
-    connect::target::TargetArgs,
+    connect::TargetArgs,
     failure::Failure,
     input::{
         lines::LineArgs,

@@ -8,8 +8,8 @@ use tanda_client::{BatchConfirm, Message, Producer, Receipt, RequestError};
 use crate::{
     failure::{Failure, explain},
     input::messages::{Batch, Input},
-    output::{Output, progress::Progress},
-    text::{note::note, table::counted},
+    output::{Output, Progress},
+    text::{counted, note},
 };
 
 /// Maximum number of unconfirmed batches.

@@ -5,8 +5,8 @@ use tanda_client::admin::BucketId;
 
 use super::{bucket_json, bucket_name, counts, next_capacity};
 use crate::{
-    connect::target::TargetArgs, failure::Failure, output::Output, resources::throttles::limit,
-    text::table::grouped,
+    connect::TargetArgs, failure::Failure, output::Output, resources::throttles::limit,
+    text::grouped,
 };
 
 #[derive(Args, Debug)]

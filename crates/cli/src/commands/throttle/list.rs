@@ -5,12 +5,9 @@ use tanda_api::throttle::ThrottleList;
 
 use crate::{
     args::{list::ListArgs, verb::Object},
-    connect::{
-        http_client::{decode, segment},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, segment},
     failure::Failure,
-    output::listing::{Listing, cells},
+    output::{Listing, cells},
     resources::throttles::{limits, summaries},
     text::key_parts,
 };

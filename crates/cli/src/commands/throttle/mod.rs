@@ -11,9 +11,9 @@ use tanda_text::durations;
 
 use crate::{
     args::list::ListArgs,
-    connect::target::TargetArgs,
+    connect::TargetArgs,
     failure::Failure,
-    text::{printable, table::grouped, timestamps},
+    text::{grouped, printable, timestamps},
 };
 
 #[derive(Debug, Subcommand)]

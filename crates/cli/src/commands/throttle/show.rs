@@ -7,15 +7,11 @@ use tanda_text::durations;
 
 use super::{bucket_json, bucket_name, counts, room};
 use crate::{
-    connect::target::TargetArgs,
+    connect::TargetArgs,
     failure::Failure,
     output::Output,
     resources::throttles::{limits, summary_json},
-    text::{
-        key_parts, printable,
-        table::{Table, grouped},
-        timestamps,
-    },
+    text::{Table, grouped, key_parts, printable, timestamps},
 };
 
 #[derive(Args, Debug)]
@@ -96,7 +92,7 @@ fn facts(stats: &ThrottleStats) -> Vec<(&'static str, String)> {
 }
 
 fn consumers(count: u32) -> String {
-    crate::text::table::counted(u64::from(count), "consumer")
+    crate::text::counted(u64::from(count), "consumer")
 }
 
 fn buckets(stats: &ThrottleStats, now_ms: u64) -> Table {

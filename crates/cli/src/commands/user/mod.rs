@@ -16,13 +16,10 @@ use crate::{
         list::ListArgs,
         verb::{Create, Object, Verb},
     },
-    connect::{
-        http_client::{decode, segment},
-        target::TargetArgs,
-    },
+    connect::{TargetArgs, decode, segment},
     failure::Failure,
-    input::confirm::ConfirmArgs,
-    output::{done, listing::Listing},
+    input::ConfirmArgs,
+    output::{Listing, done},
     resources::health,
 };
 

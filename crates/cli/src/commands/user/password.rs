@@ -7,7 +7,7 @@ use std::{
 
 use clap::Args;
 
-use crate::{connect::credentials::Secret, failure::Failure, input::password, text::note::note};
+use crate::{connect::credentials::Secret, failure::Failure, input::password, text::note};
 
 #[derive(Args, Debug)]
 pub(super) struct PasswordArgs {

@@ -25,9 +25,9 @@ use tanda_http::{Connection, Error, Stream, read_body};
 use tokio::{net::TcpStream, time::timeout};
 
 use crate::{
-    connect::{login::Credentials, target::Guard},
+    connect::{Guard, login::Credentials},
     failure::{Failure, HOW_TO_GIVE, IS_IT_RUNNING},
-    text::note::note,
+    text::note,
 };
 pub(crate) use address::HttpAddress;
 pub(crate) use keep_alive::KeepAlive;

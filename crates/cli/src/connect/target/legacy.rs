@@ -19,10 +19,7 @@ use super::{
     listener::{Listener, Stream},
 };
 use crate::{
-    connect::{
-        http_client::{HttpClient, decode},
-        login::Credentials,
-    },
+    connect::{HttpClient, decode, login::Credentials},
     failure::Failure,
 };
 

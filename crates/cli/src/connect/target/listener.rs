@@ -15,11 +15,7 @@ use tokio::{
 
 use super::addresses::{Address, Protocol};
 use crate::{
-    connect::{
-        encryption::Encryption,
-        http_client::{HttpAddress, HttpClient},
-        login::Credentials,
-    },
+    connect::{HttpAddress, HttpClient, encryption::Encryption, login::Credentials},
     failure::{Failure, IS_IT_RUNNING},
 };
 

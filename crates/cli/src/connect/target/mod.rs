@@ -19,13 +19,14 @@ use tanda_text::{Endpoint, redact_url};
 
 use crate::{
     connect::{
+        HttpAddress, HttpClient, UpgradeDial,
         credentials::KeyArgs,
+        decode,
         encryption::Encryption,
-        http_client::{HttpAddress, HttpClient, UpgradeDial, decode},
         login::{Credentials, FireLogin, LoginArgs},
     },
     failure::{Failure, HOW_TO_GIVE},
-    text::note::note,
+    text::note,
 };
 pub(crate) use addresses::Protocol;
 use addresses::{Address, Addresses, Source};

@@ -10,7 +10,7 @@ use tanda_text::durations;
 use crate::{
     failure::Failure,
     output::Output,
-    text::table::{Table, grouped},
+    text::{Table, grouped},
 };
 pub(crate) use selection::Selection;
 

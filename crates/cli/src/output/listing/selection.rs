@@ -135,7 +135,7 @@ mod tests {
     use clap::{Command, FromArgMatches};
 
     use super::*;
-    use crate::output::listing::cells;
+    use crate::output::cells;
 
     fn selected(flags: &str) -> Result<String, Failure> {
         let mut listing = Listing::new(&["QUEUE"], &["IN FLIGHT", "AGE"]);

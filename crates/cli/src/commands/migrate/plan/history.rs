@@ -13,8 +13,8 @@ use crate::{
         api::{Api, list, text},
         source::Source,
     },
-    connect::http_client::segment,
-    text::note::note,
+    connect::segment,
+    text::note,
 };
 
 pub(super) const PREFIX: &str = "migrate-import:";

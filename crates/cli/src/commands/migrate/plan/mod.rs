@@ -24,10 +24,10 @@ use super::{
     source::Source,
 };
 use crate::{
-    connect::http_client::{HttpClient, decode},
+    connect::{HttpClient, decode},
     failure::Failure,
     resources::definitions::{DRY_RUN_PATH, IMPORT_TIMEOUT, PATH},
-    text::note::note,
+    text::note,
 };
 
 #[derive(Args, Debug)]

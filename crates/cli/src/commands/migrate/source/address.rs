@@ -13,11 +13,11 @@ use tanda_text::{Endpoint, redact_url};
 use crate::{
     commands::migrate::api::{list, text},
     connect::{
+        HttpAddress, HttpClient,
         credentials::Secret,
         encryption,
-        http_client::{HttpAddress, HttpClient},
         login::{Credentials, decode},
-        target::variable,
+        variable,
     },
     failure::Failure,
     input::password,
