@@ -221,8 +221,8 @@ const AMAQUET: &str = "Amaquet's keys, queues and topics are as answered";
 /// Each canary, and the seeds within which it must be found. The first of them usually suffices.
 #[rustfmt::skip]
 const CANARIES: &[(Canary, Range<u64>, Expected)] = &[
-    (Canary::BackupGaps, 17..37, Expected::Any("a backup is one moment")),
-    (Canary::DiscardedFailures, 21..61, Expected::First("only a setting discards a message")),
+    (Canary::BackupGaps, 19..39, Expected::Any("a backup is one moment")),
+    (Canary::DiscardedFailures, 25..65, Expected::First("only a setting discards a message")),
     (Canary::DoubleItems, 3..63, Expected::First(AMAQUET)),
     (Canary::DoubleRequeues, 0..40, Expected::FirstAmqp(&["one AMQP message, one place"])),
     (Canary::DrainedEarly, 0..20, Expected::Any("a slow reader costs bounded memory")),
