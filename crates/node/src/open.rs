@@ -300,6 +300,10 @@ impl<D: Disk> Records<'_, D> {
         if self.newest_named > self.snapshot {
             return snapshot_missing(self.newest_named, invalid);
         }
+        // A cluster keeps entries from before its snapshot, which precede the record that names it.
+        if self.snapshot == 0 && self.replay.lacks_beginning {
+            return snapshot_gone("the log continues from a snapshot that is missing", invalid);
+        }
         self.pages
             .unread
             .map_or_else(|| refused(error, invalid), disk_failed)

@@ -16,6 +16,8 @@ pub(crate) struct Replay {
     pub(crate) replica: Replica,
     /// `None` until a record shows that the log belongs to a cluster.
     pub(crate) entries: Option<Entries>,
+    /// The first entry or part was refused, because those before it are not in the log.
+    pub(crate) lacks_beginning: bool,
     /// The pages of discarded replicas.
     discarded_pages: Vec<PageSlot>,
     config: EngineConfig,
@@ -28,6 +30,7 @@ impl Replay {
         Self {
             replica: Replica::new(config.clone()),
             entries: None,
+            lacks_beginning: false,
             discarded_pages: Vec::new(),
             config,
             unapplied: VecDeque::new(),
@@ -68,6 +71,7 @@ impl Replay {
             }
             Kind::Entry | Kind::Configuration | Kind::Base | Kind::Reset | Kind::Part => {
                 let (Header { kind, index, .. }, last) = (header, entries.last());
+                self.lacks_beginning = last == 0;
                 let problem = format!("the record {kind:?} {index} cannot follow entry {last}");
                 return Err(ReplayError { problem });
             }

@@ -64,6 +64,29 @@ fn a_leader_that_finds_damage_is_rebuilt_and_no_message_is_lost() {
 }
 
 #[test]
+fn lost_snapshots_count_as_damage_wherever_the_log_begins() {
+    let mut net = with_backlog();
+    net.assert_holds(0, 0..MESSAGES);
+    for round in 1..=6 {
+        net.publish(0, round * MESSAGES..round * MESSAGES + 500);
+        net.pass(2_000);
+        let (host, disk) = (&net.hosts[1], tanda_wal::mem_disk::MemDisk::new(1));
+        for name in host
+            .disk
+            .names()
+            .iter()
+            .filter(|it| !it.starts_with("snapshot"))
+        {
+            disk.set_content(name, &host.disk.content(name).unwrap());
+        }
+        let config = host.config.node.clone();
+        let opened = tanda_node::Follower::open(Arc::new(disk), config, net.now, &mut |_| ());
+        let error = opened.err().unwrap();
+        assert!(error.is_damage(), "{error}");
+    }
+}
+
+#[test]
 fn a_damaged_node_keeps_leading_while_another_is_down() {
     let mut net = with_backlog();
     net.crash(2);
