@@ -32,7 +32,20 @@ pub(crate) struct PageRef {
     pub(crate) is_odd: bool,
 }
 
+/// Finds a mixed page by its `id`, and any other by its `lane` and `first` position.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PageKey {
+    pub(crate) lane: u32,
+    pub(crate) id: u64,
+    pub(crate) first: u64,
+}
+
 impl PageRef {
+    pub(crate) const fn key(&self, lane: u32) -> PageKey {
+        let (id, first) = (self.id, self.first);
+        PageKey { lane, id, first }
+    }
+
     /// The `id_times` of a page from a snapshot that does not have them.
     pub(crate) const ANY_TIME: (Millis, Millis) = (Millis(0), Millis::NEVER);
 

@@ -23,7 +23,7 @@ use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::storage::fetches::{Read, Waiter};
 use crate::storage::page::PageKind;
-use crate::storage::page_ref::PageRef;
+use crate::storage::page_ref::{PageKey, PageRef};
 
 /// Retry delay for an unreadable page.
 const RETRY_MS: u64 = 1_000;
@@ -44,14 +44,6 @@ pub(crate) struct Pager<'a> {
 pub(crate) struct LoadedPage {
     lane: u32,
     messages: Vec<(Slot, u64)>,
-}
-
-/// Finds a mixed page by its `id`, and any other by its `lane` and `first` position.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PageKey {
-    pub(crate) lane: u32,
-    pub(crate) id: u64,
-    pub(crate) first: u64,
 }
 
 impl Pager<'_> {
@@ -145,13 +137,8 @@ impl Pager<'_> {
     ) -> Option<Vec<Slot>> {
         let queue = self.state.queues.at_mut(index);
         let (page, mut bytes) = (queue.mixed.get(id)?.clone(), Vec::new());
-        let Some(images) = mixed::read(
-            self.storage,
-            cx.journal,
-            queue.identity().id,
-            &page,
-            &mut bytes,
-        ) else {
+        let owner = queue.identity().id;
+        let Some(images) = mixed::read(self.storage, cx.journal, owner, &page, &mut bytes) else {
             queue.paged.retry_at(id, cx.now.after_ms(RETRY_MS));
             WaitPages(queue).on_unreadable(id);
             return None;
@@ -177,7 +164,7 @@ impl Pager<'_> {
         Some(())
     }
 
-    /// Loads a page of a queue that has no schedule, by its lane, id and first position.
+    /// Loads a page of a queue that has no schedule.
     pub(crate) fn load_unscheduled(
         &mut self,
         cx: &mut Cx<'_>,
@@ -186,11 +173,8 @@ impl Pager<'_> {
     ) -> Option<Vec<Slot>> {
         let queue = self.state.queues.at(index);
         let Some(page) = queue.mixed.get(id).cloned() else {
-            let number = queue
-                .keys
-                .get(lane)?
-                .pages()
-                .partition_point(|it| it.first < first);
+            let pages = queue.keys.get(lane)?.pages();
+            let number = pages.partition_point(|it| it.first < first);
             return self.page_in(cx, index, lane, number);
         };
         let (queue, mut bytes) = (queue.identity().id, Vec::new());

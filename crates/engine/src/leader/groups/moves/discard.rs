@@ -4,7 +4,6 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{Millis, QueueId};
 
 use crate::leader::context::Cx;
-use crate::leader::paging::pager::PageKey;
 use crate::leader::store::QueueStore;
 use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::MessageChange;
@@ -71,11 +70,7 @@ impl Discarder {
                 (self.page, self.next_at) = (cursor, cx.now.after_ms(1));
                 return false;
             }
-            let page = PageKey {
-                lane: self.page.lane,
-                id: page.id,
-                first: page.first,
-            };
+            let page = page.key(self.page.lane);
             match store.pager().load_unscheduled(cx, index, page) {
                 Some(loaded) => slots = loaded,
                 None => self.next_at = cx.now.after_ms(RETRY_MS),

@@ -13,7 +13,6 @@ use super::updates;
 use crate::leader::context::Cx;
 use crate::leader::groups::moves::frozen::reset_view;
 use crate::leader::groups::moves::import::{Importer, decode_queue, shift_due};
-use crate::leader::paging::pager::PageKey;
 use crate::leader::store::QueueStore;
 use crate::record::page::{PageWritten, PagedLane};
 use crate::record::reader::{Header, Reader};
@@ -23,6 +22,7 @@ use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::tracker::Update;
+use crate::storage::page_ref::PageKey;
 
 /// The deduplication keys that expire with one chunk: as many as the largest one adds.
 const EXPIRED_KEYS_MAX: usize = 64 << 10;
@@ -218,14 +218,7 @@ impl ChunkWriter<'_> {
         for position in it.positions.iter().take(slots.len()) {
             self.copy.slots.remove(&(index, *position));
         }
-        self.copy.pages.insert(
-            it.id,
-            PageKey {
-                lane,
-                id: page.id,
-                first: page.first,
-            },
-        );
+        self.copy.pages.insert(it.id, page.key(lane));
         self.store.queue_mut(index).state.page_out(&slots, page);
         Some(())
     }
