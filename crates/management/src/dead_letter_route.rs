@@ -15,7 +15,7 @@ use tanda_runtime::client::{ClientError, LocalClient};
 use tanda_session::{Permits, amqp::SingleMessage, login::Unrestricted};
 use tanda_wire::amqp::{Properties, ShortStr};
 
-use crate::definitions::arguments_json;
+use crate::arguments;
 
 /// The most exchanges that one search visits.
 const EXCHANGES_MAX: usize = 64;
@@ -183,5 +183,8 @@ fn alternate(exchange: &ExchangeSample) -> Option<String> {
 }
 
 fn text(table: &[u8], key: &str) -> Option<String> {
-    arguments_json(table).get(key)?.as_str().map(str::to_owned)
+    arguments::decode(table)
+        .get(key)?
+        .as_str()
+        .map(str::to_owned)
 }

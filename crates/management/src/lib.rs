@@ -3,9 +3,12 @@
 //!
 //! Programs should depend on `tanda-server`, which re-exports the stable part of this crate.
 
+mod admin;
+mod arguments;
 mod dead_letter_route;
 pub mod definitions;
 mod explain;
 pub mod http;
 mod listing;
+mod queue_config;
 mod settings;

@@ -8,14 +8,17 @@ use tanda_api::{
     user::{Permission, TopicPermission},
 };
 use tanda_model::{
-    BindingInfo, Destination, ExchangeInfo, GroupId, GroupReply, GroupRequest, Outcome, QueueInfo,
-    User, VhostId, VhostInfo,
+    BindingInfo, Destination, ExchangeInfo, Feature, GroupId, GroupReply, GroupRequest, Outcome,
+    PolicyKind, QueueInfo, User, VhostId, VhostInfo,
     admin::admin_call,
-    manage::routing::{BindingCursor, BindingFilter, ReadBindings, SampleExchanges},
+    manage::{
+        policy::{ListPolicies, ListPolicyEntries, PolicyEntry},
+        routing::{BindingCursor, BindingFilter, ReadBindings, SampleExchanges},
+    },
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 
-use crate::definitions::arguments_json;
+use crate::{admin::Admin, arguments};
 
 /// All virtual hosts, sorted by name.
 pub(crate) async fn vhosts(client: &LocalClient) -> Result<Vec<VhostInfo>, ClientError> {
@@ -139,7 +142,7 @@ pub(crate) fn exchange_json(vhost: Option<&str>, it: &ExchangeInfo) -> Exchange 
         durable: it.durable,
         auto_delete: it.auto_delete,
         internal: it.internal,
-        arguments: arguments_json(&it.args),
+        arguments: arguments::decode(&it.args),
         ..Exchange::default()
     }
 }
@@ -156,7 +159,7 @@ pub(crate) fn binding_json(vhost: Option<&str>, it: &BindingInfo) -> Binding {
         destination: destination.clone(),
         destination_type: kind,
         routing_key: it.key.clone(),
-        arguments: arguments_json(&it.args),
+        arguments: arguments::decode(&it.args),
         properties_key: None,
     }
 }
@@ -181,4 +184,23 @@ pub(crate) fn topics_json(user: &User) -> impl Iterator<Item = TopicPermission> 
             write: it.write.to_string(),
             read: it.read.to_string(),
         })
+}
+
+/// The policies and operator policies of a virtual host.
+///
+/// # Errors
+/// If the broker does not reply.
+pub(crate) async fn policies(
+    client: &mut impl Admin,
+    vhost: VhostId,
+) -> Result<Vec<PolicyEntry>, ClientError> {
+    if client.supports(Feature::PolicyEntries) {
+        return client.ask(ListPolicyEntries { vhost }).await;
+    }
+    let (mut all, vhost) = (Vec::new(), Some(vhost));
+    for kind in [PolicyKind::Operator, PolicyKind::Regular] {
+        let listed = client.ask(ListPolicies { vhost, kind }).await?;
+        all.extend(listed.into_iter().map(|(_, it)| PolicyEntry::new(kind, it)));
+    }
+    Ok(all)
 }

@@ -14,7 +14,7 @@ use tanda_model::{
 };
 use tanda_runtime::client::ClientError;
 
-use crate::definitions::{Admin, policy::store};
+use crate::{admin::Admin, listing};
 
 pub(crate) const NO_SCRIPT_HOST: &str = "this broker does not support scripts";
 
@@ -113,7 +113,7 @@ async fn applied_values(
     let values = of_policy(&applied.definition).filtered(|it| it.spec().reach.includes(queue_type));
     let mut caps = Values::default();
     if let Some(name) = applied.operator_policy.as_deref() {
-        let all = store::list(client, vhost).await?;
+        let all = listing::policies(client, vhost).await?;
         if let Some(it) = all
             .iter()
             .find(|it| it.id() == (PolicyKind::Operator, name))

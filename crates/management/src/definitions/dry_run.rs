@@ -25,8 +25,9 @@ use super::{
     load::load_into,
     read,
     report::Report,
-    target::{Admin, Target, unanswered},
+    target::{Target, unanswered},
 };
+use crate::admin::Admin;
 
 const NOW: Millis = Millis(0);
 

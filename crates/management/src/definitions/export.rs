@@ -97,7 +97,7 @@ async fn add_vhost(
 ) -> Result<(), ClientError> {
     let is_single_vhost = document.original_vhost_name.is_some();
     let name = (!is_single_vhost).then_some(vhost.name.as_str());
-    for it in policy::store::list(&mut client.clone(), vhost.id).await? {
+    for it in listing::policies(&mut client.clone(), vhost.id).await? {
         let json = policy::to_export(name, &it);
         let is_tandas = it.policy.needs_settings_version();
         match it.kind {

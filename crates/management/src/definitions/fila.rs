@@ -9,8 +9,7 @@ use tanda_model::{
     settings::{QueueDefinition, QueueType, Resolver},
 };
 
-use super::arguments::whole_floats_to_integers;
-use crate::http::queue_config;
+use crate::{arguments, queue_config};
 
 /// A Fila queue of a document.
 #[derive(Debug)]
@@ -25,7 +24,7 @@ impl FilaQueue {
         if !given.is_object() {
             return Err("\"fila\" must be an object".to_owned());
         }
-        whole_floats_to_integers(&mut given);
+        arguments::whole_floats_to_integers(&mut given);
         let settings = FilaSettings::deserialize(&given).map_err(|it| format!("fila: {it}"))?;
         // An import changes no existing queue, so a misspelled setting must not create one.
         if let Some(path) = difference("fila", &given, &json!(settings)) {
@@ -56,7 +55,7 @@ pub(super) fn export(own: &QueueDefinition) -> FilaSettings {
     let mut config = own.to_config(&own.resolve(&defaults));
     // The ordering of the stored messages may be a policy's, or an earlier one.
     config.ordering = Resolver::new(own, None, &defaults).ordering();
-    let it = queue_config(&config);
+    let it = queue_config::config(&config);
     FilaSettings {
         visibility_timeout_ms: it.visibility_timeout_ms,
         ordering: Some(it.ordering),

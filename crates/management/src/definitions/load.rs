@@ -27,6 +27,7 @@ use super::{
     routes::BrokenRoutes,
     target::Target,
 };
+use crate::listing;
 
 const USER_FAILED: &str = "not granted, because the user's own entry failed";
 const TOPIC_FAILED: &str = "not granted, because a topic permission that restricts it failed";
@@ -331,7 +332,7 @@ impl<T: Target> Import<'_, T> {
             }
         }
         for ((vhost, id), items) in by_vhost {
-            let stored = store::list(self.target, id).await?;
+            let stored = listing::policies(self.target, id).await?;
             let mut import = PolicyImport::new(items, &stored, origin, &mut self.report);
             for Item { label, value } in &self.failed.policies {
                 if value.0.as_ref().is_none_or(|it| *it == vhost) {

@@ -5,7 +5,6 @@
 //! the same document can be loaded again. A bad entry fails with those that are unsafe without it,
 //! and everything that is not applied is named in the `Report`.
 
-pub(crate) mod arguments;
 mod configured;
 mod document;
 mod dry_run;
@@ -29,20 +28,6 @@ mod target;
 mod tests;
 mod unsupported;
 
-pub(crate) use arguments::{decode as arguments_json, encode as arguments_table};
-pub use configured::{ensure_users, ensure_vhost};
-pub use document::parse_definitions;
-pub(crate) use dry_run::dry_run;
-pub(crate) use export::{export, export_vhost};
-pub use file::load_file;
-pub use file::{DefinitionsCheck, check_definitions};
-pub(crate) use load::load;
-pub(crate) use read::read;
-pub(crate) use refusal::Refusal;
-pub(crate) use report::Report;
-pub(crate) use target::Admin;
-pub use target::Broker;
-
 use std::collections::BTreeSet;
 
 use tanda_model::{
@@ -54,9 +39,25 @@ use tanda_model::{
 };
 use tanda_runtime::config::Config;
 
-use metadata::MetadataChange;
-use policy::{import::Origin, reach::RabbitVersion, scope::Scope};
-use queue::Queue;
+pub use self::{
+    configured::{ensure_users, ensure_vhost},
+    document::parse_definitions,
+    file::{DefinitionsCheck, check_definitions, load_file},
+    target::Broker,
+};
+pub(crate) use self::{
+    dry_run::dry_run,
+    export::{export, export_vhost},
+    load::load,
+    read::read,
+    refusal::Refusal,
+    report::Report,
+};
+use self::{
+    metadata::MetadataChange,
+    policy::{import::Origin, reach::RabbitVersion, scope::Scope},
+    queue::Queue,
+};
 
 /// The valid entries of a document, and what is known about the others.
 #[derive(Debug, Default)]

@@ -13,10 +13,8 @@ use serde_json::{Value, json};
 use tanda_api::policy::{self, Parameter};
 use tanda_model::{ApplyTo, Policy, PolicyKind, manage::policy::PolicyEntry, settings::KeyTable};
 
-use super::{
-    arguments,
-    entry::{Entry, Object},
-};
+use super::entry::{Entry, Object};
+use crate::arguments;
 
 /// The parameter component under which RabbitMQ lists operator policies.
 pub(crate) const OPERATOR_COMPONENT: &str = "operator_policy";

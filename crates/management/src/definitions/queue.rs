@@ -11,11 +11,10 @@ use tanda_model::{
 };
 
 use super::{
-    arguments,
     entry::{Entry, Object},
     fila::FilaQueue,
 };
-use crate::settings::json;
+use crate::{arguments, settings::json};
 
 const TYPE_ARGUMENT: &str = "x-queue-type";
 

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use serde_json::Value;
 use tanda_model::Destination;
 
-use super::{Definitions, InVhost, arguments};
+use super::{Definitions, InVhost};
+use crate::arguments;
 
 /// The exchanges and queues that would not receive or route messages as the document describes.
 #[derive(Debug, Default)]

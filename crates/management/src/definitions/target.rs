@@ -2,34 +2,14 @@
 
 use std::sync::Arc;
 
-use tanda_model::{AdminCall, Feature, NewUser, PasswordChange, User};
+use tanda_model::{AdminCall, NewUser, PasswordChange, User};
 use tanda_runtime::{
     client::{ClientError, LocalClient},
     users::Authenticator,
 };
 
 use super::ReadUser;
-
-/// Answers admin requests.
-pub(crate) trait Admin {
-    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError>;
-
-    fn cluster_version(&self) -> u16;
-
-    fn supports(&self, feature: Feature) -> bool {
-        feature.is_in(self.cluster_version())
-    }
-}
-
-impl Admin for LocalClient {
-    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, ClientError> {
-        Self::ask(self, call).await
-    }
-
-    fn cluster_version(&self) -> u16 {
-        Self::cluster_version(self)
-    }
-}
+use crate::admin::Admin;
 
 /// Receives the requests of an import.
 pub(super) trait Target: Admin {

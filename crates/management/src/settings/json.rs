@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 use tanda_model::settings::{Changes, Setting, SettingValue};
 
-use crate::definitions::arguments;
+use crate::arguments;
 
 /// Reads an object of names and values, in which `null` restores a default.
 pub(crate) fn changes(mut object: Map<String, Value>) -> Result<Changes, String> {

@@ -16,11 +16,13 @@ use super::{
     scope::{LIMIT_KEYS, Scope},
     store,
 };
-use crate::definitions::{
-    Item,
-    report::{Report, quote},
-    routes::BrokenRoutes,
-    target::Admin,
+use crate::{
+    admin::Admin,
+    definitions::{
+        Item,
+        report::{Report, quote},
+        routes::BrokenRoutes,
+    },
 };
 
 /// Where a document comes from.

@@ -16,7 +16,6 @@ use tokio::{
 use super::{
     forecast::{Forecast, Visibility},
     loss::QueueChange,
-    store,
 };
 use crate::{listing, settings};
 
@@ -44,7 +43,7 @@ impl Proposal {
         is_visible: Visibility<'_>,
     ) -> Result<Result<Effects, TopologyError>, ClientError> {
         let running = wait_for_turn(vhost.id).await;
-        let stored = store::list(&mut client.clone(), vhost.id).await?;
+        let stored = listing::policies(&mut client.clone(), vhost.id).await?;
         let queues = listing::queues(client, vhost.id).await?;
         let compared = spawn_blocking(move || (self.affected(stored, queues), running));
         let (compared, _running) = compared.await.map_err(|_cancelled| ClientError::Stopped)?;
@@ -151,7 +150,7 @@ impl SettingsChange<'_> {
         is_visible: Visibility<'_>,
     ) -> Result<Result<Vec<Loss>, TopologyError>, ClientError> {
         let running = wait_for_turn(vhost.id).await;
-        let stored = store::list(&mut client.clone(), vhost.id).await?;
+        let stored = listing::policies(&mut client.clone(), vhost.id).await?;
         let compiled = spawn_blocking(move || (PolicyPreview::new(&stored), running));
         let (policies, _running) = compiled.await.map_err(|_cancelled| ClientError::Stopped)?;
         let mut forecast = match policies {

@@ -1,32 +1,13 @@
 //! Reads and writes policies with the requests that the cluster's version allows.
 
 use tanda_model::{
-    Feature, PolicyKind, TopologyCode, TopologyError, VhostId,
-    manage::policy::{ListPolicies, ListPolicyEntries, PolicyEntry, SetPolicies, SetPolicy},
+    Feature, TopologyCode, TopologyError, VhostId,
+    manage::policy::{PolicyEntry, SetPolicies, SetPolicy},
     settings::{KeyTable, NEEDS_FINALIZE, Values},
 };
 use tanda_runtime::client::ClientError;
 
-use crate::{definitions::target::Admin, settings};
-
-/// The policies and operator policies of a virtual host.
-///
-/// # Errors
-/// If the broker does not reply.
-pub(crate) async fn list(
-    client: &mut impl Admin,
-    vhost: VhostId,
-) -> Result<Vec<PolicyEntry>, ClientError> {
-    if client.supports(Feature::PolicyEntries) {
-        return client.ask(ListPolicyEntries { vhost }).await;
-    }
-    let (mut all, vhost) = (Vec::new(), Some(vhost));
-    for kind in [PolicyKind::Operator, PolicyKind::Regular] {
-        let listed = client.ask(ListPolicies { vhost, kind }).await?;
-        all.extend(listed.into_iter().map(|(_, it)| PolicyEntry::new(kind, it)));
-    }
-    Ok(all)
-}
+use crate::{admin::Admin, listing::policies, settings};
 
 /// Converts the keys of a policy that a client has written, as in [`KeyTable::stored`].
 ///
@@ -42,7 +23,7 @@ pub(crate) async fn convert_keys(
     if convert(Values::default()).is_ok_and(|it| it == given) {
         return Ok(Ok(()));
     }
-    let stored = list(client, vhost).await?;
+    let stored = policies(client, vhost).await?;
     let current = stored.iter().find(|it| it.id() == entry.id());
     let current = current.map(|it| settings::of_policy(&it.policy.definition));
     Ok(convert(current.unwrap_or_default())

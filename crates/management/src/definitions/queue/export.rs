@@ -9,7 +9,8 @@ use tanda_model::{
 
 use super::TYPE_ARGUMENT;
 use crate::{
-    definitions::{arguments, entry::Object, fila, keys},
+    arguments,
+    definitions::{entry::Object, fila, keys},
     settings::json,
 };
 

@@ -10,11 +10,11 @@ use tanda_runtime::client::ClientError;
 
 use super::{Creation, Queue};
 use crate::{
+    admin::Admin,
     definitions::{
         fila::FilaQueue,
         refusal::{Outcome, Refusal},
         report::quote,
-        target::Admin,
     },
     settings,
 };

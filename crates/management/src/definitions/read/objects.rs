@@ -9,12 +9,15 @@ use tanda_model::{
 };
 use tanda_runtime::users::{Pattern, PatternOf, password, tag_warning};
 
-use crate::definitions::{
-    InVhost, Queue, ReadUser, arguments,
-    entry::{Entry, Rejection},
-    global,
-    metadata::MetadataChange,
-    policy,
+use crate::{
+    arguments,
+    definitions::{
+        InVhost, Queue, ReadUser,
+        entry::{Entry, Rejection},
+        global,
+        metadata::MetadataChange,
+        policy,
+    },
 };
 
 /// The name prefix reserved for the broker.

@@ -6,7 +6,7 @@ use tanda_wire::base64;
 
 /// The credentials of a request. Both are `None` when the header is malformed.
 #[derive(Default)]
-pub(in crate::http) struct Presented {
+pub(crate) struct Presented {
     /// The user name of `Basic`, if any.
     pub(super) user: Option<String>,
     pub(super) secret: Option<String>,
@@ -14,13 +14,13 @@ pub(in crate::http) struct Presented {
 
 impl Presented {
     /// Whether this is guest's default login, which any web page can know.
-    pub(in crate::http) fn is_default_login(&self) -> bool {
+    pub(crate) fn is_default_login(&self) -> bool {
         self.user.as_deref() == Some(GUEST) && self.secret.as_deref() == Some(GUEST)
     }
 }
 
 /// `None` when the request has no credentials.
-pub(in crate::http) fn presented(headers: &HeaderMap) -> Option<Presented> {
+pub(crate) fn presented(headers: &HeaderMap) -> Option<Presented> {
     let value = headers.get(header::AUTHORIZATION);
     let value = value.filter(|value| !value.is_empty())?;
     Some(read(value).unwrap_or_default())

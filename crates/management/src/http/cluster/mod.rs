@@ -1,138 +1,43 @@
-//! `/api/tanda/cluster`: the members, and an operator's changes. Documented in `docs/http-api.md`.
+//! This node's view of its cluster: names, quorums and outages.
 
-pub(super) mod availability;
-mod changes;
-pub(super) mod compatibility;
-mod placement;
-pub(super) mod quorum;
-mod rebalancing;
+pub(crate) mod outage;
+pub(crate) mod quorum;
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 
-use tanda_api::cluster::{self as api, Cluster, Member};
-use tanda_model::{
-    ClusterView, GroupView, Membership, NodeId, NodeRole, NodeView, OwnState, ReplicaView,
-};
+use tanda_model::{ClusterView, NodeId};
 
-use self::availability::Outage;
-use super::{Answer, Api, ApiState, auth::AuthContext, body::Json, routes::Routes};
-
-const PATH: &str = "/api/tanda/cluster";
+use super::state::ApiState;
 
 /// The name of a single node, and the default name of a cluster.
-pub(super) const DEFAULT_NAME: &str = "tanda";
-
-pub(super) fn routes(routes: &mut Routes) {
-    routes.get(PATH, "Show the cluster's members", show);
-    changes::routes(routes);
-    placement::routes(routes);
-    rebalancing::routes(routes);
-}
+pub(crate) const DEFAULT_NAME: &str = "tanda";
 
 /// This node's view of its cluster; `None` on a single node.
-pub(super) fn view(state: &ApiState) -> Option<Arc<ClusterView>> {
+pub(crate) fn view(state: &ApiState) -> Option<Arc<ClusterView>> {
     Some(Arc::clone(&state.client.cluster()?.borrow()))
 }
 
 /// The name of the node that answers.
-pub(super) fn own_name(state: &ApiState) -> String {
+pub(crate) fn own_name(state: &ApiState) -> String {
     name(view(state).and_then(|it| it.own_id))
 }
 
-pub(super) fn name(id: Option<NodeId>) -> String {
+pub(crate) fn name(id: Option<NodeId>) -> String {
     id.map_or_else(
         || DEFAULT_NAME.to_owned(),
         |id| format!("{DEFAULT_NAME}@{id}"),
     )
 }
 
-async fn show(state: Api, auth: AuthContext) -> Answer<Cluster> {
-    auth.require_monitoring("GetClusterStatus")?;
-    let single = || Cluster {
-        state: api::NodeState::Current,
-        has_quorum: true,
-        ..Cluster::default()
-    };
-    Ok(Json(view(&state).map_or_else(single, |it| describe(&it))))
+/// Whether the broker has no other node.
+pub(crate) fn is_alone(state: &ApiState) -> bool {
+    view(state).is_none_or(|it| it.nodes.len() <= 1)
 }
 
-fn describe(view: &ClusterView) -> Cluster {
-    Cluster {
-        clustered: true,
-        cluster_id: (view.cluster_id != 0).then(|| format!("{:032x}", view.cluster_id)),
-        version: view.version,
-        node_id: view.own_id.map(|id| id.0),
-        state: match view.own_state {
-            OwnState::Joining(_) => api::NodeState::Joining,
-            OwnState::CatchingUp => api::NodeState::CatchingUp,
-            OwnState::Stale => api::NodeState::Stale,
-            OwnState::Current => api::NodeState::Current,
-            OwnState::Stopped(_) => api::NodeState::Stopped,
-        },
-        problem: Outage::of(view).map(|it| it.cause),
-        leader: view.leader.map(|id| id.0),
-        term: view.term,
-        has_quorum: view.has_quorum(),
-        commit_index: view.commit_index,
-        nodes: view.nodes.iter().map(member).collect(),
-        groups: view.groups.iter().map(|it| group(view, it)).collect(),
-    }
-}
-
-fn group(view: &ClusterView, group: &GroupView) -> api::Group {
-    let replica = |it: &ReplicaView| api::Replica {
-        node: it.node.0,
-        membership: membership(it.membership),
-        up: it.is_up,
-        catching_up: !it.is_up
-            && it.lag_entries > 0
-            && view.node(it.node).is_some_and(|node| node.is_reachable),
-        lag_entries: it.lag_entries,
-    };
-    let mut replicas: Vec<_> = group.replicas.iter().map(replica).collect();
-    replicas.sort_by_key(|it| it.node);
-    let mut planned_replicas: Vec<_> = group.planned.iter().map(|it| it.0).collect();
-    planned_replicas.sort_unstable();
-    api::Group {
-        id: group.id.0,
-        leader: group.leader.map(|it| it.0),
-        replicas,
-        planned_leader: group.planned_leader.0,
-        planned_replicas,
-    }
-}
-
-const fn membership(membership: Membership) -> api::Membership {
-    match membership {
-        Membership::Voter => api::Membership::Voter,
-        Membership::Learner => api::Membership::Learner,
-    }
-}
-
-fn member(node: &NodeView) -> Member {
-    Member {
-        id: node.id.0,
-        name: name(Some(node.id)),
-        address: node.info.address.clone(),
-        listeners: node.info.listeners.iter().cloned().collect(),
-        zone: node.info.zone.clone(),
-        release: node.info.release.clone(),
-        version: node.info.version,
-        membership: membership(node.membership),
-        shards: node.info.shards,
-        role: match node.role {
-            NodeRole::Leader => api::Role::Leader,
-            NodeRole::Follower => api::Role::Follower,
-            NodeRole::CatchingUp => api::Role::CatchingUp,
-        },
-        reachable: node.is_reachable,
-        draining: node.is_draining,
-        disk_alarm: node.is_disk_short,
-        memory_alarm: node.is_memory_short,
-        damaged: node.is_damaged,
-        lag_entries: node.lag_entries,
-        clock_skew_ms: node.clock_skew_ms,
-    }
+/// The ID in a name such as `tanda@2`.
+pub(crate) fn id_of(text: &str) -> Option<NodeId> {
+    let id = text.split_once('@')?.1.parse().ok().map(NodeId);
+    id.filter(|it| it.0 > 0 && name(id) == text)
 }

@@ -6,7 +6,7 @@ use tanda_model::{ClusterView, GroupId, GroupView, Membership, Millis, NodeId};
 use tanda_runtime::client::LocalClient;
 use tokio::time::timeout;
 
-use super::availability::names;
+use super::outage::names;
 
 /// How long a status waits for an election or a handover.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,7 +73,7 @@ impl Quorum {
 }
 
 /// This node's view once no group is about to get a leader, so that a handover is no outage.
-pub(in crate::http) async fn settled_view(client: &LocalClient) -> Option<Arc<ClusterView>> {
+pub(crate) async fn settled_view(client: &LocalClient) -> Option<Arc<ClusterView>> {
     let mut views = client.cluster()?;
     let is_settled = |view: &Arc<ClusterView>| {
         !Quorum::all(view).any(|it| it.is_stalled() && it.is_reachable(view))
@@ -83,7 +83,7 @@ pub(in crate::http) async fn settled_view(client: &LocalClient) -> Option<Arc<Cl
 }
 
 /// Names every group that has no leader, quorum or policy lease; `None` if there is none.
-pub(in crate::http) fn stalled_groups(view: &ClusterView) -> Option<String> {
+pub(crate) fn stalled_groups(view: &ClusterView) -> Option<String> {
     let describe = |it: Quorum| match (it.is_reachable(view), it.has_leader) {
         (false, _) => format!("group {} has lost its quorum", it.group),
         (true, false) => format!("group {} has no leader", it.group),
@@ -108,7 +108,7 @@ pub(in crate::http) fn stalled_groups(view: &ClusterView) -> Option<String> {
 }
 
 /// Whether a group needs this node for its quorum, or to elect a leader.
-pub(in crate::http) fn is_critical(view: &ClusterView) -> bool {
+pub(crate) fn is_critical(view: &ClusterView) -> bool {
     Quorum::all(view)
         .filter(|it| it.includes(view.own_id))
         .any(|it| {
@@ -120,7 +120,7 @@ pub(in crate::http) fn is_critical(view: &ClusterView) -> bool {
 
 /// Whether this node would be the only missing voter of each of its groups, even if other nodes
 /// ask at the same time. A node without a quorum has nothing to protect.
-pub(in crate::http) fn may_stop(view: &ClusterView, wall_now: Millis) -> bool {
+pub(crate) fn may_stop(view: &ClusterView, wall_now: Millis) -> bool {
     if view.nodes.len() <= 1 || !view.has_quorum() {
         return true;
     }

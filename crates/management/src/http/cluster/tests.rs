@@ -1,9 +1,11 @@
-use tanda_model::{GroupId, Millis, NodeInfo};
+use tanda_model::{
+    GroupId, GroupView, Membership, Millis, NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,
+};
 
-use super::{availability::*, quorum::*, *};
+use super::{outage::*, quorum::*, *};
 
 /// Node 1's view of three voters and the learner 4.
-pub(in crate::http) fn view(state: OwnState, leader: Option<u64>, down: &[u64]) -> ClusterView {
+pub(crate) fn view(state: OwnState, leader: Option<u64>, down: &[u64]) -> ClusterView {
     let node = |id| NodeView {
         id: NodeId(id),
         info: NodeInfo::default(),
@@ -143,20 +145,4 @@ fn only_other_reachable_nodes_have_peer_alarms() {
     view.nodes[3].is_disk_short = true;
     let alarms: Vec<_> = peer_alarms(&view).map(|it| (it.0.id.0, it.1)).collect();
     assert_eq!(alarms, [(2, "memory"), (4, "disk")]);
-}
-
-#[test]
-fn outdated_credentials_only_read_the_state_of_the_node() {
-    for path in [
-        PATH,
-        "/metrics",
-        "/metrics/detailed",
-        "/api/nodes",
-        "/api/health/checks/alarms",
-    ] {
-        assert!(is_local(path, true) && !is_local(path, false), "{path}");
-    }
-    for path in ["/api/users", "/api/tanda/backup", "/api/connections"] {
-        assert!(!is_local(path, true), "{path}");
-    }
 }

@@ -10,18 +10,18 @@ use tanda_api::partial::{HEADER, MissingNode, MissingReason};
 use tanda_model::NodeId;
 use tanda_runtime::cluster::rpc::{CallError, Rpc};
 
-use crate::http::{ApiState, cluster, problem::Problem};
+use crate::http::{cluster, protocol::problem::Problem, state::ApiState};
 
 /// Proxies limit the size of a response's head.
 const HEADER_CHARS_MAX: usize = 2048;
 
 /// As a part of a response, it sets [`HEADER`] unless it is empty.
 #[derive(Debug, Default)]
-pub(in crate::http) struct Missing(Vec<MissingNode>);
+pub(crate) struct Missing(Vec<MissingNode>);
 
 impl Missing {
     /// All other nodes if the cluster's version has no calls, and otherwise none.
-    pub(in crate::http) fn until_finalized(state: &ApiState) -> Self {
+    pub(crate) fn until_finalized(state: &ApiState) -> Self {
         let mut missing = Self::default();
         if let Some(view) = cluster::view(state).filter(|it| !Rpc::is_supported(it)) {
             for node in view.nodes.iter().filter(|it| Some(it.id) != view.own_id) {
@@ -47,23 +47,23 @@ impl Missing {
         });
     }
 
-    pub(in crate::http) fn extend(&mut self, other: Self) {
+    pub(crate) fn extend(&mut self, other: Self) {
         self.0.extend(other.0);
         self.0.sort_by(|a, b| a.node.cmp(&b.node));
         self.0.dedup_by(|a, b| a.node == b.node);
     }
 
-    pub(in crate::http) const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// The value of the field `missing_nodes`.
-    pub(in crate::http) fn nodes(&self) -> Vec<MissingNode> {
+    pub(crate) fn nodes(&self) -> Vec<MissingNode> {
         self.0.clone()
     }
 
     /// Fails with 503 if a node is missing. The error starts with `consequence`.
-    pub(in crate::http) fn check(&self, consequence: &str) -> Result<(), Problem> {
+    pub(crate) fn check(&self, consequence: &str) -> Result<(), Problem> {
         let Some(first) = self.0.first() else {
             return Ok(());
         };

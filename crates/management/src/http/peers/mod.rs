@@ -3,8 +3,10 @@
 //!
 //! The node that received the HTTP request checks the permissions and writes the audit record.
 
+pub(crate) mod compatibility;
+pub(crate) mod jobs;
 mod missing;
-mod service;
+pub(crate) mod sessions;
 
 use std::sync::Arc;
 
@@ -14,16 +16,15 @@ use tanda_model::NodeId;
 use tanda_runtime::cluster::rpc::{CallError, Request, Rpc};
 use tokio::task::{JoinSet, spawn_blocking};
 
-pub(super) use self::missing::Missing;
-pub(super) use self::service::serve_peers;
-use super::{ApiState, cluster, problem::Problem};
+pub(crate) use self::missing::Missing;
+use super::{cluster, protocol::problem::Problem, state::ApiState};
 
 /// A longer reply is decoded on another thread, where it delays no connection's task.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// A request that every node answers. Requests and replies travel as JSON between releases, so a
 /// new field needs a default.
-pub(super) trait Call: Serialize + DeserializeOwned + Send {
+pub(crate) trait Call: Serialize + DeserializeOwned + Send {
     const METHOD: &str;
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
@@ -32,22 +33,22 @@ pub(super) trait Call: Serialize + DeserializeOwned + Send {
 
 /// The nodes to ask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Nodes {
+pub(crate) enum Nodes {
     All,
     Others,
     /// A single node has the ID 0. A node that is no member neither answers nor is missing.
     One(NodeId),
 }
 
-pub(super) struct Replies<T> {
+pub(crate) struct Replies<T> {
     /// Sorted by ID, so that every node merges them alike.
-    pub(super) by_node: Vec<(NodeId, T)>,
-    pub(super) missing: Missing,
+    pub(crate) by_node: Vec<(NodeId, T)>,
+    pub(crate) missing: Missing,
 }
 
 impl Nodes {
     /// Asks the nodes concurrently. Fails only if this node's own answer does.
-    pub(super) async fn ask<C: Call>(
+    pub(crate) async fn ask<C: Call>(
         self,
         state: &ApiState,
         call: C,
@@ -90,14 +91,14 @@ impl Nodes {
 }
 
 impl<T> Replies<T> {
-    pub(super) fn into_parts(self) -> (impl Iterator<Item = T>, Missing) {
+    pub(crate) fn into_parts(self) -> (impl Iterator<Item = T>, Missing) {
         (self.by_node.into_iter().map(|it| it.1), self.missing)
     }
 }
 
 impl<T> Replies<Option<T>> {
     /// The object that one of the nodes has. It is `None` only if all of them answered.
-    pub(super) fn found(self, what: &str) -> Result<Option<T>, Problem> {
+    pub(crate) fn found(self, what: &str) -> Result<Option<T>, Problem> {
         let found = self.by_node.into_iter().find_map(|it| it.1);
         if found.is_none() {
             self.missing
@@ -105,17 +106,6 @@ impl<T> Replies<Option<T>> {
         }
         Ok(found)
     }
-}
-
-/// Whether the broker has no other node.
-pub(super) fn is_alone(state: &ApiState) -> bool {
-    cluster::view(state).is_none_or(|it| it.nodes.len() <= 1)
-}
-
-/// The ID in a name such as `tanda@2`.
-pub(super) fn id_of(name: &str) -> Option<NodeId> {
-    let id = name.split_once('@')?.1.parse().ok().map(NodeId);
-    id.filter(|it| it.0 > 0 && cluster::name(id) == name)
 }
 
 async fn ask_peer<T: DeserializeOwned + Send + 'static>(

@@ -1,0 +1,483 @@
+//! Authenticates HTTP requests: an API key as `Authorization: Bearer KEY` or as the password of
+//! `Basic` with any user name, or a user's name and password with `Basic`. The web UI sends a
+//! session cookie instead. A token goes where an API key does.
+//!
+//! Credentials that are presented are always checked. The request then has their permissions,
+//! unless it would have full access without them: authentication is off and the `Host` is known.
+//! A bound key is confined even then.
+
+pub(crate) mod guard;
+pub(crate) mod permission_filter;
+pub(crate) mod presented;
+pub(crate) mod scope;
+pub(crate) mod session;
+mod tenant_requests;
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Extension, FromRequestParts, Request, State},
+    http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use tanda_model::{Caller, CredentialError, Permission, Subject};
+use tanda_runtime::{audit::Attempt, config::Config, listen::ClientAddr};
+use tanda_session::{
+    access_token::{TokenError, is_jwt},
+    audit::{AuditEvent, AuditOutcome},
+    fila::Authentication,
+    login::{Login, LoginError, Password, Proof},
+};
+
+use self::guard::UnknownHost;
+pub(crate) use self::presented::{Presented, presented};
+use super::{
+    principal::Principal,
+    protocol::{Peer, activity::Activity, cookie, paths, problem::Problem},
+    state::{Api, ApiState},
+};
+
+/// All that a user without a management tag may request.
+const UNTAGGED_PATHS: [&str; 4] = [
+    paths::HEALTH,
+    paths::SESSION,
+    tanda_api::upgrade::PATH,
+    "/api/whoami",
+];
+
+/// Adds an [`AuthContext`] to the request, or rejects it.
+pub(crate) async fn authenticate(
+    State(state): Api,
+    Extension(Peer(peer)): Extension<Peer>,
+    Extension(activity): Extension<Arc<Activity>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let path = request.uri().path();
+    let unknown_host = request.extensions().get::<UnknownHost>();
+    let is_off = state.authenticator.authentication() == Authentication::Off;
+    let is_unrestricted = is_off && unknown_host.is_none();
+    let unknown_host = unknown_host.filter(|_| !is_health_check(path)).cloned();
+    let is_open = is_off || path == paths::HEALTH;
+    let presented = presented(request.headers());
+    let anyone = || Principal::Caller(Caller::Anyone, state.authenticator.grants_vhost());
+    let mut login = None;
+    let principal = match &presented {
+        None if is_open && unknown_host.is_none() => Ok(anyone()),
+        None => resume(&state, peer, request.headers()).await,
+        Some(presented)
+            if unknown_host.is_some()
+                && presented.is_default_login()
+                && !is_guest_public(&state.config) =>
+        {
+            Err(AuthError::Rejected(CredentialError::Unknown))
+        }
+        Some(presented) if is_unrestricted => {
+            match find(&state, peer, presented, &activity).await {
+                Ok(key) if key.bound_vhost().is_some() => Ok(key),
+                found => found
+                    .map(|it| login = it.user_name().map(str::to_owned))
+                    .or_else(AuthError::unless_correct)
+                    .map(|()| anyone()),
+            }
+        }
+        Some(presented) => find(&state, peer, presented, &activity).await,
+    };
+    match principal {
+        Ok(principal) => {
+            let _permit = match tenant_requests::admit(&state, &principal, &activity).await {
+                Ok(permit) => permit,
+                Err(problem) => return problem.into_response(),
+            };
+            let auth = AuthContext {
+                state,
+                peer,
+                login: login.or_else(|| Some(principal.stored_user()?.name.to_string())),
+                principal,
+            };
+            if let Err(problem) = auth.require_tag(&request) {
+                return problem.into_response();
+            }
+            request.extensions_mut().insert(auth);
+            next.run(request).await
+        }
+        Err(AuthError::Rejected(_)) if presented.is_none() && session::is_optional(&request) => {
+            next.run(request).await
+        }
+        Err(AuthError::Rejected(error) | AuthError::LoopbackOnly(error)) => {
+            audit_denial(&state, peer, &request, error);
+            let is_ui = cookie::is_from_ui(request.headers());
+            // The UI shows its login page on 401, also under a service name.
+            let unknown_host = unknown_host.filter(|_| !is_ui || presented.is_some());
+            let mut response = match unknown_host {
+                Some(host) => host.problem().into_response(),
+                None => unauthorized(error, presented.as_ref()),
+            };
+            if is_ui {
+                // A `Basic` challenge would open the browser's own password prompt.
+                response.headers_mut().remove(header::WWW_AUTHENTICATE);
+            }
+            // Each guess costs a new connection.
+            ([(header::CONNECTION, "close")], response).into_response()
+        }
+        Err(AuthError::Token(error)) => refuse_token(&state, peer, &request, error),
+        Err(AuthError::Overloaded) => Problem::busy().into_response(),
+    }
+}
+
+/// Whether the operator opened guest to the network, where clients use names of their own choice.
+fn is_guest_public(config: &Config) -> bool {
+    let is_named = config
+        .default_user
+        .as_ref()
+        .is_some_and(|user| user.is_remote && user.is_default_login());
+    is_named && config.bind.is_some_and(|host| !host.is_loopback())
+}
+
+/// Health checks change nothing, so they are answered under any `Host`.
+fn is_health_check(path: &str) -> bool {
+    path == paths::HEALTH
+        || path.starts_with("/api/health/checks/")
+        || path.starts_with("/api/aliveness-test/")
+}
+
+/// Why authentication failed.
+enum AuthError {
+    Rejected(CredentialError),
+    /// The password is correct, but the user may not log in from this address.
+    LoopbackOnly(CredentialError),
+    Token(TokenError),
+    Overloaded,
+}
+
+impl AuthError {
+    const fn unless_correct(self) -> Result<(), Self> {
+        match self {
+            Self::LoopbackOnly(_) => Ok(()),
+            Self::Rejected(_) | Self::Token(_) | Self::Overloaded => Err(self),
+        }
+    }
+}
+
+/// The principal of the request's session.
+async fn resume(
+    state: &ApiState,
+    peer: Option<ClientAddr>,
+    headers: &HeaderMap,
+) -> Result<Principal, AuthError> {
+    match session::resume(state, peer, headers).await {
+        Ok(found) => found.ok_or(AuthError::Rejected(CredentialError::Missing)),
+        Err(_) => Err(AuthError::Overloaded),
+    }
+}
+
+/// The principal that the credentials belong to.
+async fn find(
+    state: &ApiState,
+    peer: Option<ClientAddr>,
+    presented: &Presented,
+    activity: &Activity,
+) -> Result<Principal, AuthError> {
+    let (found, name) = (verify(state, peer, presented), presented.user.as_deref());
+    // A token with an unknown key ID waits for the identity provider.
+    let is_token = presented
+        .secret
+        .as_ref()
+        .is_some_and(|it| is_jwt(it.as_bytes()));
+    let found = if is_token || name.is_some_and(|it| state.authenticator.is_low_priority(it)) {
+        activity
+            .evictable(found)
+            .await
+            .ok_or(AuthError::Overloaded)?
+    } else {
+        found.await
+    };
+    state.authenticator.attempts.count("http", &found);
+    found
+}
+
+async fn verify(
+    state: &ApiState,
+    peer: Option<ClientAddr>,
+    presented: &Presented,
+) -> Result<Principal, AuthError> {
+    let Some(secret) = presented.secret.as_deref().filter(|it| !it.is_empty()) else {
+        return Err(AuthError::Rejected(CredentialError::Unknown));
+    };
+    let secret = secret.as_bytes();
+    let keys = state.authenticator.newest().keys;
+    let error = match keys
+        .authenticate(Some(secret), state.clock.wall_now())
+        .cloned()
+    {
+        Ok(key) => return Ok(Principal::of_key(key, state)),
+        Err(error) => error,
+    };
+    let token = match presented.user {
+        None if is_jwt(secret) => Some(state.authenticator.verify_token(secret).await),
+        _ => state.authenticator.try_token(secret).await,
+    };
+    if let Some(token) = token {
+        return token.map(Principal::of_token).map_err(AuthError::Token);
+    }
+    let Some(user) = presented.user.clone() else {
+        return Err(AuthError::Rejected(error));
+    };
+    let login = Login {
+        mechanism: "HTTP",
+        proof: Proof::Password {
+            user,
+            password: Password::new(secret.to_vec()),
+        },
+    };
+    let admitted = match state.authenticator.admit(&login, peer).await {
+        Ok(admitted) => admitted,
+        Err(LoginError::Overloaded | LoginError::Stale) => return Err(AuthError::Overloaded),
+        Err(LoginError::Refused | LoginError::Token(_)) => return Err(AuthError::Rejected(error)),
+        Err(LoginError::LoopbackOnly) => return Err(AuthError::LoopbackOnly(error)),
+    };
+    let user = admitted.user().cloned().ok_or(AuthError::Rejected(error))?;
+    Ok(Principal::of_user(user, state))
+}
+
+fn refuse_token(
+    state: &ApiState,
+    peer: Option<ClientAddr>,
+    request: &Request,
+    error: TokenError,
+) -> Response {
+    let (action, reason) = (format!("HTTP {}", request.method()), error.reason());
+    let outcome = AuditOutcome::TokenDenied(reason);
+    state.audit.note(
+        peer,
+        &AuditEvent::new(None, action, request.uri().path(), outcome),
+    );
+    if error == TokenError::Unavailable {
+        let (status, hint) = (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the broker's log has the cause",
+        );
+        return Problem::new(status, "provider_unavailable", reason, hint).into_response();
+    }
+    let hint = "get a token for this broker from the identity provider";
+    let headers = [
+        (
+            header::WWW_AUTHENTICATE,
+            r#"Bearer realm="tanda", error="invalid_token""#,
+        ),
+        (header::CONNECTION, "close"),
+    ];
+    (
+        headers,
+        Problem::new(StatusCode::UNAUTHORIZED, "unauthorized", reason, hint),
+    )
+        .into_response()
+}
+
+fn audit_denial(
+    state: &ApiState,
+    peer: Option<ClientAddr>,
+    request: &Request,
+    error: CredentialError,
+) {
+    let keys = state.authenticator.newest().keys;
+    let by = error.key().and_then(|key| keys.find(key));
+    let action = format!("HTTP {}", request.method());
+    let outcome = AuditOutcome::Denied(error);
+    let event = AuditEvent::new(by, action, request.uri().path(), outcome);
+    state.audit.note(peer, &event);
+}
+
+fn unauthorized(error: CredentialError, presented: Option<&Presented>) -> Response {
+    let has_user = presented.is_some_and(|presented| presented.user.is_some());
+    let message = if has_user && error == CredentialError::Unknown {
+        "the user name or password is wrong, or the user may not log in from this address"
+            .to_owned()
+    } else {
+        error.to_string()
+    };
+    let problem = Problem::new(
+        StatusCode::UNAUTHORIZED,
+        "unauthorized",
+        message,
+        "send `Authorization: Bearer KEY`, the key as the password of Basic with any user, or a \
+         user's name and password",
+    );
+    let mut response = problem.into_response();
+    let headers = response.headers_mut();
+    for scheme in ["Bearer realm=\"tanda\"", "Basic realm=\"tanda\""] {
+        headers.append(header::WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
+    }
+    response
+}
+
+/// An authenticated request. Each handler checks the permissions it needs.
+#[derive(Clone, Debug)]
+pub(crate) struct AuthContext {
+    state: Arc<ApiState>,
+    peer: Option<ClientAddr>,
+    pub(crate) principal: Principal,
+    /// The user whose password was verified, even if the request has full access without it.
+    pub(crate) login: Option<String>,
+}
+
+impl<S: Sync> FromRequestParts<S> for AuthContext {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
+        // `authenticate` inserts it; without it, deny the request.
+        parts
+            .extensions
+            .get::<Self>()
+            .cloned()
+            .ok_or_else(|| forbidden("this"))
+    }
+}
+
+impl AuthContext {
+    /// The user or API key whose quota applies, even if the request has full access without it.
+    pub(crate) fn subject(&self) -> Option<Subject> {
+        let user = || Some(Subject::User(self.login.as_deref()?.into()));
+        self.principal.subject().or_else(user)
+    }
+
+    /// Requires `permission` on a queue.
+    pub(crate) fn require_on_queue(
+        &self,
+        permission: Permission,
+        vhost: &str,
+        queue: &str,
+        action: &str,
+    ) -> Result<(), Problem> {
+        let may = self.principal.has_permission(permission, vhost, queue);
+        self.check(may, action, queue)
+    }
+
+    pub(crate) fn require_management(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.can_manage(), action, "")
+    }
+
+    /// Requires read access to the whole broker.
+    pub(crate) fn require_monitoring(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.can_monitor(), action, "")
+    }
+
+    /// Requires read access to the whole broker, or to all of a bound key's virtual host. The
+    /// handler must show such a key nothing else.
+    pub(crate) fn require_scoped_monitoring(&self, action: &str) -> Result<(), Problem> {
+        self.check(
+            self.principal.can_monitor_vhost(self.default_vhost()),
+            action,
+            "",
+        )
+    }
+
+    /// The virtual host of a request that names none.
+    pub(crate) fn default_vhost(&self) -> &str {
+        let bound = self.principal.bound_vhost();
+        bound.map_or(&self.state.config.fila_vhost, |it| &it.name)
+    }
+
+    pub(crate) fn require_superadmin(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.is_superadmin(), action, "")
+    }
+
+    /// Writes a successful action to the audit log.
+    pub(crate) fn audit_success(&self, action: &str, object: &str) {
+        self.note(action, object, AuditOutcome::Done);
+    }
+
+    /// Audits an action that other nodes may carry out although the request fails or is dropped.
+    pub(crate) fn audit_attempt(&self, action: &str, object: &str) -> Attempt<'_> {
+        let outcome = AuditOutcome::Refused("a node did not confirm, and may have acted");
+        Attempt {
+            audit: &self.state.audit,
+            peer: self.peer,
+            event: self.event(action, object, outcome),
+        }
+    }
+
+    /// Runs a change and audits its outcome, even if the client disconnects before the response.
+    pub(crate) async fn audited<T>(
+        &self,
+        action: &str,
+        object: &str,
+        change: impl Future<Output = Result<T, Problem>>,
+    ) -> Result<T, Problem> {
+        let mut attempt = self.audit_attempt(action, object);
+        let outcome = change.await;
+        attempt.event.outcome = match &outcome {
+            Ok(_) => AuditOutcome::Done,
+            Err(problem) => AuditOutcome::Refused(problem.code),
+        };
+        outcome
+    }
+
+    /// Whether the credentials still have full access. Checked repeatedly while a response is
+    /// streamed.
+    pub(crate) fn is_still_superadmin(&self) -> bool {
+        let renewed = self.principal.renew(&self.state);
+        renewed.is_some_and(|it| it.is_superadmin())
+    }
+
+    /// Fails with 403, and audits the denial, unless `may`.
+    pub(crate) fn check(&self, may: bool, action: &str, object: &str) -> Result<(), Problem> {
+        if may {
+            return Ok(());
+        }
+        self.note(action, object, AuditOutcome::Forbidden);
+        Err(forbidden(action))
+    }
+
+    fn require_tag(&self, request: &Request) -> Result<(), Problem> {
+        let path = request.uri().path();
+        if self.principal.can_manage() || UNTAGGED_PATHS.contains(&path) {
+            return Ok(());
+        }
+        self.note(
+            &format!("HTTP {}", request.method()),
+            path,
+            AuditOutcome::Forbidden,
+        );
+        Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            "forbidden",
+            "permission denied (the user has no management tag)",
+            "ask an administrator for the tag management, policymaker or monitoring",
+        ))
+    }
+
+    fn note(&self, action: &str, object: &str, outcome: AuditOutcome) {
+        let event = self.event(action, object, outcome);
+        self.state.audit.note(self.peer, &event);
+    }
+
+    fn event(&self, action: &str, object: &str, outcome: AuditOutcome) -> AuditEvent {
+        let event = AuditEvent::new(self.principal.key(), action, object, outcome);
+        event.by_user(self.principal.user_name())
+    }
+}
+
+fn forbidden(action: &str) -> Problem {
+    Problem::new(
+        StatusCode::FORBIDDEN,
+        "forbidden",
+        format!("permission denied ({action})"),
+        "a superadmin can grant permissions to keys (tanda key --help), and an administrator \
+         to users (tanda user --help)",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_correct_password_from_another_machine_is_not_a_wrong_one() {
+        let passes = |turned: AuthError| turned.unless_correct().is_ok();
+        assert!(passes(AuthError::LoopbackOnly(CredentialError::Unknown)));
+        assert!(!passes(AuthError::Rejected(CredentialError::Unknown)));
+        assert!(!passes(AuthError::Overloaded));
+    }
+}

@@ -1,0 +1,115 @@
+//! `/api/tanda/cluster`: the members, and an operator's changes. Documented in `docs/http-api.md`.
+
+pub(crate) mod changes;
+mod placement;
+mod rebalancing;
+
+use tanda_api::{
+    cluster as api,
+    cluster::{Cluster, Member},
+};
+use tanda_model::{ClusterView, GroupView, Membership, NodeRole, NodeView, OwnState, ReplicaView};
+
+use crate::http::{
+    auth::AuthContext,
+    cluster::{name, outage::Outage, view},
+    protocol::{Answer, body::Json, paths},
+    route_table::Routes,
+    state::Api,
+};
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes.get(paths::CLUSTER, "Show the cluster's members", show);
+    changes::routes(routes);
+    placement::routes(routes);
+    rebalancing::routes(routes);
+}
+
+async fn show(state: Api, auth: AuthContext) -> Answer<Cluster> {
+    auth.require_monitoring("GetClusterStatus")?;
+    let single = || Cluster {
+        state: api::NodeState::Current,
+        has_quorum: true,
+        ..Cluster::default()
+    };
+    Ok(Json(view(&state).map_or_else(single, |it| describe(&it))))
+}
+
+fn describe(view: &ClusterView) -> Cluster {
+    Cluster {
+        clustered: true,
+        cluster_id: (view.cluster_id != 0).then(|| format!("{:032x}", view.cluster_id)),
+        version: view.version,
+        node_id: view.own_id.map(|id| id.0),
+        state: match view.own_state {
+            OwnState::Joining(_) => api::NodeState::Joining,
+            OwnState::CatchingUp => api::NodeState::CatchingUp,
+            OwnState::Stale => api::NodeState::Stale,
+            OwnState::Current => api::NodeState::Current,
+            OwnState::Stopped(_) => api::NodeState::Stopped,
+        },
+        problem: Outage::of(view).map(|it| it.cause),
+        leader: view.leader.map(|id| id.0),
+        term: view.term,
+        has_quorum: view.has_quorum(),
+        commit_index: view.commit_index,
+        nodes: view.nodes.iter().map(member).collect(),
+        groups: view.groups.iter().map(|it| group(view, it)).collect(),
+    }
+}
+
+fn group(view: &ClusterView, group: &GroupView) -> api::Group {
+    let replica = |it: &ReplicaView| api::Replica {
+        node: it.node.0,
+        membership: membership(it.membership),
+        up: it.is_up,
+        catching_up: !it.is_up
+            && it.lag_entries > 0
+            && view.node(it.node).is_some_and(|node| node.is_reachable),
+        lag_entries: it.lag_entries,
+    };
+    let mut replicas: Vec<_> = group.replicas.iter().map(replica).collect();
+    replicas.sort_by_key(|it| it.node);
+    let mut planned_replicas: Vec<_> = group.planned.iter().map(|it| it.0).collect();
+    planned_replicas.sort_unstable();
+    api::Group {
+        id: group.id.0,
+        leader: group.leader.map(|it| it.0),
+        replicas,
+        planned_leader: group.planned_leader.0,
+        planned_replicas,
+    }
+}
+
+const fn membership(membership: Membership) -> api::Membership {
+    match membership {
+        Membership::Voter => api::Membership::Voter,
+        Membership::Learner => api::Membership::Learner,
+    }
+}
+
+fn member(node: &NodeView) -> Member {
+    Member {
+        id: node.id.0,
+        name: name(Some(node.id)),
+        address: node.info.address.clone(),
+        listeners: node.info.listeners.iter().cloned().collect(),
+        zone: node.info.zone.clone(),
+        release: node.info.release.clone(),
+        version: node.info.version,
+        membership: membership(node.membership),
+        shards: node.info.shards,
+        role: match node.role {
+            NodeRole::Leader => api::Role::Leader,
+            NodeRole::Follower => api::Role::Follower,
+            NodeRole::CatchingUp => api::Role::CatchingUp,
+        },
+        reachable: node.is_reachable,
+        draining: node.is_draining,
+        disk_alarm: node.is_disk_short,
+        memory_alarm: node.is_memory_short,
+        damaged: node.is_damaged,
+        lag_entries: node.lag_entries,
+        clock_skew_ms: node.clock_skew_ms,
+    }
+}

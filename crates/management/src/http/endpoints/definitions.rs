@@ -1,0 +1,205 @@
+//! Export and import of definitions, for the whole broker or one virtual host.
+
+use axum::{
+    body::Bytes,
+    extract::{Extension, FromRequest, Path, Request},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use tanda_api::{
+    Error,
+    definitions::{Export, ImportError, ImportReport},
+};
+use tanda_model::{VhostInfo, admin::admin_call};
+use tokio::{sync::Mutex, task::spawn_blocking};
+
+use crate::{
+    definitions::{self, Broker, Definitions, policy::preview::Proposal},
+    http::{
+        auth::AuthContext,
+        protocol::{
+            Answer,
+            body::{Json, bad},
+            problem::Problem,
+        },
+        queries::vhosts,
+        route_table::{Routes, dialect::Dialect},
+        state::{Api, ApiState},
+    },
+};
+
+const DOCUMENT_BYTES_MAX: usize = 32 << 20;
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/definitions", "Export definitions", export)
+        .error_object();
+    routes
+        .post("/api/definitions", "Import definitions", import)
+        .error_object()
+        .body::<Export>()
+        .returns::<ImportReport>()
+        .body_limit(DOCUMENT_BYTES_MAX);
+    routes.get("/api/definitions/{vhost}", "Export a virtual host", export);
+    routes
+        .post(
+            "/api/definitions/{vhost}",
+            "Import into a virtual host",
+            import,
+        )
+        .body::<Export>()
+        .returns::<ImportReport>()
+        .body_limit(DOCUMENT_BYTES_MAX);
+    for path in [
+        "/api/tanda/definitions/dry-run",
+        "/api/tanda/definitions/dry-run/{vhost}",
+    ] {
+        routes
+            .post(path, "Try an import without changing anything", dry_run)
+            .body::<Export>()
+            .returns::<ImportReport>()
+            .body_limit(DOCUMENT_BYTES_MAX);
+    }
+}
+
+async fn export(state: Api, auth: AuthContext, vhost: Option<Path<String>>) -> Answer<Export> {
+    auth.require_superadmin("ExportDefinitions")?;
+    let vhost = find_vhost(&state, vhost).await?;
+    let document = match &vhost {
+        Some(vhost) => definitions::export_vhost(&state.client, vhost, &state.config).await?,
+        None => {
+            definitions::export(&state.client, &state.authenticator.newest(), &state.config).await?
+        }
+    };
+    auth.audit_success(
+        "ExportDefinitions",
+        vhost.as_ref().map_or("", |it| &it.name),
+    );
+    Ok(Json(document))
+}
+
+async fn import(
+    state: Api,
+    auth: AuthContext,
+    Extension(dialect): Extension<Dialect>,
+    vhost: Option<Path<String>>,
+    request: Request,
+) -> Result<Response, Problem> {
+    // Check before reading the body, so that only an administrator can use that much memory.
+    auth.require_superadmin("ImportDefinitions")?;
+    let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
+    let broker = Broker {
+        client: &state.client,
+        authenticator: &state.authenticator,
+    };
+    let document = read(request, vhost.clone())
+        .await?
+        .for_broker(&state.config);
+    let report = definitions::load(document, broker).await?.json();
+    // The route of one virtual host has RabbitMQ's error format.
+    let error = match vhost.is_some() || dialect == Dialect::RabbitMq {
+        true => |it: Error| ImportError::Code(it.code),
+        false => ImportError::Object,
+    };
+    auth.audit_success("ImportDefinitions", &vhost.unwrap_or_default());
+    if dialect == Dialect::RabbitMq && report.rejected.is_empty() {
+        for skipped in &report.skipped {
+            tanda_runtime::log!(warn, "an import of definitions skipped: {skipped}");
+        }
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    }
+    Ok(respond(
+        report,
+        "some entries were refused; the others were imported",
+        error,
+    ))
+}
+
+async fn dry_run(
+    state: Api,
+    auth: AuthContext,
+    vhost: Option<Path<String>>,
+    request: Request,
+) -> Result<Response, Problem> {
+    /// Each dry run holds a copy of all definitions, so only one runs at a time.
+    static RUNNING: Mutex<()> = Mutex::const_new(());
+    auth.require_superadmin("CheckDefinitions")?;
+    let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
+    let document = read(request, vhost).await?.for_broker(&state.config);
+    let running = RUNNING.lock().await;
+    let current =
+        definitions::export(&state.client, &state.authenticator.newest(), &state.config).await?;
+    let client = state.client.clone();
+    let report = spawn_blocking(move || {
+        let _running = running;
+        definitions::dry_run(
+            &state.config,
+            &current,
+            state.client.cluster_version(),
+            document,
+        )
+    });
+    let report = report.await.map_err(|_cancelled| Problem::stopped())?;
+    let (mut report, mut losses) = (report.map_err(bad)?, Vec::new());
+    for vhost in client.ask(admin_call::ListVhosts {}).await? {
+        if let Some(changed) = report
+            .policies
+            .remove(&vhost.name)
+            .filter(|it| !it.is_empty())
+        {
+            let found = Proposal::Set(changed)
+                .effects(&client, &vhost, &|_| true)
+                .await?;
+            losses.extend(found.map_err(|error| bad(error.text))?.losses);
+        }
+    }
+    Ok(respond(
+        ImportReport {
+            losses: Some(losses),
+            ..report.json()
+        },
+        "an import would refuse some entries",
+        ImportError::Object,
+    ))
+}
+
+async fn read(request: Request, vhost: Option<String>) -> Result<Definitions, Problem> {
+    let body = Bytes::from_request(request, &()).await.map_err(|error| {
+        let hint = format!("send a complete document of at most {DOCUMENT_BYTES_MAX} bytes");
+        Problem::new(error.status(), "bad_request", error.body_text(), hint)
+    })?;
+    // Parsing a large document and compiling its patterns would delay other connections.
+    let read = spawn_blocking(move || definitions::read(&body, vhost.as_deref()));
+    read.await
+        .map_err(|_cancelled| Problem::stopped())?
+        .map_err(bad)
+}
+
+/// The report, with status 400 and the message `if_refused` when an entry failed.
+fn respond(
+    mut answer: ImportReport,
+    if_refused: &str,
+    error: fn(Error) -> ImportError,
+) -> Response {
+    if answer.rejected.is_empty() {
+        return Json(answer).into_response();
+    }
+    answer.reason = Some(format!("{if_refused}: {}", answer.rejected.join("; ")));
+    answer.error = Some(error(Error {
+        code: "bad_request".to_owned(),
+        message: if_refused.to_owned(),
+        hint: "correct the entries that `refused` lists and import the document again".to_owned(),
+    }));
+    (StatusCode::BAD_REQUEST, Json(answer)).into_response()
+}
+
+/// The virtual host that the path names, if it names one.
+async fn find_vhost(
+    state: &ApiState,
+    name: Option<Path<String>>,
+) -> Result<Option<VhostInfo>, Problem> {
+    let Some(Path(name)) = name else {
+        return Ok(None);
+    };
+    vhosts::find(state, &name).await.map(Some)
+}

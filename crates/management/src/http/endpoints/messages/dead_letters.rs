@@ -1,0 +1,101 @@
+//! `GET .../queues/{name}/dead-letters`: counts dead letters by reason and error.
+
+use std::time::{Duration, Instant};
+
+use axum::extract::{Query, rejection::QueryRejection};
+use tanda_api::{
+    dead_letters::{DeadLetterGroup, DeadLetterGroups},
+    message::Filter,
+};
+use tanda_model::{
+    error_pattern,
+    manage::browse::{Peek, Peeked},
+};
+use tokio::task::spawn_blocking;
+
+use super::{QueuePath, ReadableQueue, browse, filter, peek};
+use crate::http::{
+    auth::AuthContext,
+    protocol::{
+        Answer, Parameter,
+        body::{Json, bad},
+        problem::Problem,
+    },
+    state::Api,
+};
+
+pub(super) const PARAMETERS: &[Parameter] = &[
+    ("cursor", "The `next_cursor` of the last response"),
+    peek::HEADER,
+    peek::DEAD_LETTERS,
+    peek::ORIGIN,
+];
+
+const PAGE_MESSAGES: usize = 2000;
+/// A request ends with the page that reaches one of these limits.
+const PAGES_MAX: usize = 10;
+const GROUPS_MAX: usize = 1000;
+const TIME_MAX: Duration = Duration::from_secs(1);
+
+pub(super) async fn groups(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+) -> Answer<DeadLetterGroups> {
+    let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
+    let (mut next, mut filter) = (Some(0), Filter::default());
+    for (name, value) in query.map_err(|error| bad(error.body_text()))?.0 {
+        match name.as_str() {
+            "cursor" => next = Some(peek::cursor(&value)?),
+            "dead_letters" => filter.dead_letters = filter::dead_letters(&value)?,
+            "origin" => filter.origin = Some(value),
+            "header" => filter.header.push(value),
+            _ => return Err(peek::unknown_parameter(&name, PARAMETERS)),
+        }
+    }
+    let filter = filter::read(&state, filter)?;
+    let (mut tally, started) = (DeadLetterGroups::default(), Instant::now());
+    for _ in 0..PAGES_MAX {
+        let has_budget = tally.groups.len() < GROUPS_MAX && started.elapsed() < TIME_MAX;
+        let Some(from) = next.filter(|_| has_budget) else {
+            break;
+        };
+        let request = Peek {
+            vhost: queue.vhost,
+            name: queue.name.clone(),
+            from,
+            limit: PAGE_MESSAGES,
+            filter: filter.clone(),
+            payload_bytes_max: 0,
+        };
+        let page = browse(&state, request).await?;
+        let page = page.map_err(|error| queue.problem(error))?;
+        next = page.next;
+        let counted = spawn_blocking(move || count(tally, page.messages)).await;
+        tally = counted.map_err(|_cancelled| Problem::stopped())?;
+    }
+    tally.keep_largest();
+    tally.next_cursor = next.map(|it| it.to_string());
+    Ok(Json(tally))
+}
+
+fn count(mut tally: DeadLetterGroups, messages: Vec<Peeked>) -> DeadLetterGroups {
+    for message in messages {
+        tally.examined += 1;
+        let enqueued_at = message.enqueued_at();
+        let Some(cause) = message.dead_letter else {
+            continue;
+        };
+        tally.add(DeadLetterGroup {
+            reason: cause.reason,
+            error: error_pattern(cause.error.as_deref().unwrap_or_default()),
+            count: 1,
+            example_id: message.id.to_string(),
+            example_error: cause.error,
+            queues: vec![cause.queue],
+            oldest_enqueued_at_ms: enqueued_at.0,
+        });
+    }
+    tally
+}

@@ -1,0 +1,186 @@
+//! Starts, shows and cancels the jobs that visit a queue's messages: redrives and removals.
+
+mod runner;
+
+use std::sync::Arc;
+
+use axum::{body::Bytes, extract::Path, http::StatusCode};
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+use tanda_api::redrive::{Job, State};
+use tanda_model::{MessageId, manage::browse::OpenRedrive};
+
+use self::runner::Runner;
+pub(super) use self::runner::{Steps, Window};
+use super::{IdPath, QueuePath, ReadableQueue, single};
+use crate::http::{
+    auth::AuthContext,
+    cluster,
+    peers::{
+        Missing, Nodes,
+        jobs::{self, Action, FindJob, ListJobs},
+    },
+    protocol::{
+        Answer,
+        body::{Json, bad, object},
+        problem::Problem,
+    },
+    state::{Api, ApiState, job_kind::JobKind, jobs::node_of},
+};
+
+pub(super) type Started<T> = Result<(StatusCode, (Missing, Json<T>)), Problem>;
+
+/// A job that has not started.
+pub(super) struct Plan<S> {
+    pub(super) steps: S,
+    /// Restricts the job to one message.
+    pub(super) only: Option<MessageId>,
+    pub(super) count: Option<u64>,
+    pub(super) rate: Option<u32>,
+    pub(super) dry_run: bool,
+    pub(super) audit_object: String,
+}
+
+impl<S: Steps> Plan<S> {
+    pub(super) async fn start(
+        self,
+        state: Arc<ApiState>,
+        auth: AuthContext,
+        queue: ReadableQueue,
+    ) -> Started<S::Response> {
+        if self.count == Some(0) || self.rate == Some(0) {
+            return Err(bad("count or rate is 0; use at least 1, or omit it"));
+        }
+        let request = OpenRedrive {
+            vhost: queue.vhost,
+            name: queue.name.clone(),
+        };
+        let source = state.client.ask(request).await?;
+        let source = source.map_err(|error| queue.problem(error))?;
+        let (mut positions, mut total) = (0..source.end, source.messages);
+        let mut audit_object = self.audit_object;
+        if let Some(id) = self.only {
+            let position = single::position(&state, &queue, id).await?;
+            (positions, total) = (position..position + 1, 1);
+            audit_object.push_str(&format!(", message {id}"));
+        }
+        let job = Job {
+            queue: queue.name.clone(),
+            node: cluster::own_name(&state),
+            state: State::Running,
+            dry_run: self.dry_run,
+            total,
+            started_at_ms: state.clock.wall_now().0,
+            ..Job::default()
+        };
+        let (entry, missing) = jobs::register(&state, S::KIND, queue.vhost, job).await?;
+        if !self.dry_run {
+            auth.audit_success(&S::KIND.to_string(), &audit_object);
+        }
+        let job = entry.job();
+        let runner = Runner {
+            steps: self.steps,
+            remaining: Window {
+                queue: source.queue,
+                positions,
+                count: self.count.unwrap_or(u64::MAX),
+            },
+            rate: self.rate.filter(|_| !self.dry_run),
+            principal: auth.principal,
+            state,
+            queue,
+            entry,
+        };
+        tokio::spawn(runner.run());
+        Ok((StatusCode::CREATED, (missing, Json(job.into()))))
+    }
+}
+
+/// Unknown fields are errors, because a misspelt filter or `dry_run` would affect every message.
+pub(super) fn read<T: DeserializeOwned>(kind: JobKind, body: &Bytes) -> Result<T, Problem> {
+    // `serde` alone would read `[]` as a request with all the defaults.
+    let fields: Map<String, Value> = object(body)?;
+    if fields.get("filter").is_some_and(|it| !it.is_object()) {
+        return Err(bad("\"filter\" must be an object"));
+    }
+    // Redrives have always read the other fields' `null` as absent.
+    let is_null =
+        |name: &&str| fields.get("filter").and_then(|it| it.get(name)) == Some(&Value::Null);
+    if let Some(name) = ["id", "error"].into_iter().find(is_null) {
+        return Err(bad(format!(
+            "the filter's {name} is null; give it a value, or omit it"
+        )));
+    }
+    serde_json::from_value(fields.into())
+        .map_err(|error| bad(format!("cannot read the {kind} request: {error}")))
+}
+
+pub(super) async fn list(
+    kind: JobKind,
+    state: &ApiState,
+    auth: &AuthContext,
+    path: QueuePath,
+) -> Result<(Vec<Job>, Missing), Problem> {
+    let queue = ReadableQueue::open(state, auth, path, &format!("{kind}s")).await?;
+    ListJobs::OfQueue(kind, queue.vhost, queue.name)
+        .on(state, Nodes::All)
+        .await
+}
+
+pub(super) async fn show<S: Steps>(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    Path(job): Path<IdPath>,
+) -> Answer<S::Response> {
+    let queue = ReadableQueue::open(&state, &auth, path, &format!("{}s", S::KIND)).await?;
+    let job = find(S::KIND, &state, &queue, &job.id, Action::Show).await?;
+    Ok(Json(job.into()))
+}
+
+/// Responds once the job has stopped, so that its counts are final.
+pub(super) async fn cancel<S: Steps>(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    Path(job): Path<IdPath>,
+) -> Answer<S::Response> {
+    let action = format!("cancel {}", S::KIND);
+    let queue = ReadableQueue::open(&state, &auth, path, &action).await?;
+    find(S::KIND, &state, &queue, &job.id, Action::Show).await?;
+    let audit = auth.audit_attempt(&action, &queue.audit_name());
+    let job = find(S::KIND, &state, &queue, &job.id, Action::Cancel).await?;
+    audit.succeed();
+    Ok(Json(job.into()))
+}
+
+async fn find(
+    kind: JobKind,
+    state: &ApiState,
+    queue: &ReadableQueue,
+    id: &str,
+    action: Action,
+) -> Result<Job, Problem> {
+    let call = FindJob {
+        kind,
+        vhost: queue.vhost,
+        queue: queue.name.clone(),
+        id: id.to_owned(),
+        action,
+    };
+    let nodes = node_of(id).map_or(Nodes::All, Nodes::One);
+    let replies = nodes.ask(state, call).await?;
+    let found = replies.found(&format!("the {kind} {id:?}"))?;
+    found.ok_or_else(|| {
+        Problem::new(
+            StatusCode::NOT_FOUND,
+            kind.terms().not_found,
+            format!("the queue {:?} has no {kind} {id:?}", queue.name),
+            format!(
+                "a job is forgotten 10 minutes after it ends, and a restart of its node stops it; \
+                 start another to {} the remaining messages",
+                kind.terms().verb
+            ),
+        )
+    })
+}

@@ -1,0 +1,179 @@
+//! Endpoints that read, remove or move the messages of a queue.
+
+mod dead_letters;
+mod filter;
+mod get;
+mod import;
+mod jobs;
+mod peek;
+mod redrive;
+mod removal;
+mod single;
+mod targets;
+
+use std::sync::Arc;
+
+use axum::{extract::Path, http::StatusCode};
+use serde::Deserialize;
+use tanda_api::message::{Get, Got};
+use tanda_model::{
+    AdminCall, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId,
+    admin::admin_call, manage::browse::BrowseError,
+};
+
+use crate::http::{
+    auth::AuthContext,
+    protocol::{EmptyAnswer, problem::Problem},
+    queries::vhosts,
+    route_table::Routes,
+    state::{Api, ApiState},
+};
+
+pub(super) fn routes(routes: &mut Routes) {
+    let queue = "/api/queues/{vhost}/{name}";
+    routes
+        .post(&format!("{queue}/get"), "Fetch messages", get::get)
+        .body::<Get>()
+        .returns::<Vec<Got>>();
+    routes.delete(&format!("{queue}/contents"), "Purge a queue", purge);
+    for queue in [
+        "/api/tanda/vhosts/{vhost}/queues/{name}",
+        "/api/tanda/queues/{name}",
+    ] {
+        routes
+            .get(&format!("{queue}/messages"), "Peek at messages", peek::peek)
+            .query(peek::PARAMETERS);
+        routes
+            .get(
+                &format!("{queue}/dead-letters"),
+                "Count dead letters by error",
+                dead_letters::groups,
+            )
+            .query(dead_letters::PARAMETERS);
+        routes.get(
+            &format!("{queue}/dead-letter-targets"),
+            "List the queues that receive a queue's dead letters",
+            targets::list,
+        );
+        import::routes(routes, queue);
+        redrive::routes(routes, queue);
+        removal::routes(routes, queue);
+        single::routes(routes, queue);
+    }
+}
+
+/// Sends a request that counts against the limit on concurrent peeks.
+async fn browse<C>(state: &ApiState, request: C) -> Result<C::Reply, Problem>
+where
+    C: AdminCall<Reply: Send> + Send + 'static,
+{
+    let permit = Arc::clone(&state.browsing.peeks).acquire_owned().await;
+    let client = state.client.clone();
+    // The request runs to its end even if the client disconnects, so its permit does too.
+    let task = tokio::spawn(async move { (client.ask(request).await, drop(permit)).0 });
+    Ok(task.await.map_err(|_cancelled| Problem::stopped())??)
+}
+
+/// The path of a job or a message.
+#[derive(Deserialize)]
+struct IdPath {
+    id: String,
+}
+
+type QueuePath = Path<QueuePathSegments>;
+
+#[derive(Deserialize)]
+struct QueuePathSegments {
+    /// `None` = the virtual host that Fila serves.
+    vhost: Option<String>,
+    name: String,
+}
+
+/// A queue that the caller may consume from. It need not exist.
+#[derive(Clone, Debug)]
+struct ReadableQueue {
+    vhost: VhostId,
+    vhost_name: String,
+    name: String,
+}
+
+impl ReadableQueue {
+    /// Checks the permission first, so that other callers cannot learn what exists.
+    async fn open(
+        state: &ApiState,
+        auth: &AuthContext,
+        Path(QueuePathSegments { vhost, name }): QueuePath,
+        action: &str,
+    ) -> Result<Self, Problem> {
+        let vhost_name = vhost.unwrap_or_else(|| auth.default_vhost().to_owned());
+        auth.require_on_queue(Permission::Consume, &vhost_name, &name, action)?;
+        let vhost = vhosts::id_of(state, &vhost_name).await?;
+        Ok(Self {
+            vhost,
+            vhost_name,
+            name,
+        })
+    }
+
+    async fn details(&self, state: &ApiState) -> Result<QueueDetails, Problem> {
+        let request = admin_call::InspectQueue {
+            vhost: self.vhost,
+            name: self.name.clone(),
+        };
+        let details = state.client.ask(request).await?;
+        details.map_err(|QueueNotFound| self.not_found())
+    }
+
+    fn audit_name(&self) -> String {
+        match self.vhost_name.as_str() {
+            "/" => self.name.clone(),
+            vhost => format!("{vhost}/{}", self.name),
+        }
+    }
+
+    fn problem(&self, error: BrowseError) -> Problem {
+        match error {
+            BrowseError::NotFound => self.not_found(),
+            BrowseError::Exclusive => self.exclusive(),
+            BrowseError::Storage => Problem::storage_full(),
+            BrowseError::Unavailable => Problem::unavailable(tanda_model::Outcome::Unknown),
+            BrowseError::Unreadable => Problem::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "unreadable",
+                format!(
+                    "a part of the queue {:?} cannot be read from the disk",
+                    self.name
+                ),
+                "GET /api/tanda/health names the cause; try again once the disk works",
+            ),
+        }
+    }
+
+    fn not_found(&self) -> Problem {
+        Problem::queue_not_found(&self.name)
+    }
+
+    fn exclusive(&self) -> Problem {
+        Problem::new(
+            StatusCode::BAD_REQUEST,
+            "queue_exclusive",
+            format!("the queue {:?} is exclusive to a connection", self.name),
+            "only that connection can read or remove its messages",
+        )
+    }
+}
+
+async fn purge(state: Api, auth: AuthContext, path: QueuePath) -> EmptyAnswer {
+    let queue = ReadableQueue::open(&state, &auth, path, "purge").await?;
+    let request = admin_call::PurgeQueue {
+        vhost: queue.vhost,
+        name: queue.name.clone(),
+    };
+    let purged = state.client.ask(request).await?;
+    purged.map_err(|error| match error {
+        PurgeQueueError::NotFound => queue.not_found(),
+        PurgeQueueError::Exclusive => queue.exclusive(),
+    })?;
+    auth.audit_success("purge", &queue.audit_name());
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,188 @@
+//! `GET .../queues/{name}/messages`.
+
+use std::ops::RangeInclusive;
+
+use axum::extract::{Query, rejection::QueryRejection};
+use tanda_api::message::{self, DeadLetter, Encoding, Filter, Message, Page};
+use tanda_model::{
+    Content,
+    manage::browse::{MessageState, Peek, Peeked},
+};
+
+use super::{QueuePath, ReadableQueue, browse, filter};
+use crate::http::{
+    auth::AuthContext,
+    protocol::{
+        Answer, Parameter,
+        body::{Json, bad},
+        problem::Problem,
+    },
+    queries::content::{self, properties_and_headers},
+    state::Api,
+};
+
+pub(super) const PARAMETERS: &[Parameter] = &[
+    (
+        "cursor",
+        "The `next_cursor` of a page, or the `cursor` of a message",
+    ),
+    (
+        "limit",
+        "The most messages to return: 1 to 1000, by default 20",
+    ),
+    ("state", "Only messages in this state"),
+    ("fairness_key", "Only messages with this fairness key"),
+    HEADER,
+    ("contains", "Only messages with this text in the payload"),
+    ("reason", "Only dead letters with this reason"),
+    (
+        "error",
+        "Only dead letters with this error, apart from its IDs and numbers",
+    ),
+    DEAD_LETTERS,
+    ORIGIN,
+    PAYLOAD_BYTES,
+    ENCODING,
+];
+pub(super) const HEADER: Parameter = (
+    "header",
+    "Only messages with this header, as NAME:VALUE; may be repeated",
+);
+pub(super) const DEAD_LETTERS: Parameter = (
+    "dead_letters",
+    "`true` omits live messages, including those that were dead letters before",
+);
+pub(super) const ORIGIN: Parameter = ("origin", "Only the dead letters that left this queue last");
+pub(super) const PAYLOAD_BYTES: Parameter = (
+    "payload_bytes",
+    "The most bytes to return of each payload, by default 4096",
+);
+pub(super) const ENCODING: Parameter = ("encoding", "`auto` for text where possible, or `base64`");
+pub(super) const PAYLOAD_BYTES_DEFAULT: usize = 4096;
+
+struct Options {
+    from: u64,
+    limit: usize,
+    payload_bytes: usize,
+    encoding: Encoding,
+    filter: Filter,
+}
+
+pub(super) async fn peek(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+) -> Answer<Page> {
+    let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
+    let Query(query) = query.map_err(|error| bad(error.body_text()))?;
+    let options = Options::read(query)?;
+    let request = Peek {
+        vhost: queue.vhost,
+        name: queue.name.clone(),
+        from: options.from,
+        limit: options.limit,
+        filter: filter::read(&state, options.filter)?,
+        payload_bytes_max: options.payload_bytes,
+    };
+    let page = browse(&state, request).await?;
+    let page = page.map_err(|error| queue.problem(error))?;
+    let messages = page.messages.into_iter();
+    Ok(Json(Page {
+        messages: messages.map(|it| message(it, &options.encoding)).collect(),
+        next_cursor: page.next.map(|it| it.to_string()),
+    }))
+}
+
+impl Options {
+    fn read(query: Vec<(String, String)>) -> Result<Self, Problem> {
+        let mut it = Self {
+            from: 0,
+            limit: 20,
+            payload_bytes: PAYLOAD_BYTES_DEFAULT,
+            encoding: Encoding::String,
+            filter: Filter::default(),
+        };
+        for (name, value) in query {
+            match name.as_str() {
+                "cursor" => it.from = cursor(&value)?,
+                "limit" => it.limit = number(&name, &value, 1..=1000)?,
+                "payload_bytes" => it.payload_bytes = payload_bytes(&value)?,
+                "encoding" => it.encoding = content::encoding(&value)?,
+                "state" => it.filter.state = Some(message::State::Other(value)),
+                "fairness_key" => it.filter.fairness_key = Some(value),
+                "header" => it.filter.header.push(value),
+                "contains" => it.filter.contains = Some(value),
+                "reason" => it.filter.reason = Some(value),
+                "dead_letters" => it.filter.dead_letters = filter::dead_letters(&value)?,
+                "origin" => it.filter.origin = Some(value),
+                "error" => it.filter.error = Some(value),
+                _ => return Err(unknown_parameter(&name, PARAMETERS)),
+            }
+        }
+        Ok(it)
+    }
+}
+
+pub(super) fn unknown_parameter(name: &str, known: &[Parameter]) -> Problem {
+    let known: Vec<_> = known.iter().map(|(name, _)| *name).collect();
+    bad(format!(
+        "{name:?} is not a parameter; use {}",
+        known.join(", ")
+    ))
+}
+
+pub(super) fn cursor(text: &str) -> Result<u64, Problem> {
+    let invalid = |_| bad(format!("cursor is {text:?}; use a next_cursor"));
+    text.parse().map_err(invalid)
+}
+
+pub(super) fn payload_bytes(text: &str) -> Result<usize, Problem> {
+    number(PAYLOAD_BYTES.0, text, 0..=1 << 31)
+}
+
+fn number(name: &str, text: &str, range: RangeInclusive<usize>) -> Result<usize, Problem> {
+    let (min, max) = (range.start(), range.end());
+    let number = text.parse().ok().filter(|it| range.contains(it));
+    number.ok_or_else(|| {
+        bad(format!(
+            "{name} is {text:?}; use a number from {min} to {max}"
+        ))
+    })
+}
+
+pub(super) fn message(it: Peeked, encoding: &Encoding) -> Message {
+    let content = Content::new(it.form, it.content.as_deref().unwrap_or_default());
+    let shown = content.payload().unwrap_or_default();
+    let truncated = (shown.len() as u64) < it.payload_bytes;
+    let (payload, payload_encoding) = content::payload(shown, truncated, encoding);
+    let (properties, headers) = properties_and_headers(content, &it);
+    Message {
+        id: it.id.to_string(),
+        cursor: (it.position + 1).to_string(),
+        state: filter::api_state(it.state),
+        fairness_key: it.fairness_key,
+        weight: it.weight,
+        priority: it.priority,
+        attempts: it.failures,
+        redelivered: it.deliveries > u32::from(it.state == MessageState::Leased),
+        redrives: it.redrives,
+        enqueued_at_ms: it.wall_offset.to_wall(it.id.enqueued_at()).0,
+        due_at_ms: it.due_at.map(|at| it.wall_offset.to_wall(at).0),
+        persistent: !it.is_transient,
+        exchange: content.exchange().to_owned(),
+        routing_key: content.routing_key().to_owned(),
+        properties,
+        headers,
+        payload,
+        payload_encoding,
+        payload_bytes: it.payload_bytes,
+        truncated,
+        unreadable: it.content.is_none(),
+        dead_letter: it.dead_letter.map(|it| DeadLetter {
+            reason: it.reason,
+            error: it.error,
+            queue: it.queue,
+        }),
+    }
+}

@@ -1,0 +1,226 @@
+//! `.../queues/{name}/removals`: jobs that discard the messages that match a filter.
+
+use axum::{body::Bytes, extract::RawQuery};
+use serde_json::Value;
+use tanda_api::{
+    redrive::{Job, Skipped},
+    removal::{Removal, RemovalList, StartRemoval},
+};
+use tanda_model::{
+    Feature, Ordering, QueueNotFound,
+    manage::{
+        browse::{BrowseError, Filter, MessageState},
+        messages::{RemovalProgress, RemovalStep},
+        settings::ShowSettings,
+    },
+    settings::Setting,
+};
+
+use super::{
+    QueuePath, ReadableQueue, filter,
+    jobs::{self, Plan, Started, Steps, Window},
+};
+use crate::http::{
+    auth::AuthContext,
+    peers::Missing,
+    principal::Principal,
+    protocol::{
+        body::{Json, bad, no_query, object},
+        problem::Problem,
+    },
+    route_table::Routes,
+    state::{Api, ApiState, job_kind::JobKind},
+};
+
+pub(super) fn routes(routes: &mut Routes, queue: &str) {
+    let all = format!("{queue}/removals");
+    let one = format!("{all}/{{id}}");
+    routes
+        .post(&all, "Start a removal of messages", start)
+        .body::<StartRemoval>();
+    routes.get(&all, "List removals", list);
+    routes.get(&one, "Show a removal", jobs::show::<RemovalSteps>);
+    routes.delete(&one, "Cancel a removal", jobs::cancel::<RemovalSteps>);
+}
+
+async fn start(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    query: RawQuery,
+    body: Bytes,
+) -> Started<Removal> {
+    let queue = ReadableQueue::open(&state, &auth, path, "removal").await?;
+    if !state.client.supports(Feature::MessageRequests) {
+        return Err(Problem::needs_finalize("removing messages by a filter"));
+    }
+    no_query(query)?;
+    let start: StartRemoval = jobs::read(JobKind::Removal, &body)?;
+    let only = filter::id(&start.filter)?;
+    let filter = filter::read(&state, start.filter)?;
+    check_selective(&body, &filter)?;
+    check_ordering(&state, &queue, &filter).await?;
+    let plan = Plan {
+        only,
+        audit_object: audit_object(&queue, start.count, &filter),
+        steps: RemovalSteps {
+            filter,
+            dry_run: start.dry_run,
+            in_use: 0,
+            unreadable: 0,
+        },
+        count: start.count,
+        rate: start.rate,
+        dry_run: start.dry_run,
+    };
+    plan.start(state.0, auth, queue).await
+}
+
+/// A client's unset variable must not widen a removal.
+fn check_selective(body: &Bytes, filter: &Filter) -> Result<(), Problem> {
+    let body: Value = object(body)?;
+    let fields = body.get("filter").and_then(Value::as_object);
+    if let Some((name, _)) = fields.into_iter().flatten().find(|it| it.1.is_null()) {
+        return Err(bad(format!(
+            "the filter's {name} is null; give it a value, or omit it"
+        )));
+    }
+    if *filter == Filter::default() && !fields.is_some_and(|it| it.contains_key("id")) {
+        return Err(bad(
+            "the filter is empty; set state, fairness_key, header, contains, reason, error, \
+             origin, dead_letters or id",
+        ));
+    }
+    if filter.contains.as_deref() == Some("") {
+        return Err(bad(
+            "contains is empty, so it matches every message; give it a text",
+        ));
+    }
+    Ok(())
+}
+
+/// Refuses the states of the heads of ordering groups. A queue's ordering changes only while the
+/// queue is empty, so one check covers the whole job.
+async fn check_ordering(
+    state: &ApiState,
+    queue: &ReadableQueue,
+    filter: &Filter,
+) -> Result<(), Problem> {
+    let Some(wanted @ (MessageState::Ready | MessageState::Delayed | MessageState::Throttled)) =
+        filter.state
+    else {
+        return Ok(());
+    };
+    let request = ShowSettings {
+        vhost: queue.vhost,
+        name: queue.name.clone(),
+    };
+    let report = state.client.ask(request).await?;
+    let report = report.map_err(|QueueNotFound| queue.not_found())?;
+    let is_pending = report
+        .policy
+        .pending
+        .iter()
+        .any(|it| it == Setting::OrderingKey.name());
+    if report.definition.ordering == Ordering::None && !is_pending {
+        return Ok(());
+    }
+    // A dead-letter queue keeps its parent's ordering keys, but delivers without ordering.
+    if queue.details(state).await?.parent.is_some() {
+        return Ok(());
+    }
+    Err(bad(format!(
+        "the queue {:?} is ordered, so removing a {} message can give the next one that state \
+         too; omit the state, and select by fairness key or header",
+        queue.name,
+        filter::api_state(wanted)
+    )))
+}
+
+/// Omits the values of headers, the error and the payload's text, which may be secrets.
+fn audit_object(queue: &ReadableQueue, count: Option<u64>, filter: &Filter) -> String {
+    let mut parts = vec![queue.audit_name()];
+    parts.extend(count.map(|it| format!("count {it}")));
+    parts.extend(
+        filter
+            .state
+            .map(|it| format!("state {}", filter::api_state(it))),
+    );
+    parts.extend(filter.contains.as_ref().map(|_| "payload text".to_owned()));
+    let (reason, error) = filter.reason_and_error();
+    parts.extend(reason.map(|it| format!("reason {it}")));
+    parts.extend(error.map(|_| "error text".to_owned()));
+    parts.extend(filter.headers.iter().map(|it| format!("header {}", it.0)));
+    parts.extend(
+        filter
+            .fairness_key
+            .as_ref()
+            .map(|it| format!("fairness key {it}")),
+    );
+    parts.join(", ")
+}
+
+async fn list(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+) -> Result<(Missing, Json<RemovalList>), Problem> {
+    let (jobs, missing) = jobs::list(JobKind::Removal, &state, &auth, path).await?;
+    let list = RemovalList {
+        removals: jobs.into_iter().map(Removal::from).collect(),
+        missing_nodes: missing.nodes(),
+    };
+    Ok((missing, Json(list)))
+}
+
+struct RemovalSteps {
+    filter: Filter,
+    dry_run: bool,
+    in_use: u64,
+    unreadable: u64,
+}
+
+impl Steps for RemovalSteps {
+    const KIND: JobKind = JobKind::Removal;
+    type Response = Removal;
+    type Request = RemovalStep;
+    type Progress = RemovalProgress;
+
+    fn request(&self, window: Window, _: &Principal) -> RemovalStep {
+        RemovalStep {
+            queue: window.queue,
+            positions: window.positions,
+            filter: self.filter.clone(),
+            count: window.count,
+            dry_run: self.dry_run,
+        }
+    }
+
+    fn add(
+        &mut self,
+        step: RemovalProgress,
+        _: &Principal,
+        job: &mut Job,
+    ) -> Result<u64, BrowseError> {
+        const IN_USE: &str = "a consumer, script or another request holds them; try again later";
+        const UNREADABLE: &str = "the broker cannot read them from the disk; see `tanda health`";
+        self.in_use += step.in_use;
+        self.unreadable += step.unreadable;
+        job.examined += step.examined;
+        job.moved += step.removed;
+        job.skipped = self.in_use + self.unreadable;
+        job.matched = job.moved + job.skipped;
+        let reasons = [
+            ("in_use", self.in_use, IN_USE),
+            ("unreadable", self.unreadable, UNREADABLE),
+        ];
+        let reasons = reasons.map(|(reason, count, message)| Skipped {
+            reason: reason.to_owned(),
+            queue: None,
+            count,
+            message: message.to_owned(),
+        });
+        job.skipped_reasons = reasons.into_iter().filter(|it| it.count > 0).collect();
+        Ok(step.next)
+    }
+}

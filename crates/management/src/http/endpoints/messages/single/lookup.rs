@@ -1,0 +1,107 @@
+//! Asks a queue about one message, and converts the engine's errors.
+
+use axum::http::StatusCode;
+use tanda_model::manage::{
+    browse::MessageState,
+    messages::{Action, MessageError, MessageReport, OnMessage, Selector},
+};
+use tokio::time::Instant;
+
+use super::{
+    options::Identifier,
+    search::{self, Search},
+};
+use crate::http::{
+    endpoints::messages::{ReadableQueue, browse, filter},
+    protocol::problem::Problem,
+    state::ApiState,
+};
+
+pub(super) struct Lookup<'a> {
+    state: &'a ApiState,
+    /// Becomes the broker's ID once that is known, so that later requests find the same message.
+    identifier: Identifier,
+    deadline: Instant,
+}
+
+impl<'a> Lookup<'a> {
+    pub(super) fn new(state: &'a ApiState, identifier: Identifier) -> Self {
+        Self {
+            state,
+            identifier,
+            deadline: Instant::now() + search::TIMEOUT,
+        }
+    }
+
+    /// `None` if the queue does not know the message.
+    pub(super) async fn run(
+        &mut self,
+        queue: &ReadableQueue,
+        action: Action,
+    ) -> Result<Option<MessageReport>, Problem> {
+        let Some(selector) = self.selector(queue).await? else {
+            return Ok(None);
+        };
+        let request = OnMessage {
+            vhost: queue.vhost,
+            name: queue.name.clone(),
+            selector,
+            action,
+        };
+        match browse(self.state, request).await? {
+            Ok(report) => {
+                self.identifier = Identifier::Id(report.id);
+                Ok(Some(report))
+            }
+            Err(MessageError::NotFound) => Ok(None),
+            Err(MessageError::Queue(error)) => Err(queue.problem(error)),
+            Err(MessageError::State(state)) => Err(self.wrong_state(action, state)),
+            Err(MessageError::KeysNotIndexed) => Err(Problem::new(
+                StatusCode::CONFLICT,
+                "keys_not_indexed",
+                format!(
+                    "the queue {:?} does not deduplicate by the idempotency key alone",
+                    queue.name
+                ),
+                "select the message by its ID or its message_id property",
+            )),
+        }
+    }
+
+    async fn selector(&self, queue: &ReadableQueue) -> Result<Option<Selector>, Problem> {
+        Ok(match &self.identifier {
+            Identifier::Id(id) => Some(Selector::Id(*id)),
+            Identifier::IdempotencyKey(key) => Some(Selector::IdempotencyKey(key.clone())),
+            Identifier::Property(message_id) => {
+                let search = Search {
+                    message_id,
+                    deadline: self.deadline,
+                };
+                search.run(self.state, queue).await?.map(Selector::Id)
+            }
+        })
+    }
+
+    fn wrong_state(&self, action: Action, state: MessageState) -> Problem {
+        let (code, hint) = match (action, state) {
+            (Action::Release, _) => (
+                "message_not_delayed",
+                "only a message that waits for its delay or retry can be released",
+            ),
+            (_, MessageState::Leased) => (
+                "message_leased",
+                "wait for its consumer, or end its lease with force=true (--force)",
+            ),
+            _ => (
+                "message_in_use",
+                "a script, a dead-letter exchange or another request holds it; try again later",
+            ),
+        };
+        let state = match state == MessageState::Leased {
+            true => "in flight".to_owned(),
+            false => format!("in the state {}", filter::api_state(state)),
+        };
+        let message = format!("the {} is {state}", self.identifier);
+        Problem::new(StatusCode::CONFLICT, code, message, hint)
+    }
+}

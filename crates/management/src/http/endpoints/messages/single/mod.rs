@@ -1,0 +1,263 @@
+//! `.../queues/{name}/messages/{id}`: shows, cancels and releases one message.
+
+mod lookup;
+mod options;
+mod search;
+
+use std::collections::BTreeSet;
+
+use axum::{
+    extract::Path,
+    http::{StatusCode, Uri},
+};
+use tanda_api::message::{MessageDetails, MessageEvent, MessageHistory};
+use tanda_model::{
+    Feature, MessageId, Permission,
+    manage::messages::{Action, EventKind, HistoryEvent, MessageReport},
+};
+
+use self::{
+    lookup::Lookup,
+    options::{Identifier, Options},
+};
+use super::{IdPath, QueuePath, ReadableQueue, peek};
+use crate::http::{
+    auth::AuthContext,
+    peers::Missing,
+    protocol::{body::Json, problem::Problem},
+    route_table::Routes,
+    state::{Api, ApiState},
+    views::clients::Clients,
+};
+
+type Details = Result<(Missing, Json<MessageDetails>), Problem>;
+
+pub(super) fn routes(routes: &mut Routes, queue: &str) {
+    let path = format!("{queue}/messages/{{id}}");
+    routes
+        .get(&path, "Show a message and its history", show)
+        .query(options::SHOW);
+    routes
+        .delete(&path, "Cancel a message", cancel)
+        .query(options::CANCEL);
+    routes
+        .post(&format!("{path}/release"), "End a message's delay", release)
+        .query(options::SHOW);
+}
+
+async fn show(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    Path(it): Path<IdPath>,
+    uri: Uri,
+) -> Details {
+    let queue = ReadableQueue::open(&state, &auth, path, "ShowMessage").await?;
+    let options = Options::read(it.id, &uri, options::SHOW)?;
+    let mut request = MessageRequest::new(&state, auth, queue, options)?;
+    match request.read().await? {
+        Some(report) if report.message.is_some() => request.respond(report).await,
+        report => request.show_departed(report).await,
+    }
+}
+
+async fn cancel(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    Path(it): Path<IdPath>,
+    uri: Uri,
+) -> Details {
+    const ACTION: &str = "CancelMessage";
+    let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
+    let options = Options::read(it.id, &uri, options::CANCEL)?;
+    let force = options.force;
+    let mut request = MessageRequest::new(&state, auth, queue, options)?;
+    let mut report = request.change(ACTION, Action::Cancel { force }).await?;
+    report.message = None;
+    request.respond(report).await
+}
+
+async fn release(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    Path(it): Path<IdPath>,
+    uri: Uri,
+) -> Details {
+    const ACTION: &str = "ReleaseMessage";
+    let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
+    let options = Options::read(it.id, &uri, options::SHOW)?;
+    let mut request = MessageRequest::new(&state, auth, queue, options)?;
+    let mut report = request.change(ACTION, Action::Release).await?;
+    // The release is durable, so a failed read must not fail the request.
+    if let Ok(after) = request.read().await {
+        report.message = after.and_then(|it| it.message);
+    }
+    request.respond(report).await
+}
+
+struct MessageRequest<'a> {
+    state: &'a ApiState,
+    auth: AuthContext,
+    queue: ReadableQueue,
+    options: Options,
+    lookup: Lookup<'a>,
+}
+
+impl<'a> MessageRequest<'a> {
+    fn new(
+        state: &'a ApiState,
+        auth: AuthContext,
+        queue: ReadableQueue,
+        options: Options,
+    ) -> Result<Self, Problem> {
+        if !state.client.supports(Feature::MessageRequests) {
+            return Err(Problem::needs_finalize("a request about a single message"));
+        }
+        let lookup = Lookup::new(state, options.identifier.clone());
+        Ok(Self {
+            state,
+            auth,
+            queue,
+            options,
+            lookup,
+        })
+    }
+
+    async fn read(&mut self) -> Result<Option<MessageReport>, Problem> {
+        self.lookup.run(&self.queue, self.options.show()).await
+    }
+
+    async fn change(&mut self, name: &str, action: Action) -> Result<MessageReport, Problem> {
+        let force = if self.options.force { ", force" } else { "" };
+        let object = format!(
+            "{}{force}, {}",
+            self.queue.audit_name(),
+            self.options.identifier
+        );
+        let missing = self.not_found(
+            "it may have been acknowledged or dead-lettered; `tanda message show` may say which",
+        );
+        let change = async { self.lookup.run(&self.queue, action).await?.ok_or(missing) };
+        self.auth.audited(name, &object, change).await
+    }
+
+    /// Shows a message that is not in the queue: in the dead-letter queue, or by its history.
+    async fn show_departed(mut self, report: Option<MessageReport>) -> Details {
+        let details = self.queue.details(self.state).await?;
+        if let Some(name) = details.dead_letter_queue.filter(|it| self.may_consume(it)) {
+            let queue = ReadableQueue {
+                name,
+                ..self.queue.clone()
+            };
+            let found = self.lookup.run(&queue, self.options.show()).await?;
+            if let Some(report) = found.filter(|it| it.message.is_some()) {
+                return Self { queue, ..self }.respond(report).await;
+            }
+        }
+        // A dead-letter queue shares its parent's history, also of messages that never reached it.
+        if details.parent.is_some_and(|it| !self.may_consume(&it)) {
+            return Err(
+                self.not_found("only consumers of the parent queue see messages that have left")
+            );
+        }
+        match report {
+            Some(it) if !it.history.events.is_empty() => self.respond(it).await,
+            None => Err(self.not_found("if it has left, only the broker's ID finds its history")),
+            Some(it) => {
+                let since = it
+                    .history
+                    .since
+                    .map(|it| format!(" since {}", tanda_text::utc(it.0)));
+                Err(self.not_found(&format!(
+                    "it may have left: the broker has no history of it{}, and keeps one for every \
+                     message only with the setting history=all",
+                    since.unwrap_or_default()
+                )))
+            }
+        }
+    }
+
+    fn may_consume(&self, queue: &str) -> bool {
+        (self.auth.principal).has_permission(Permission::Consume, &self.queue.vhost_name, queue)
+    }
+
+    fn not_found(&self, hint: &str) -> Problem {
+        let message = format!(
+            "the queue {:?} has no {}",
+            self.queue.name, self.options.identifier
+        );
+        Problem::new(StatusCode::NOT_FOUND, "message_not_found", message, hint)
+    }
+
+    async fn respond(self, report: MessageReport) -> Details {
+        let history = report.history;
+        let conns: BTreeSet<_> = history
+            .events
+            .iter()
+            .filter_map(|it| it.consumer.as_ref()?.conn)
+            .collect();
+        let (clients, missing) = match conns.is_empty() {
+            true => (Clients::default(), Missing::default()),
+            false => Clients::find(self.state, conns).await?,
+        };
+        let events = history
+            .events
+            .into_iter()
+            .map(|it| self.event(it, &clients));
+        let details = MessageDetails {
+            id: report.id.to_string(),
+            message: report
+                .message
+                .map(|it| peek::message(*it, &self.options.encoding)),
+            history: MessageHistory {
+                since_ms: history.since.map(|it| it.0),
+                omitted: history.omitted,
+                events: events.collect(),
+            },
+            queue: self.queue.name,
+        };
+        Ok((missing, Json(details)))
+    }
+
+    fn event(&self, event: HistoryEvent, clients: &Clients) -> MessageEvent {
+        let reason = if let EventKind::DeadLettered(it) | EventKind::Dropped(it) = event.kind {
+            Some(it.name().to_owned())
+        } else {
+            None
+        };
+        let (tag, conn) = event
+            .consumer
+            .map(|it| (it.tag, it.conn))
+            .unwrap_or_default();
+        MessageEvent {
+            at_ms: event.at.0,
+            event: event.kind.name().to_owned(),
+            attempt: event.attempt,
+            consumer: tag.map(|it| it.to_string()),
+            connection: conn.and_then(|it| clients.name(it, &self.auth.principal)),
+            error: event.error.map(String::from),
+            reason,
+        }
+    }
+}
+
+/// The position of a message that must be in `queue`.
+pub(super) async fn position(
+    state: &ApiState,
+    queue: &ReadableQueue,
+    id: MessageId,
+) -> Result<u64, Problem> {
+    let show = Action::Show {
+        payload_bytes_max: 0,
+    };
+    let report = Lookup::new(state, Identifier::Id(id))
+        .run(queue, show)
+        .await?;
+    let missing = || Problem::not_found(format!("the queue {:?} has no message {id}", queue.name));
+    Ok(report
+        .and_then(|it| it.message)
+        .ok_or_else(missing)?
+        .position)
+}

@@ -1,0 +1,84 @@
+//! `GET .../queues/{name}/dead-letter-targets`: finds the queues that receive dead letters.
+
+use axum::extract::Path;
+use tanda_api::dead_letters::DeadLetterTargets;
+use tanda_model::{
+    Permission, QueueNotFound,
+    admin::admin_call,
+    manage::settings::{SettingsReport, ShowSettings},
+    settings::{DeadLetterTarget, Setting, SettingValue},
+};
+
+use super::filter;
+use crate::{
+    dead_letter_route::RouteFinder,
+    http::{
+        auth::{AuthContext, scope::QueuePath},
+        protocol::{Answer, body::Json, problem::Problem},
+        queries::vhosts,
+        state::Api,
+    },
+};
+
+pub(super) async fn list(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+) -> Answer<DeadLetterTargets> {
+    let (vhost_name, name) = path.resolve(&auth);
+    let (client, principal) = (&state.client, &auth.principal);
+    auth.check(
+        principal.has_any_permission(&vhost_name, &name),
+        "inspect",
+        &name,
+    )?;
+    // A client that gets this list goes on to filter by origin.
+    filter::require_origins(&state)?;
+    let vhost = vhosts::id_of(&state, &vhost_name).await?;
+    let missing = |QueueNotFound| Problem::queue_not_found(&name);
+    let request = ShowSettings {
+        vhost,
+        name: name.clone(),
+    };
+    let report = client.ask(request).await?.map_err(missing)?;
+    let request = admin_call::InspectQueue {
+        vhost,
+        name: name.clone(),
+    };
+    let details = client.ask(request).await?.map_err(missing)?;
+    let route = RouteFinder { client, vhost }
+        .find(&name, &target(&report))
+        .await?;
+    let may_read =
+        |queue: &String| principal.has_permission(Permission::Consume, &vhost_name, queue);
+    let (queues, hidden): (Vec<_>, _) = route.queues.into_iter().partition(may_read);
+    Ok(Json(DeadLetterTargets {
+        queues,
+        has_hidden: !hidden.is_empty(),
+        has_consumers: details.counts.active_consumers > 0,
+    }))
+}
+
+fn target(report: &SettingsReport) -> DeadLetterTarget {
+    let value = |setting| {
+        report
+            .effective
+            .iter()
+            .find(|it| it.0 == setting)?
+            .1
+            .as_ref()
+    };
+    let text = |setting| value(setting)?.as_text().map(Into::into);
+    if value(Setting::DeadLetterQueue) == Some(&SettingValue::Flag(true)) {
+        return DeadLetterTarget::Paired;
+    }
+    let (name, routing_key) = match (
+        text(Setting::DeadLetterQueue),
+        text(Setting::DeadLetterExchange),
+    ) {
+        (Some(queue), _) => ("".into(), Some(queue)),
+        (None, Some(exchange)) => (exchange, text(Setting::DeadLetterRoutingKey)),
+        (None, None) => return DeadLetterTarget::None,
+    };
+    DeadLetterTarget::Exchange { name, routing_key }
+}

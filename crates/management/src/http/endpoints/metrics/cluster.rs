@@ -1,0 +1,168 @@
+//! Metrics of the cluster, as this node sees it.
+
+use tanda_model::{ClusterView, GroupView, Membership, NodeView, OwnState};
+
+use crate::http::prometheus::families::Families;
+
+type Value = fn(&NodeView) -> f64;
+
+const PER_NODE: [(&str, &str, Value); 5] = [
+    (
+        "tanda_cluster_node_reachable",
+        "1 if the node was heard within two seconds",
+        |it| u8::from(it.is_reachable).into(),
+    ),
+    (
+        "tanda_cluster_node_voter",
+        "1 if the node counts toward the quorum",
+        |it| u8::from(it.membership == Membership::Voter).into(),
+    ),
+    (
+        "tanda_cluster_node_draining",
+        "1 if the node is drained",
+        |it| u8::from(it.is_draining).into(),
+    ),
+    (
+        "tanda_cluster_node_lag_entries",
+        "Committed entries that the node had not applied at its last report",
+        |it| it.lag_entries as f64,
+    ),
+    (
+        "tanda_cluster_node_clock_skew_seconds",
+        "How far the node's clock is ahead of this node's",
+        |it| it.clock_skew_ms as f64 / 1000.0,
+    ),
+];
+
+type GroupValue = fn(&GroupView) -> u64;
+
+const PER_GROUP: [(&str, &str, GroupValue); 3] = [
+    (
+        "tanda_cluster_group_leader_id",
+        "The ID of the node that leads the group; 0 if none is known",
+        |it| it.leader.unwrap_or_default().0,
+    ),
+    (
+        "tanda_cluster_group_replicas_up",
+        "Replicas that are reachable and have caught up; 0 without a leader",
+        |it| {
+            let up = it.replicas.iter().filter(|replica| replica.is_up);
+            it.leader.map_or(0, |_| up.count() as u64)
+        },
+    ),
+    (
+        "tanda_cluster_group_lag_entries",
+        "The largest number of committed entries that a replica had not applied",
+        |it| {
+            it.replicas
+                .iter()
+                .map(|it| it.lag_entries)
+                .max()
+                .unwrap_or(0)
+        },
+    ),
+];
+
+pub(super) fn add(out: &mut Families, view: &ClusterView, snapshots_received: u64) {
+    let is_current = view.own_state == OwnState::Current;
+    for (name, help, value) in [
+        (
+            "tanda_cluster_node_id",
+            "This node's ID; 0 until it has joined",
+            view.own_id.unwrap_or_default().0,
+        ),
+        (
+            "tanda_cluster_leader_id",
+            "The leader's ID; 0 if none is known",
+            view.leader.unwrap_or_default().0,
+        ),
+        (
+            "tanda_cluster_is_leader",
+            "1 if this node leads",
+            view.is_leader().into(),
+        ),
+        (
+            "tanda_cluster_is_current",
+            "1 if this node serves requests",
+            is_current.into(),
+        ),
+        (
+            "tanda_cluster_has_quorum",
+            "1 if this node reaches a majority of the voters",
+            view.has_quorum().into(),
+        ),
+        ("tanda_cluster_term", "The Raft term", view.term),
+        (
+            "tanda_cluster_commit_index",
+            "The newest entry known to be committed",
+            view.commit_index,
+        ),
+        (
+            "tanda_cluster_leader_changes_total",
+            "Leaders that this node has seen",
+            view.leader_changes,
+        ),
+        (
+            "tanda_cluster_elections_total",
+            "Elections that this node has started",
+            view.elections,
+        ),
+        (
+            "tanda_cluster_snapshots_received_total",
+            "Snapshots that this node has received",
+            snapshots_received,
+        ),
+    ] {
+        out.one(name, help, value);
+    }
+    for (name, help, value) in PER_GROUP {
+        let family = out.family(name, help);
+        for group in &view.groups {
+            family.add(vec![("group", group.id.to_string())], value(group) as f64);
+        }
+    }
+    for (name, help, value) in PER_NODE {
+        let family = out.family(name, help);
+        for node in &view.nodes {
+            family.add(vec![("node", node.id.to_string())], value(node));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use prometheus_client::{encoding::prometheus_text, registry::Registry};
+
+    use super::*;
+    use crate::http::cluster::tests::view;
+
+    fn names(text: &str) -> BTreeSet<&str> {
+        let words = text.split(|it: char| !it.is_ascii_lowercase() && it != '_');
+        words
+            .filter(|it| it.starts_with("tanda_cluster_"))
+            .collect()
+    }
+
+    #[test]
+    fn the_view_is_exported_and_documented() {
+        let mut families = Families::default();
+        add(&mut families, &view(OwnState::Stale, None, &[2, 3]), 0);
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        registry.register_collector(Box::new(families));
+        prometheus_text::encode(&mut text, &registry).unwrap();
+        for line in [
+            "tanda_cluster_has_quorum 0",
+            "tanda_cluster_node_reachable{node=\"3\"} 0",
+            "tanda_cluster_node_lag_entries{node=\"4\"} 4",
+            "tanda_cluster_node_clock_skew_seconds{node=\"2\"} -1.5",
+        ] {
+            assert!(text.contains(line), "{line} in {text}");
+        }
+        let manual = include_str!("../../../../../../docs/monitoring.md");
+        let alerts = include_str!("../../../../../../packaging/monitoring/alerts.yml");
+        assert_eq!(names(manual), names(&text));
+        assert!(names(alerts).is_subset(&names(&text)));
+    }
+}

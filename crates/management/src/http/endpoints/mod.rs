@@ -1,0 +1,78 @@
+//! The handlers, with one module for each resource. None of these modules imports from another.
+
+mod attention;
+mod backup;
+mod broker;
+pub(crate) mod cluster;
+pub(crate) mod connections;
+mod definitions;
+pub(crate) mod health;
+pub(crate) mod history;
+mod keys;
+mod limits;
+pub(crate) mod login;
+mod messages;
+mod metrics;
+pub(crate) mod node_metrics;
+pub(crate) mod nodes;
+pub(crate) mod overview;
+mod permissions;
+mod policies;
+pub(crate) mod queues;
+mod quotas;
+mod routing;
+mod runtime_config;
+mod scripts;
+mod store;
+mod throttles;
+pub(crate) mod ui;
+pub(crate) mod upgrade;
+mod users;
+mod vhosts;
+
+use super::route_table::Routes;
+
+/// The functions that add each module's routes.
+const MODULES: &[fn(&mut Routes)] = &[
+    health::routes,
+    backup::routes,
+    scripts::routes,
+    attention::routes,
+    broker::routes,
+    cluster::routes,
+    connections::routes,
+    queues::controls::routes,
+    definitions::routes,
+    health::checks::routes,
+    keys::routes,
+    messages::routes,
+    login::routes,
+    limits::routes,
+    quotas::routes,
+    history::routes,
+    metrics::routes,
+    node_metrics::routes,
+    nodes::routes,
+    overview::routes,
+    policies::parameters::routes,
+    permissions::routes,
+    policies::routes,
+    queues::list::routes,
+    queues::settings::routes,
+    queues::routes,
+    runtime_config::routes,
+    store::routes,
+    throttles::routes,
+    routing::routes,
+    upgrade::routes,
+    users::routes,
+    vhosts::routes,
+];
+
+pub(super) fn routes() -> Routes {
+    let mut routes = Routes::default();
+    for add in MODULES {
+        add(&mut routes);
+    }
+    routes
+}

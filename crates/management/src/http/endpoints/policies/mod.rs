@@ -1,0 +1,366 @@
+//! Policies and operator policies, at the paths of RabbitMQ's management API.
+
+mod authority;
+pub(super) mod parameters;
+
+use std::sync::Arc;
+
+use axum::{
+    body::Bytes,
+    extract::{Path, State},
+    http::StatusCode,
+};
+use serde_json::{Map, Value};
+use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus, Target};
+use tanda_model::{
+    AppliedPolicy, PolicyKind, VhostId, VhostInfo,
+    manage::{
+        policy::{ClearPolicy, PolicyEntry},
+        routing::SampleExchanges,
+    },
+};
+
+use self::authority::Authority;
+use crate::{
+    definitions::policy::{self, preview::Proposal, reach, store},
+    http::{
+        auth::AuthContext,
+        principal,
+        protocol::{
+            EmptyAnswer,
+            body::{Json, bad, object, put_status, refused},
+            problem::{Problem, no_vhost},
+        },
+        queries::vhosts,
+        route_table::Routes,
+        state::{Api, ApiState},
+        tenants,
+        views::queue_rows,
+    },
+    listing,
+    settings::json::hide_scripts,
+};
+
+/// The virtual host and the policy's name.
+type PolicyPath = Path<(String, String)>;
+
+pub(super) fn routes(routes: &mut Routes) {
+    for (base, kind) in [
+        ("policies", PolicyKind::Regular),
+        ("operator-policies", PolicyKind::Operator),
+    ] {
+        let of = move |State(state): Api, auth| Policies { state, auth, kind };
+        let list = move |state, auth, vhost: Option<Path<String>>| async move {
+            of(state, auth).list(vhost).await.map(Json)
+        };
+        let show = move |state, auth, Path((vhost, name)): PolicyPath| async move {
+            of(state, auth).find(vhost, &name).await.map(Json)
+        };
+        let set = move |state, auth, Path((vhost, name)): PolicyPath, body: Bytes| async move {
+            of(state, auth).set(&vhost, name, object(&body)?).await
+        };
+        let clear = move |state, auth, Path((vhost, name)): PolicyPath| async move {
+            of(state, auth).clear(&vhost, name).await
+        };
+        let status = move |state, auth, Path((vhost, name)): PolicyPath| async move {
+            of(state, auth).status(&vhost, &name).await.map(Json)
+        };
+        routes.get(&format!("/api/{base}"), "List policies", list);
+        routes.get(&format!("/api/{base}/{{vhost}}"), "List policies", list);
+        let path = format!("/api/{base}/{{vhost}}/{{name}}");
+        routes.get(&path, "Show a policy", show);
+        routes.put(&path, "Set a policy", set).body::<Policy>();
+        routes.delete(&path, "Delete a policy", clear);
+        let path = format!("/api/tanda/vhosts/{{vhost}}/{base}/{{name}}");
+        routes.get(&path, "Show where a policy applies", status);
+        // These are routes and not a query parameter, which an older broker would ignore.
+        let try_set = move |state, auth, Path((vhost, name)): PolicyPath, body: Bytes| async move {
+            of(state, auth)
+                .try_set(&vhost, name, object(&body)?)
+                .await
+                .map(Json)
+        };
+        let try_clear = move |state, auth, Path((vhost, name)): PolicyPath| async move {
+            of(state, auth).try_clear(&vhost, name).await.map(Json)
+        };
+        routes
+            .post(
+                &format!("{path}/dry-run/set"),
+                "Try setting a policy",
+                try_set,
+            )
+            .body::<Policy>();
+        routes.post(
+            &format!("{path}/dry-run/clear"),
+            "Try deleting a policy",
+            try_clear,
+        );
+    }
+}
+
+/// The policies of one kind, as one client may use them.
+pub(super) struct Policies {
+    pub(super) state: Arc<ApiState>,
+    pub(super) auth: AuthContext,
+    pub(super) kind: PolicyKind,
+}
+
+impl Policies {
+    /// The policies of one virtual host, or of all that the client may see.
+    pub(super) async fn list(&self, vhost: Option<Path<String>>) -> Result<Vec<Policy>, Problem> {
+        let (state, kind) = (&self.state, self.kind);
+        let vhosts = tenants::visible_vhosts(state, &self.auth, vhost, "ListPolicies").await?;
+        let mut all = Vec::new();
+        for it in vhosts.iter().filter(|it| self.can_read(&it.name)) {
+            let found = listing::policies(&mut state.client.clone(), it.id).await?;
+            let found = found.iter().filter(|one| one.kind == kind);
+            all.extend(found.map(|one| self.visible(&it.name, one)));
+        }
+        Ok(all)
+    }
+
+    pub(super) async fn find(&self, vhost: String, name: &str) -> Result<Policy, Problem> {
+        let mut all = self.list(Some(Path(vhost))).await?.into_iter();
+        all.find(|it| it.name == name)
+            .ok_or_else(|| not_found(name))
+    }
+
+    async fn status(&self, vhost: &str, name: &str) -> Result<PolicyStatus, Problem> {
+        let (state, principal, kind) = (&self.state, &self.auth.principal, self.kind);
+        self.auth.check(self.can_read(vhost), "GetPolicy", name)?;
+        let info = vhosts::find(state, vhost).await?;
+        let entry = self.stored(info.id, name).await?;
+        let unused = entry.policy.keys_without_effect();
+        let policy = self.visible(vhost, &entry);
+        let keys = policy
+            .definition
+            .keys()
+            .filter(|key| !unused.contains(&key.as_str()));
+        let targets = Targets {
+            kind,
+            name: name.to_owned(),
+            keys: keys.cloned().collect(),
+        };
+        let (mut all, mut next) = (Vec::new(), Some(0));
+        while let Some(from) = next {
+            let vhost = Some(info.id);
+            let slice = state.client.ask(SampleExchanges { vhost, from }).await?;
+            all.extend(
+                slice
+                    .items
+                    .into_iter()
+                    .filter_map(|it| Some((it.info.name, it.policy?))),
+            );
+            next = slice.next;
+        }
+        all.retain(|(name, _)| principal.has_any_permission(vhost, name));
+        let exchanges = targets.among(all.iter().map(|(name, it)| (name.as_str(), &**it)));
+        let queues = queue_rows::with_queues(state, principal, vec![info], move |rows| {
+            targets.among(rows.iter().map(|it| (&*it.sample.name, &it.sample.policy)))
+        });
+        Ok(PolicyStatus {
+            policy,
+            without_effect: unused.into_iter().map(str::to_owned).collect(),
+            queues: queues.await?,
+            exchanges,
+        })
+    }
+
+    fn visible(&self, vhost: &str, entry: &PolicyEntry) -> Policy {
+        let mut json = policy::to_json(Some(vhost), entry);
+        if !self.auth.principal.can_monitor_vhost(vhost) {
+            hide_scripts(&mut json.definition);
+        }
+        json
+    }
+
+    async fn stored(&self, vhost: VhostId, name: &str) -> Result<PolicyEntry, Problem> {
+        let all = listing::policies(&mut self.state.client.clone(), vhost).await?;
+        all.into_iter()
+            .find(|it| it.id() == (self.kind, name))
+            .ok_or_else(|| not_found(name))
+    }
+
+    /// An API key that may monitor knows all virtual hosts, but has access only to its own.
+    fn can_read(&self, vhost: &str) -> bool {
+        let principal = &self.auth.principal;
+        if principal.key().is_some() && principal.can_monitor() {
+            return principal.can_set_policies(Some(vhost));
+        }
+        principal.can_see_vhost(vhost)
+    }
+
+    pub(super) async fn set(
+        &self,
+        vhost: &str,
+        name: String,
+        body: Map<String, Value>,
+    ) -> EmptyAnswer {
+        let (action, object) = self.authorize("Set", vhost, &name)?;
+        let info = vhosts::find(&self.state, vhost).await?;
+        let entry = self.read_entry(info.id, name, body).await?;
+        self.check_entry(&action, &info, &entry).await?;
+        let result = store::set(&mut self.state.client.clone(), info.id, vec![entry]).await?;
+        let is_new = result.map_err(|error| refused(error, || no_vhost(vhost)))?;
+        self.auth.audit_success(&action, &object);
+        Ok(put_status(is_new))
+    }
+
+    pub(super) async fn clear(&self, vhost: &str, name: String) -> EmptyAnswer {
+        let (action, object) = self.authorize("Clear", vhost, &name)?;
+        let info = vhosts::find(&self.state, vhost).await?;
+        self.authority(&action, &info).check(&name, None).await?;
+        let request = ClearPolicy {
+            vhost: info.id,
+            kind: self.kind,
+            name: name.clone(),
+        };
+        if !self.state.client.ask(request).await? {
+            return Err(not_found(&name));
+        }
+        self.auth.audit_success(&action, &object);
+        Ok(StatusCode::NO_CONTENT)
+    }
+
+    async fn try_set(
+        &self,
+        vhost: &str,
+        name: String,
+        body: Map<String, Value>,
+    ) -> Result<PolicyDryRun, Problem> {
+        let (action, _) = self.authorize("Check", vhost, &name)?;
+        let vhost = vhosts::find(&self.state, vhost).await?;
+        let entry = self.read_entry(vhost.id, name, body).await?;
+        self.check_entry(&action, &vhost, &entry).await?;
+        self.dry_run(&vhost, Proposal::Set(vec![entry])).await
+    }
+
+    async fn try_clear(&self, vhost: &str, name: String) -> Result<PolicyDryRun, Problem> {
+        let (action, _) = self.authorize("Check", vhost, &name)?;
+        let vhost = vhosts::find(&self.state, vhost).await?;
+        self.stored(vhost.id, &name).await?;
+        self.authority(&action, &vhost).check(&name, None).await?;
+        self.dry_run(&vhost, Proposal::Clear(self.kind, name)).await
+    }
+
+    /// A script that repeats an unchanged policy must not move stored messages to another one.
+    async fn read_entry(
+        &self,
+        vhost: VhostId,
+        name: String,
+        body: Map<String, Value>,
+    ) -> Result<PolicyEntry, Problem> {
+        let mut entry = policy::from_body(name, self.kind, body).map_err(bad)?;
+        store::convert_keys(&mut self.state.client.clone(), vhost, &mut entry)
+            .await?
+            .map_err(bad)?;
+        if self.state.behaviour.matches_policies_by_keys
+            && !listing::policies(&mut self.state.client.clone(), vhost)
+                .await?
+                .contains(&entry)
+        {
+            reach::RabbitVersion::V4.keep_reach(&mut entry);
+        }
+        Ok(entry)
+    }
+
+    async fn dry_run(
+        &self,
+        vhost: &VhostInfo,
+        proposal: Proposal,
+    ) -> Result<PolicyDryRun, Problem> {
+        const QUEUES_MAX: usize = 100;
+        let principal = &self.auth.principal;
+        let is_visible = |queue: &str| {
+            principal::sees_all_queues(principal)
+                || principal.has_any_permission(&vhost.name, queue)
+        };
+        let effects = proposal
+            .effects(&self.state.client, vhost, &is_visible)
+            .await?;
+        let mut effects = effects.map_err(|error| bad(error.text))?;
+        effects.affected.retain(|it| is_visible(&it.name));
+        let (losses, mut hidden): (Vec<_>, _) = effects
+            .losses
+            .into_iter()
+            .partition(|it| is_visible(&it.queue));
+        hidden.dedup_by(|a, b| a.queue == b.queue);
+        Ok(PolicyDryRun {
+            losses,
+            hidden_queues: hidden.len() as u64,
+            queue_count: effects.affected.len(),
+            queues: effects.affected.into_iter().take(QUEUES_MAX).collect(),
+        })
+    }
+
+    async fn check_entry(
+        &self,
+        action: &str,
+        vhost: &VhostInfo,
+        entry: &PolicyEntry,
+    ) -> Result<(), Problem> {
+        self.authority(action, vhost)
+            .check(&entry.policy.name, Some(entry))
+            .await?;
+        store::check(&mut self.state.client.clone(), vhost.id, entry)
+            .await?
+            .map_err(bad)
+    }
+
+    fn authority<'a>(&'a self, action: &'a str, vhost: &'a VhostInfo) -> Authority<'a> {
+        Authority {
+            state: &self.state,
+            auth: &self.auth,
+            action,
+            vhost,
+        }
+    }
+
+    /// Checks a write, and returns its action and object for the audit log.
+    fn authorize(&self, verb: &str, vhost: &str, name: &str) -> Result<(String, String), Problem> {
+        let principal = &self.auth.principal;
+        let (noun, may) = match self.kind {
+            PolicyKind::Regular => ("Policy", principal.can_set_policies(Some(vhost))),
+            PolicyKind::Operator => ("OperatorPolicy", principal.is_superadmin()),
+        };
+        let (action, object) = (format!("{verb}{noun}"), format!("{name} in {vhost}"));
+        self.auth.check(may, &action, &object)?;
+        Ok((action, object))
+    }
+}
+
+/// Selects the objects that one policy applies to.
+struct Targets {
+    kind: PolicyKind,
+    name: String,
+    /// The policy's keys. An object also reports those of its policy of the other kind.
+    keys: Vec<String>,
+}
+
+impl Targets {
+    fn among<'a>(&self, all: impl Iterator<Item = (&'a str, &'a AppliedPolicy)>) -> Vec<Target> {
+        let own = |keys: &[String]| {
+            let own = self.keys.iter().filter(|key| keys.contains(key));
+            own.cloned().collect()
+        };
+        let selected = all.filter(|(_, it)| {
+            let name = match self.kind {
+                PolicyKind::Regular => &it.policy,
+                PolicyKind::Operator => &it.operator_policy,
+            };
+            name.as_deref() == Some(&self.name)
+        });
+        let targets = selected.map(|(name, it)| Target {
+            name: name.to_owned(),
+            pending: own(&it.pending),
+            without_effect: own(&it.without_effect),
+        });
+        let mut targets: Vec<_> = targets.collect();
+        targets.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        targets
+    }
+}
+
+fn not_found(name: &str) -> Problem {
+    Problem::not_found(format!("there is no policy named {name:?}"))
+}

@@ -1,0 +1,249 @@
+//! Pauses queues and fairness keys, and sets the limits and weights of single keys.
+
+use axum::{
+    body::Bytes,
+    extract::{Path, RawQuery},
+    http::StatusCode,
+};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tanda_api::{
+    Field, controls as api,
+    controls::{Controls, KeyControls, LimitRequest, PauseRequest, ResumeRequest},
+};
+use tanda_model::{
+    Feature, VhostId,
+    manage::controls::{ControlChange, ControlSummary, PauseReport, SetControl},
+};
+use tanda_session::login::Permission;
+
+use crate::{
+    http::{
+        auth::{
+            AuthContext,
+            scope::{QueuePath, Scope},
+        },
+        protocol::{
+            Answer,
+            body::{Json, bad, no_query, object, refused, text},
+            pagination::Query,
+            problem::Problem,
+        },
+        queries::{controls::report_with_key, vhosts},
+        route_table::Routes,
+        state::{Api, ApiState},
+    },
+    settings,
+};
+
+pub(crate) fn routes(routes: &mut Routes) {
+    let path = |verb| format!("/api/queues/{{vhost}}/{{name}}/{verb}");
+    routes
+        .put(&path("pause"), "Pause a queue or a fairness key", pause)
+        .native()
+        .body::<PauseRequest>();
+    routes
+        .put(&path("resume"), "Resume a queue or a fairness key", resume)
+        .native()
+        .body::<ResumeRequest>();
+    routes
+        .put(
+            &path("limit"),
+            "Set a fairness key's limit and weight",
+            limit,
+        )
+        .native()
+        .body::<LimitRequest>();
+    for path in [
+        "/api/tanda/queues/{name}/controls",
+        "/api/tanda/vhosts/{vhost}/queues/{name}/controls",
+    ] {
+        routes
+            .get(path, "Show a queue's pauses and in-flight limits", show)
+            .query(&[("fairness_key", "Also lists this key")]);
+    }
+}
+
+/// `None` if nothing is paused or held.
+pub(super) fn summary_json(it: ControlSummary) -> Option<api::ControlSummary> {
+    (it.is_paused || it.paused_keys > 0 || it.held > 0).then_some(api::ControlSummary {
+        paused: it.is_paused,
+        paused_fairness_keys: it.paused_keys,
+        messages_held: it.held,
+    })
+}
+
+async fn show(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    query: RawQuery,
+) -> Answer<Controls> {
+    let (vhost, name) = path.resolve(&auth);
+    auth.check(auth.principal.can_inspect(&vhost, &name), "inspect", &name)?;
+    let id = vhosts::id_of(&state, &vhost).await?;
+    if !state.client.supports(Feature::QueueControls) {
+        let found = settings::definition(&mut state.client.clone(), id, &name).await?;
+        found.ok_or_else(|| Problem::queue_not_found(&name))?;
+    }
+    let query = Query::read(query.0.as_deref())?;
+    let report = report_with_key(&state, id, &name, query.text("fairness_key")).await?;
+    let now = state.clock.wall_now();
+    let pause = |it: PauseReport| api::Pause {
+        started_at_ms: now.0.saturating_sub(it.elapsed_ms),
+        ends_at_ms: it.remaining_ms.map(|ms| now.after_ms(ms).0),
+    };
+    let keys = report.keys.into_iter().map(|it| KeyControls {
+        key: it.key,
+        pause: it.pause.map(pause),
+        limit: it.limit,
+        weight: it.weight,
+        max_in_flight: it.max_in_flight,
+        in_flight: it.in_flight,
+        waiting: it.waiting,
+    });
+    Ok(Json(Controls {
+        vhost,
+        pause: report.pause.map(pause),
+        max_in_flight: report.max_in_flight,
+        max_in_flight_per_key: report.max_key_in_flight,
+        messages_held: report.held,
+        fairness_keys: keys.collect(),
+    }))
+}
+
+async fn pause(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    query: RawQuery,
+    body: Bytes,
+) -> Result<StatusCode, Problem> {
+    let edit = ControlEdit::begin(&state, auth, "PauseQueue", path).await?;
+    let request: PauseRequest = parse(query, &body)?;
+    let ms = optional(request.duration_ms, "duration_ms", "a positive integer")?;
+    edit.apply(
+        request.fairness_key,
+        vec![ControlChange::Pause(ms.flatten())],
+    )
+    .await
+}
+
+async fn resume(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    query: RawQuery,
+    body: Bytes,
+) -> Result<StatusCode, Problem> {
+    let edit = ControlEdit::begin(&state, auth, "ResumeQueue", path).await?;
+    let request: ResumeRequest = parse(query, &body)?;
+    edit.apply(request.fairness_key, vec![ControlChange::Resume])
+        .await
+}
+
+async fn limit(
+    state: Api,
+    auth: AuthContext,
+    Path(path): Path<QueuePath>,
+    query: RawQuery,
+    body: Bytes,
+) -> Result<StatusCode, Problem> {
+    const EXPECTED: &str = "a positive 32-bit integer, or null to remove it";
+    let edit = ControlEdit::begin(&state, auth, "LimitFairnessKey", path).await?;
+    let request: LimitRequest = parse(query, &body)?;
+    text(&request.fairness_key, "fairness_key")?;
+    let limit = optional(request.limit, "limit", EXPECTED)?.map(ControlChange::Limit);
+    let weight = optional(request.weight, "weight", EXPECTED)?.map(ControlChange::Weight);
+    let changes: Vec<_> = limit.into_iter().chain(weight).collect();
+    if changes.is_empty() {
+        return Err(bad("the body needs \"limit\", \"weight\" or both"));
+    }
+    edit.apply(request.fairness_key, changes).await
+}
+
+/// Ignores nothing, since a misplaced fairness key would select the whole queue.
+fn parse<T: DeserializeOwned>(query: RawQuery, body: &Bytes) -> Result<T, Problem> {
+    no_query(query)?;
+    serde_json::from_value(Value::Object(object(body)?)).map_err(|it| bad(it.to_string()))
+}
+
+fn optional<T>(field: Field<T>, name: &str, expected: &str) -> Result<Option<T>, Problem> {
+    match field {
+        Field::Absent => Ok(None),
+        Field::Valid(value) => Ok(Some(value)),
+        Field::Invalid(_) => Err(bad(format!("{name:?} must be {expected}"))),
+    }
+}
+
+/// A request about a queue that the client may configure.
+struct ControlEdit<'a> {
+    state: &'a ApiState,
+    scope: Scope,
+    vhost: VhostId,
+    name: String,
+}
+
+impl<'a> ControlEdit<'a> {
+    async fn begin(
+        state: &'a ApiState,
+        auth: AuthContext,
+        action: &'static str,
+        path: QueuePath,
+    ) -> Result<Self, Problem> {
+        let (vhost, name) = path.resolve(&auth);
+        let scope = Scope::new(auth, action, &vhost, &name);
+        let vhost = scope
+            .open(state, |it| {
+                it.authorize(Permission::Configure, "queue", &name)
+            })
+            .await?;
+        if !state.client.supports(Feature::QueueControls) {
+            return Err(Problem::needs_finalize(
+                "a pause, or a limit of one fairness key,",
+            ));
+        }
+        Ok(Self {
+            state,
+            scope,
+            vhost,
+            name,
+        })
+    }
+
+    async fn apply(
+        self,
+        key: Field<String>,
+        changes: Vec<ControlChange>,
+    ) -> Result<StatusCode, Problem> {
+        let (key, name) = (optional(key, "fairness_key", "a string")?, &self.name);
+        self.scope
+            .require_owner(self.state, self.vhost, name)
+            .await?;
+        // The key comes last, because the audit log truncates long text.
+        let mut details: String = changes.iter().copied().map(audit_value).collect();
+        details.extend(key.as_ref().map(|key| format!(", fairness key {key}")));
+        let request = SetControl {
+            vhost: self.vhost,
+            name: name.clone(),
+            key,
+            changes,
+        };
+        let change = async {
+            let outcome = self.state.client.ask(request).await?;
+            outcome.map_err(|error| refused(error, || Problem::queue_not_found(name)))
+        };
+        self.scope.audited(&details, change).await?;
+        Ok(StatusCode::NO_CONTENT)
+    }
+}
+
+fn audit_value(change: ControlChange) -> String {
+    let text = |it: Option<u32>| it.map_or_else(|| "none".to_owned(), |it| it.to_string());
+    match change {
+        ControlChange::Pause(None) | ControlChange::Resume => String::new(),
+        ControlChange::Pause(Some(ms)) => format!(", for {ms} ms"),
+        ControlChange::Limit(limit) => format!(", limit {}", text(limit)),
+        ControlChange::Weight(weight) => format!(", weight {}", text(weight)),
+    }
+}

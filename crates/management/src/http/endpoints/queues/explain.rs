@@ -1,0 +1,123 @@
+//! Adds to the engine's explanation of a queue the findings that the caller may see.
+
+use tanda_api::explain::Explanation;
+use tanda_model::{
+    ConnId, Feature, MessageId, Millis, Permission, QueueExplanation, QuotaExceeded, Resource,
+    Subject, VhostId,
+    manage::messages::{Action, MessageReport, OnMessage, Selector},
+};
+
+use super::json;
+use crate::{
+    explain::{self, Facts, Visibility},
+    http::{
+        peers::{Missing, Nodes, jobs::ListJobs},
+        principal::Principal,
+        protocol::problem::Problem,
+        queries::controls,
+        state::{ApiState, job_kind::JobKind},
+        views::clients::Clients,
+    },
+    settings,
+};
+
+/// A caller's request about a queue of `vhost`.
+pub(super) struct Viewer<'a> {
+    pub(super) state: &'a ApiState,
+    pub(super) principal: &'a Principal,
+    pub(super) vhost: &'a str,
+    pub(super) vhost_id: VhostId,
+}
+
+impl Viewer<'_> {
+    pub(super) async fn explanation(
+        &self,
+        queue: &QueueExplanation,
+        message: Option<MessageId>,
+    ) -> Result<(Missing, Explanation), Problem> {
+        let ((clients, mut missing), (redrives, also_missing)) = tokio::try_join!(
+            Clients::of(self.state, &queue.details.consumers),
+            ListJobs::Active(JobKind::Redrive, self.vhost_id).on(self.state, Nodes::All),
+        )?;
+        missing.extend(also_missing);
+        let (client, defaults) = (&mut self.state.client.clone(), self.state.queue_defaults());
+        let settings = settings::report(client, self.vhost_id, &queue.name, &defaults).await?;
+        let settings = settings.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
+        let controls = controls::report(self.state, self.vhost_id, &queue.name).await?;
+        let report = self.report(&queue.name, message).await?;
+        let now = self.state.clock.wall_now();
+        let facts = Facts {
+            queue,
+            settings: &settings,
+            controls: &controls,
+            message: report.as_ref(),
+            vhost: self.vhost,
+            is_default_vhost: self.vhost == self.state.config.fila_vhost,
+            alarms: self.state.node.alarms(),
+            reached_rate: self.reached_rate(self.state.clock.now()),
+            redrives: &redrives,
+            now,
+            visibility: &Visible {
+                viewer: self,
+                clients,
+            },
+        };
+        let explanation = Explanation {
+            missing_nodes: missing.nodes(),
+            summary: explain::summary(queue),
+            findings: explain::findings(&facts, message),
+            ..json::explanation(queue)
+        };
+        Ok((missing, explanation))
+    }
+
+    /// `None` at cluster version 1, and if the queue cannot be searched.
+    async fn report(
+        &self,
+        queue: &str,
+        id: Option<MessageId>,
+    ) -> Result<Option<MessageReport>, Problem> {
+        let client = &self.state.client;
+        let Some(id) = id.filter(|_| client.supports(Feature::MessageRequests)) else {
+            return Ok(None);
+        };
+        let request = OnMessage {
+            vhost: self.vhost_id,
+            name: queue.to_owned(),
+            selector: Selector::Id(id),
+            action: Action::Show {
+                payload_bytes_max: 0,
+            },
+        };
+        Ok(client.ask(request).await?.ok())
+    }
+
+    fn reached_rate(&self, now: Millis) -> Option<QuotaExceeded> {
+        let (subject, resource) = (Subject::Vhost(self.vhost.into()), Resource::PublishRate);
+        let ledger = self.state.node.quotas();
+        let limit = ledger.table().get(&subject)?.max(resource)?;
+        let used = ledger.usage(&subject, resource, now)?.used;
+        // The measured rate is an estimate.
+        (used >= limit - limit / 10).then_some(QuotaExceeded {
+            subject,
+            resource,
+            limit,
+            used,
+        })
+    }
+}
+
+struct Visible<'a> {
+    viewer: &'a Viewer<'a>,
+    clients: Clients,
+}
+
+impl Visibility for Visible<'_> {
+    fn can_read(&self, name: &str) -> bool {
+        (self.viewer.principal).has_permission(Permission::Consume, self.viewer.vhost, name)
+    }
+
+    fn connection_name(&self, conn: ConnId) -> Option<String> {
+        self.clients.name(conn, self.viewer.principal)
+    }
+}

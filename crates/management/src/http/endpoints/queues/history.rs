@@ -1,0 +1,56 @@
+//! Asks the nodes for their history of a queue.
+
+use serde::{Deserialize, Serialize};
+use tanda_model::Millis;
+
+use crate::http::{
+    monitor::queue_history::{QueueKey, RETENTION_MS, timeline::Timeline},
+    peers::{Call, Nodes},
+    protocol::problem::Problem,
+    state::ApiState,
+};
+
+/// Asks a node for its history of one queue.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReadQueueHistory {
+    queue: QueueKey,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct NodeTimeline {
+    /// The time of the answer, on the clock of the points.
+    now: Millis,
+    timeline: Timeline,
+}
+
+impl Call for ReadQueueHistory {
+    const METHOD: &str = "queue.history";
+    type Reply = NodeTimeline;
+
+    async fn answer(self, state: &ApiState) -> Result<NodeTimeline, Problem> {
+        let now = state.clock.now();
+        let timeline = state.queue_history.timeline(self.queue, now);
+        Ok(NodeTimeline { now, timeline })
+    }
+}
+
+/// The most complete history of any node, since this one may have been stopped or cut off.
+pub(super) async fn longest_timeline(
+    state: &ApiState,
+    queue: QueueKey,
+) -> Result<Timeline, Problem> {
+    let own = state.queue_history.timeline(queue, state.clock.now());
+    if own.is_unbroken() && own.covered_ms() >= RETENTION_MS {
+        return Ok(own);
+    }
+    let replies = Nodes::Others.ask(state, ReadQueueHistory { queue }).await?;
+    let now = state.clock.now();
+    let others = replies
+        .into_parts()
+        .0
+        .map(|it| it.timeline.shifted(it.now, now));
+    let all = others
+        .chain([own])
+        .map(|it| it.since(now.0.saturating_sub(RETENTION_MS)));
+    Ok(all.max_by_key(Timeline::covered_ms).unwrap_or_default())
+}

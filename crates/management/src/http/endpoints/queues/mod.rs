@@ -1,0 +1,314 @@
+//! Endpoints for a single queue: Tanda's paths, for Fila's virtual host or any other, and
+//! RabbitMQ's paths. Documented in `docs/http-api.md`.
+
+pub(super) mod controls;
+mod explain;
+mod fairness;
+pub(crate) mod history;
+mod json;
+pub(super) mod list;
+mod message_state;
+mod partial_list;
+mod queue_ref;
+pub(crate) mod samples;
+pub(super) mod settings;
+
+use axum::{
+    extract::{Path, RawQuery},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use tanda_api::{
+    explain::Explanation,
+    queue::{Details, List, Purged, Stats},
+    rabbit_queue::ListedQueue,
+};
+use tanda_model::{
+    MessageId, Permission, PurgeQueueError, QueueNotFound, admin::admin_call,
+    manage::monitor::ServedKeys,
+};
+use tanda_runtime::client::ClientError;
+use tokio::task::spawn_blocking;
+
+use self::{
+    explain::Viewer,
+    queue_ref::QueueRef,
+    samples::{SAMPLE_OPTIONS, SampleRequest},
+};
+use crate::http::{
+    auth::AuthContext,
+    peers::Missing,
+    protocol::{
+        Answer,
+        body::{Json, bad, refused},
+        pagination::{Columns, Query},
+        problem::Problem,
+    },
+    queries::scan::QueueScan,
+    route_table::Routes,
+    state::Api,
+};
+
+/// A virtual host name and a queue name.
+type VhostAndQueue = (String, String);
+
+pub(super) fn routes(routes: &mut Routes) {
+    let message = ("message", "The ID of a message to explain");
+    routes.get(
+        "/api/tanda/queues",
+        "List the queues that Fila serves",
+        list,
+    );
+    let root = "/api/tanda/queues/{name}";
+    let any = "/api/tanda/vhosts/{vhost}/queues/{name}";
+    routes.get(root, "Inspect a queue", inspect_root);
+    routes.get(any, "Inspect a queue", inspect);
+    let summary = "Explain why messages wait";
+    routes
+        .get(&format!("{root}/explain"), summary, explain_root)
+        .query(&[message]);
+    routes
+        .get(&format!("{any}/explain"), summary, explain)
+        .query(&[message]);
+    routes.post(&format!("{root}/purge"), "Purge a queue", purge_root);
+    routes.post(&format!("{any}/purge"), "Purge a queue", purge);
+    let summary = "Show fairness keys and throttles";
+    routes
+        .get(&format!("{any}/stats"), summary, stats)
+        .query(fairness::PARAMETERS);
+    routes
+        .get("/api/queues/{vhost}/{name}", "Show a queue", one)
+        .query(&[("columns", "The dotted paths of the fields to return")])
+        .query(SAMPLE_OPTIONS)
+        .returns::<ListedQueue>()
+        .error_object();
+    routes
+        .delete("/api/queues/{vhost}/{name}", "Delete a queue", remove)
+        .query(&[
+            ("if-empty", "If true, fails while the queue has messages"),
+            ("if-unused", "If true, fails while the queue has consumers"),
+        ])
+        .error_object();
+}
+
+async fn list(state: Api, auth: AuthContext) -> Answer<List> {
+    let vhost = match auth.principal.bound_vhost() {
+        Some(bound) => bound.id,
+        None => state.gate.fila_vhost().await,
+    };
+    let mut scan = QueueScan::begin(&state.client).await;
+    let summaries = scan.controls(Some(vhost)).await?;
+    let listed = match scan.is_complete() {
+        true => Some(state.client.ask(admin_call::ListQueues { vhost }).await),
+        false => None,
+    };
+    let Some(listed) = listed.filter(|it| !matches!(it, Err(ClientError::Unavailable(_)))) else {
+        return partial_list::of(&state, &auth.principal, vhost)
+            .await
+            .map(Json);
+    };
+    let mut queues = listed?;
+    queues.retain(|queue| {
+        auth.principal
+            .has_any_permission(auth.default_vhost(), &queue.name)
+    });
+    let mut list = json::queues(&queues);
+    for queue in &mut list.queues {
+        let summary = summaries.get(&(vhost, queue.name.as_str().into()));
+        queue.controls = summary.copied().and_then(controls::summary_json);
+    }
+    Ok(Json(list))
+}
+
+async fn inspect_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Details> {
+    let vhost = auth.default_vhost().to_owned();
+    inspect(state, auth, Path((vhost, name))).await
+}
+
+async fn explain_root(
+    state: Api,
+    auth: AuthContext,
+    Path(name): Path<String>,
+    query: RawQuery,
+) -> Result<(Missing, Json<Explanation>), Problem> {
+    let vhost = auth.default_vhost().to_owned();
+    explain(state, auth, Path((vhost, name)), query).await
+}
+
+async fn purge_root(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answer<Purged> {
+    let vhost = auth.default_vhost().to_owned();
+    purge(state, auth, Path((vhost, name))).await
+}
+
+async fn inspect(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+) -> Answer<Details> {
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "inspect").await?;
+    let details = queue.details().await?;
+    let alarms = state.node.alarms();
+    Ok(Json(Details {
+        ledger: queue.ledger().await?.as_ref().map(json::ledger),
+        ..json::details(&vhost, &details, alarms)
+    }))
+}
+
+async fn stats(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+    RawQuery(query): RawQuery,
+) -> Answer<Stats> {
+    let query = Query::read(query.as_deref())?;
+    let top = query.number("top")?;
+    let key = query.text("fairness_key").map(str::to_owned);
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "stats").await?;
+    let request = admin_call::QueueStats {
+        vhost: queue.vhost,
+        name: name.clone(),
+    };
+    let outcome = state.client.ask(request).await?;
+    let stats = outcome.map_err(|QueueNotFound| queue.not_found())?;
+    let request = ServedKeys {
+        queues: vec![queue.sample().await?.id],
+        top: usize::MAX,
+    };
+    let served = state.client.ask(request).await?.pop().unwrap_or_default();
+    // A queue may have a million keys.
+    let stats = spawn_blocking(move || {
+        let mut stats = json::stats(&stats);
+        match key {
+            Some(key) => fairness::select_key(&mut stats, served, &key),
+            None => fairness::add_deliveries(&mut stats, &served, top),
+        }
+        stats
+    });
+    stats.await.ok().map(Json).ok_or_else(Problem::stopped)
+}
+
+async fn explain(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+    RawQuery(query): RawQuery,
+) -> Result<(Missing, Json<Explanation>), Problem> {
+    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "explain").await?;
+    let message = message_of(query.as_deref())?;
+    let request = admin_call::Explain {
+        vhost: queue.vhost,
+        name: name.clone(),
+        message,
+    };
+    let outcome = state.client.ask(request).await?;
+    let mut explanation = outcome.map_err(|QueueNotFound| queue.not_found())?;
+    // A script's error can quote a message, which the `monitoring` tag alone must not reveal.
+    let may = |it| auth.principal.has_permission(it, &vhost, &name);
+    if let Some(error) = &mut explanation.last_script_error
+        && !may(Permission::Admin)
+        && !may(Permission::Consume)
+    {
+        "(hidden without the read or configure permission)".clone_into(error);
+    }
+    let viewer = Viewer {
+        state: &state,
+        principal: &auth.principal,
+        vhost: &vhost,
+        vhost_id: queue.vhost,
+    };
+    let (missing, explanation) = viewer.explanation(&explanation, message).await?;
+    Ok((missing, Json(explanation)))
+}
+
+async fn purge(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+) -> Answer<Purged> {
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "purge").await?;
+    let request = admin_call::PurgeQueue {
+        vhost: queue.vhost,
+        name: name.clone(),
+    };
+    let outcome = state.client.ask(request).await?;
+    let count = outcome.map_err(|error| match error {
+        PurgeQueueError::NotFound => queue.not_found(),
+        PurgeQueueError::Exclusive => Problem::new(
+            StatusCode::BAD_REQUEST,
+            "queue_exclusive",
+            format!("the queue {name:?} is exclusive to another connection"),
+            "purge it on that connection; the queue is deleted when the connection closes",
+        ),
+    })?;
+    auth.audit_success("purge", &queue.audit_name);
+    Ok(Json(Purged { purged: count }))
+}
+
+/// One queue, with the fields of the list and its consumers.
+async fn one(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+    RawQuery(query): RawQuery,
+) -> Result<(Missing, Response), Problem> {
+    if !auth.principal.has_any_permission(&vhost, &name) {
+        return Err(Problem::queue_not_found(&name));
+    }
+    let queue = QueueRef::open(&state, &vhost, &name).await?;
+    let query = Query::read(query.as_deref())?;
+    let (columns, samples) = (
+        Columns::read(&query),
+        SampleRequest::read(&query, &state.clock)?,
+    );
+    let (missing, json) = queue.describe(&vhost, &auth.principal, samples).await?;
+    // There can be thousands of samples.
+    let response = spawn_blocking(move || match columns {
+        Some(columns) => Json(columns.of(&json)).into_response(),
+        None => Json(json).into_response(),
+    });
+    let response = response.await.ok().ok_or_else(Problem::stopped)?;
+    Ok((missing, response))
+}
+
+async fn remove(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<VhostAndQueue>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "DeleteQueue").await?;
+    let query = Query::read(query.as_deref())?;
+    let details = queue.details().await?;
+    if details.parent.is_some() {
+        return Err(bad(
+            "a dead-letter queue can only be deleted together with its parent queue",
+        ));
+    }
+    let request = admin_call::RemoveQueue {
+        vhost: queue.vhost,
+        name: name.clone(),
+        if_unused: query.is("if-unused")?,
+        if_empty: query.is("if-empty")?,
+    };
+    let outcome = state.client.ask(request).await?;
+    outcome.map_err(|error| refused(error, || queue.not_found()))?;
+    auth.audit_success("DeleteQueue", &queue.audit_name);
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Parses the query `message=UUID`.
+fn message_of(query: Option<&str>) -> Result<Option<MessageId>, Problem> {
+    let Some(query) = query.filter(|query| !query.is_empty()) else {
+        return Ok(None);
+    };
+    let id = query.strip_prefix("message=").and_then(MessageId::parse);
+    id.map(Some).ok_or_else(|| {
+        Problem::new(
+            StatusCode::BAD_REQUEST,
+            "bad_query",
+            format!("cannot read the query {query:?}"),
+            "the only parameter is message=UUID, like \
+             message=0190a1b2-0000-7000-8000-000000000001",
+        )
+    })
+}

@@ -1,0 +1,166 @@
+//! The table of settings and the settings of one queue, as JSON.
+
+use tanda_api::{
+    rabbit_queue::DeliveryLimit,
+    settings::{EffectiveSetting, SettingSource, SettingSpec, SettingTable, SettingType, Settings},
+};
+use tanda_model::{
+    Defaults, MissingOrderingKey, Ordering, QueueKind,
+    admin::admin_call,
+    manage::{monitor::QueueSample, settings::SettingsReport},
+    settings::{
+        KeyValue, Presets, QueueDefinition, QueueType, Resolver, Setting, SettingValue, Source,
+        ValueType, Values,
+    },
+};
+
+use crate::{
+    http::{
+        protocol::{Answer, body::Json, problem::Problem},
+        queries::vhosts,
+        state::ApiState,
+    },
+    settings::{self, json},
+};
+
+pub(super) fn table(defaults: &Defaults, presets: &Presets) -> SettingTable {
+    let queues = QueueType::ALL.map(|it| {
+        let mut values = Values::default();
+        values.set(Setting::QueueType, Some(it.name().into()));
+        presets.apply(QueueDefinition::new(&values, defaults).unwrap_or_default())
+    });
+    let describe = |&setting: &Setting| {
+        let spec = setting.spec();
+        let choices = if let ValueType::Choice(words) = spec.value_type {
+            words
+        } else {
+            &[]
+        };
+        let defaults = queues.iter().map(|it| {
+            let value = Resolver::new(it, None, defaults).get(setting);
+            (it.queue_type.name().to_owned(), json::value(value.as_ref()))
+        });
+        SettingSpec {
+            name: spec.name.to_owned(),
+            group: spec.group.to_owned(),
+            help: spec.help.to_owned(),
+            value_type: setting_type(spec.value_type),
+            accepts: spec.value_type.describe(),
+            choices: choices.iter().map(ToString::to_string).collect(),
+            defaults: defaults.collect(),
+            argument: (!spec.is_property).then(|| format!("x-{}", spec.name)),
+            fixed: spec.is_fixed,
+            operator_key: spec.is_operator_key,
+            source_only: spec.is_source_only,
+            declarable_in_upgrade: spec.is_legacy_argument || spec.is_fixed,
+        }
+    };
+    SettingTable {
+        settings: Setting::ALL.iter().map(describe).collect(),
+    }
+}
+
+const fn setting_type(value_type: ValueType) -> SettingType {
+    match value_type {
+        ValueType::Flag => SettingType::Flag,
+        ValueType::Integer { .. } => SettingType::Integer,
+        ValueType::Limit { .. } => SettingType::Limit,
+        ValueType::Bytes => SettingType::Bytes,
+        ValueType::Duration { .. } => SettingType::Duration,
+        ValueType::Text { .. } | ValueType::Header => SettingType::Text,
+        ValueType::Choice(_) => SettingType::Choice,
+        ValueType::Queue => SettingType::Queue,
+        ValueType::Key { .. } => SettingType::Key,
+        ValueType::Throttles => SettingType::Throttles,
+        ValueType::Script => SettingType::Script,
+    }
+}
+
+/// The field `delivery_limit` of RabbitMQ's API.
+pub(crate) async fn delivery_limit(
+    state: &ApiState,
+    queue: &QueueSample,
+) -> Result<Option<DeliveryLimit>, Problem> {
+    let (mut client, defaults) = (state.client.clone(), state.queue_defaults());
+    let report = settings::report(&mut client, queue.vhost, &queue.name, &defaults).await?;
+    let report = report.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
+    let found = report
+        .effective
+        .into_iter()
+        .find(|it| it.0 == Setting::DeliveryLimit);
+    let limit = found.and_then(|it| u32::try_from(it.1?.as_integer()?).ok());
+    Ok(match limit {
+        Some(limit) => Some(DeliveryLimit::Limited(limit)),
+        None => (queue.kind == QueueKind::Quorum).then_some(DeliveryLimit::Unlimited),
+    })
+}
+
+pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> Answer<Settings> {
+    let (id, defaults) = (vhosts::id_of(state, &vhost).await?, state.queue_defaults());
+    let report = settings::report(&mut state.client.clone(), id, &name, &defaults).await?;
+    let inspect = admin_call::InspectQueue {
+        vhost: id,
+        name: name.clone(),
+    };
+    let found = report.zip(state.client.ask(inspect).await?.ok());
+    let (report, details) = found.ok_or_else(|| Problem::queue_not_found(&name))?;
+    let own = Resolver::new(&report.definition, None, &defaults);
+    let settings = report.effective.iter().map(|(setting, value, source)| {
+        let is_overridden = matches!(source, Source::Policy | Source::OperatorPolicy)
+            && own.source(*setting) == Source::Queue;
+        let written = |it: Option<&SettingValue>| {
+            json::value(it.map(|it| KeyValue(*setting, it).written()).as_ref())
+        };
+        let effective = EffectiveSetting {
+            value: written(value.as_ref()),
+            meaning: value
+                .as_ref()
+                .and_then(|it| KeyValue(*setting, it).meaning()),
+            source: match source {
+                Source::Default => SettingSource::Default,
+                Source::Queue => SettingSource::Queue,
+                Source::Policy => SettingSource::Policy,
+                Source::OperatorPolicy => SettingSource::OperatorPolicy,
+            },
+            pending: is_pending(&report, *setting, value.as_ref()),
+            queue_value: is_overridden.then(|| written(own.get(*setting).as_ref())),
+        };
+        (setting.name().to_owned(), effective)
+    });
+    Ok(Json(Settings {
+        name,
+        vhost,
+        id: details.id,
+        dead_letter_queue: details.dead_letter_queue,
+        parent: details.parent,
+        policy: report.policy.policy.as_deref().map(str::to_owned),
+        operator_policy: report.policy.operator_policy.as_deref().map(str::to_owned),
+        settings: settings.collect(),
+    }))
+}
+
+/// The engine reports a change of any of the three ordering settings as `ordering-key`.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the others have their own names"
+)]
+fn is_pending(report: &SettingsReport, setting: Setting, value: Option<&SettingValue>) -> bool {
+    let waits = |it: Setting| report.policy.pending.iter().any(|key| key == it.name());
+    let (by, key, rejects) = match &report.definition.ordering {
+        Ordering::None => ("none", None, None),
+        Ordering::Queue => ("queue", None, None),
+        Ordering::Key { key, missing } => (
+            "key",
+            Some(key),
+            Some(*missing == MissingOrderingKey::Reject),
+        ),
+    };
+    let word = value.and_then(SettingValue::as_text);
+    let differs = match setting {
+        Setting::Ordering => word != Some(by),
+        Setting::OrderingKey => value.and_then(SettingValue::to_key).as_ref() != key,
+        Setting::MissingOrderingKey => rejects == Some(word != Some("reject")),
+        _ => return waits(setting),
+    };
+    differs && waits(Setting::OrderingKey)
+}

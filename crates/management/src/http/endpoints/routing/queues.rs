@@ -1,0 +1,60 @@
+//! Declares a queue.
+
+use axum::{body::Bytes, extract::Path};
+use tanda_api::routing::PutQueue;
+use tanda_model::{DeclareQueue, admin::admin_call};
+use tanda_wire::amqp::Table;
+
+use super::fields::{arguments, flag};
+use crate::http::{
+    auth::{
+        AuthContext,
+        scope::{Scope, declared},
+    },
+    protocol::{
+        EmptyAnswer,
+        body::{bad, object},
+    },
+    route_table::Routes,
+    state::Api,
+};
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .put("/api/queues/{vhost}/{name}", "Declare a queue", put)
+        .body::<PutQueue>();
+}
+
+async fn put(
+    state: Api,
+    auth: AuthContext,
+    Path((vhost, name)): Path<(String, String)>,
+    body: Bytes,
+) -> EmptyAnswer {
+    let creator = auth.subject();
+    let scope = Scope::new(auth, "DeclareQueue", &vhost, &name);
+    let body: PutQueue = object(&body)?;
+    if flag(&body.exclusive, "exclusive")? {
+        return Err(bad(
+            "an exclusive queue belongs to a connection: declare it over AMQP or FireMQ",
+        ));
+    }
+    let args = arguments(body.arguments)?;
+    let table = Table::new(&args).unwrap_or_default();
+    let vhost = scope
+        .open(&state, |it| it.authorize_queue(&name, table))
+        .await?;
+    let spec = DeclareQueue {
+        vhost,
+        name: name.clone(),
+        durable: flag(&body.durable, "durable")?,
+        auto_delete: flag(&body.auto_delete, "auto_delete")?,
+        args,
+        creator,
+        ..DeclareQueue::default()
+    };
+    let inspect = admin_call::InspectQueue { vhost, name };
+    let existed = state.client.ask(inspect).await?.is_ok();
+    scope.finish(state.client.ask(admin_call::DeclareQueue { spec }).await?)?;
+    Ok(declared(existed))
+}

@@ -1,0 +1,135 @@
+//! Throttles and their buckets. A throttle can span virtual hosts, so reading one needs monitoring
+//! access. A bound key with `admin:*` reads those that belong to its virtual host.
+
+use axum::extract::{Path, RawQuery};
+use tanda_api::throttle::{Bucket, ScopedThrottle, ThrottleList, ThrottleState};
+use tanda_model::{
+    BucketStats, Feature, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo,
+    admin::admin_call, manage::throttles::ListThrottles,
+};
+
+use crate::{
+    http::{
+        auth::AuthContext,
+        cluster,
+        protocol::{
+            Answer,
+            body::Json,
+            pagination::Query,
+            problem::{Problem, no_vhost},
+        },
+        route_table::Routes,
+        state::Api,
+        views::throttles,
+    },
+    listing,
+};
+
+const PAGE_SIZE: usize = 100;
+const BUCKETS_MAX: u32 = 100;
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get("/api/tanda/throttles", "List throttles", list)
+        .query(&[("cursor", "The `next_cursor` of the previous page")]);
+    routes
+        .get(
+            "/api/tanda/throttles/{name}",
+            "Show a throttle and its busiest buckets",
+            show,
+        )
+        .query(&[(
+            "vhost",
+            "The virtual host, if several have a throttle of this name",
+        )]);
+}
+
+async fn list(state: Api, auth: AuthContext, RawQuery(query): RawQuery) -> Answer<ThrottleList> {
+    auth.require_scoped_monitoring("ListThrottles")?;
+    let only = auth.principal.bound_vhost().map(|it| it.id);
+    let mut after = Query::read(query.as_deref())?
+        .text("cursor")
+        .map(str::to_owned);
+    // Each request visits all throttles, so a filtered list reads larger parts.
+    let limit = only.map_or(PAGE_SIZE + 1, |_| 10 * PAGE_SIZE);
+    let (mut throttles, mut is_last) = (Vec::new(), false);
+    while !is_last && throttles.len() <= PAGE_SIZE {
+        let mut part = state.client.ask(ListThrottles { after, limit }).await?;
+        is_last = part.len() < limit;
+        after = part.last().map(|it| it.name.clone());
+        part.retain(|it| only.is_none() || ThrottleName::parse(&it.name).vhost == only);
+        throttles.append(&mut part);
+    }
+    let vhosts = listing::vhosts(&state.client).await?;
+    let has_more = throttles.len() > PAGE_SIZE;
+    throttles.truncate(PAGE_SIZE);
+    let last = throttles.last().filter(|_| has_more);
+    Ok(Json(ThrottleList {
+        next_cursor: last.map(|it| it.name.clone()),
+        throttles: throttles.iter().map(|it| scoped(it, &vhosts)).collect(),
+    }))
+}
+
+async fn show(
+    state: Api,
+    auth: AuthContext,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Answer<ThrottleState> {
+    auth.require_scoped_monitoring("ThrottleStats")?;
+    let mut vhosts = listing::vhosts(&state.client).await?;
+    vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
+    let id_of = |name: &str| {
+        let found = vhosts.iter().find(|it| it.name == name);
+        found.map(|it| it.id).ok_or_else(|| no_vhost(name))
+    };
+    let query = Query::read(query.as_deref())?;
+    let vhost = query.text("vhost").map(id_of).transpose()?;
+    // Before version 2, all throttles are broker-wide and the leader may know no qualified names.
+    let vhost =
+        vhost.filter(|_| cluster::view(&state).is_none_or(|it| it.supports(Feature::VhostScopes)));
+    let request = admin_call::ThrottleStats {
+        name: match auth.principal.bound_vhost().map(|it| it.id) {
+            None => ThrottleName { name: &name, vhost }.to_string(),
+            vhost => ThrottleName { name: &name, vhost }.exact(),
+        },
+        top_buckets: BUCKETS_MAX,
+    };
+    let stats = state
+        .client
+        .ask(request)
+        .await?
+        .map_err(|ThrottleNotFound| {
+            Problem::not_found(format!("there is no throttle named {name:?}"))
+        })?;
+    Ok(Json(ThrottleState {
+        throttle: scoped(&stats.summary, &vhosts),
+        queue_count: stats.queues.len(),
+        queues: stats.queues.into_iter().take(PAGE_SIZE).collect(),
+        active_buckets: stats.active_buckets,
+        buckets_at_limit: stats.buckets_at_limit,
+        waiting: stats.waiting,
+        buckets: stats.buckets.into_iter().map(bucket).collect(),
+    }))
+}
+
+fn scoped(summary: &ThrottleSummary, vhosts: &[VhostInfo]) -> ScopedThrottle {
+    let ThrottleName { name, vhost } = ThrottleName::parse(&summary.name);
+    let mut throttle = throttles::describe(summary);
+    throttle.name = name.to_owned();
+    let vhost = vhosts.iter().find(|it| Some(it.id) == vhost);
+    ScopedThrottle {
+        vhost: vhost.map(|it| it.name.clone()),
+        throttle,
+    }
+}
+
+fn bucket(stats: BucketStats) -> Bucket {
+    Bucket {
+        shared: stats.shared,
+        values: stats.values,
+        counted: stats.counted,
+        waiting: stats.waiting,
+        next_capacity_at_ms: Some(stats.next_room_at.0).filter(|at| *at > 0),
+    }
+}

@@ -1,0 +1,113 @@
+//! What is wrong with a queue.
+
+use std::sync::Arc;
+
+use tanda_api::attention::{AttentionState, AttentionSubject};
+use tanda_model::{ConnId, Millis};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Condition {
+    pub(crate) cause: Cause,
+    /// On this node's monotonic clock.
+    pub(super) since: Millis,
+    pub(crate) subject: Option<Arc<Subject>>,
+}
+
+/// What an inspection has found to be responsible.
+#[derive(Debug, Default)]
+pub(crate) struct Subject {
+    pub(crate) names: AttentionSubject,
+    /// Its name depends on the caller's permissions.
+    pub(crate) conn: Option<ConnId>,
+    /// The messages that the subject holds, or holds back.
+    pub(crate) messages: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Unavailable,
+    Paused,
+    Parked,
+    DeadLettersWaiting,
+    PoisonMessage,
+    ConsumerNotAcking,
+    NoConsumer,
+    NotDelivering,
+    DeadLetters,
+    Retrying,
+    SlowTenant { is_stalled: bool },
+    Growing { from: u64 },
+}
+
+/// The worst is the greatest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum State {
+    Growing = 1,
+    Slow,
+    Failing,
+    Stuck,
+    Unavailable,
+}
+
+impl Cause {
+    pub(super) const fn since(self, since: Millis) -> Condition {
+        Condition {
+            cause: self,
+            since,
+            subject: None,
+        }
+    }
+
+    pub(crate) const fn state(self) -> State {
+        self.state_and_code().0
+    }
+
+    pub(super) const fn code(self) -> &'static str {
+        self.state_and_code().1
+    }
+
+    const fn state_and_code(self) -> (State, &'static str) {
+        match self {
+            Self::Unavailable => (State::Unavailable, "unavailable"),
+            Self::Paused => (State::Stuck, "paused"),
+            Self::Parked => (State::Stuck, "parked"),
+            Self::DeadLettersWaiting => (State::Stuck, "dead_letters_waiting"),
+            Self::PoisonMessage => (State::Stuck, "poison_message"),
+            Self::ConsumerNotAcking => (State::Stuck, "consumer_not_acking"),
+            Self::NoConsumer => (State::Stuck, "no_consumer"),
+            Self::NotDelivering => (State::Stuck, "not_delivering"),
+            Self::DeadLetters => (State::Failing, "dead_letters"),
+            Self::Retrying => (State::Failing, "retrying"),
+            Self::SlowTenant { is_stalled: true } => (State::Stuck, "slow_tenant"),
+            Self::SlowTenant { is_stalled: false } => (State::Slow, "slow_tenant"),
+            Self::Growing { .. } => (State::Growing, "growing"),
+        }
+    }
+}
+
+impl Condition {
+    pub(super) fn about(self, names: AttentionSubject, messages: u64) -> Self {
+        let subject = Some(Arc::new(Subject {
+            names,
+            conn: None,
+            messages,
+        }));
+        Self { subject, ..self }
+    }
+
+    pub(super) fn names(&self) -> Option<&AttentionSubject> {
+        self.subject.as_ref().map(|it| &it.names)
+    }
+}
+
+impl From<State> for AttentionState {
+    fn from(state: State) -> Self {
+        match state {
+            State::Growing => Self::Growing,
+            State::Slow => Self::Slow,
+            State::Failing => Self::Failing,
+            State::Stuck => Self::Stuck,
+            State::Unavailable => Self::Unavailable,
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The attention list after one round, for all callers.
+
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
+
+use tanda_api::attention::AttentionSummary;
+use tanda_model::{
+    GroupId, Millis, VhostId, WallOffset,
+    manage::monitor::{Depths, QueueSample},
+};
+
+use super::condition::Condition;
+
+/// A queue's virtual host and name.
+pub(crate) type QueueName = (VhostId, Arc<str>);
+
+#[derive(Debug, Default)]
+pub(crate) struct Snapshot {
+    /// When the round started; `None` before the first has ended.
+    pub(crate) sampled_at: Option<Millis>,
+    pub(crate) stale_at: Millis,
+    pub(crate) wall_offset: WallOffset,
+    pub(crate) vhosts: BTreeMap<VhostId, String>,
+    /// The groups that did not answer, and since when.
+    pub(crate) missing_groups: BTreeMap<GroupId, Millis>,
+    /// The queues that this node has not watched for long enough.
+    pub(crate) undecided: Vec<QueueName>,
+    /// The queues whose inspections keep failing.
+    pub(crate) uninspected: Vec<QueueName>,
+    /// Worst first.
+    pub(crate) entries: Vec<Entry>,
+    /// Each queue's index in `entries`.
+    pub(super) indexes: BTreeMap<QueueName, usize>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) queue: QueueName,
+    pub(crate) depths: Depths,
+    pub(crate) condition: Condition,
+}
+
+impl Snapshot {
+    pub(crate) fn summary_of(&self, queue: &QueueSample) -> Option<AttentionSummary> {
+        Some(self.summary(self.entries.get(self.index_of(queue)?)?))
+    }
+
+    /// Higher is worse, and 0 is not listed.
+    pub(crate) fn rank_of(&self, queue: &QueueSample) -> u64 {
+        self.index_of(queue)
+            .map_or(0, |it| (self.entries.len() - it) as u64)
+    }
+
+    fn index_of(&self, queue: &QueueSample) -> Option<usize> {
+        self.indexes
+            .get(&(queue.vhost, Arc::clone(&queue.name)))
+            .copied()
+    }
+
+    pub(crate) fn summary(&self, entry: &Entry) -> AttentionSummary {
+        let Condition { cause, since, .. } = entry.condition;
+        AttentionSummary {
+            state: cause.state().into(),
+            code: cause.code().to_owned(),
+            since_ms: self.wall_offset.to_wall(since).0,
+        }
+    }
+
+    /// Orders the entries by state, and then by the number of messages.
+    pub(super) fn sort(&mut self) {
+        let severity = |it: &Entry| Reverse((it.condition.cause.state(), it.depths.messages));
+        self.entries.sort_by_cached_key(severity);
+        self.indexes = self
+            .entries
+            .iter()
+            .map(|it| it.queue.clone())
+            .zip(0..)
+            .collect();
+    }
+}

@@ -1,0 +1,222 @@
+//! What successive samples show of a queue that has messages.
+
+use std::sync::Arc;
+
+use tanda_model::{
+    GroupId, Millis, NodeId,
+    manage::monitor::{Counter, Depths, QueueSample},
+    settings::Setting,
+};
+
+use super::inspection::Inspection;
+use crate::http::monitor::sampler::SampledSlice;
+
+/// Times are those of this node's monotonic clock. The age of a message proves nothing, because
+/// it includes the message's delay.
+#[derive(Clone, Debug)]
+pub(super) struct Trend {
+    pub(super) name: Arc<str>,
+    pub(super) group: GroupId,
+    leader: Option<NodeId>,
+    pub(super) depths: Depths,
+    pub(super) totals: Totals,
+    pub(super) occupied_since: Millis,
+    pub(super) seen_at: Millis,
+    /// The arguments or the policy have a TTL and a dead-letter exchange.
+    pub(super) forwards_expired: bool,
+    /// It has had a consumer, possibly under an earlier leader, so it is no delay queue.
+    pub(super) was_consumed: bool,
+    pub(super) stall: Option<Stall>,
+    /// Messages have been ready, or waiting for their ordering group.
+    pub(super) waiting_since: Option<Millis>,
+    pub(super) parked_since: Option<Millis>,
+    /// Dead letters have been waiting for their target.
+    pub(super) unsent_since: Option<Millis>,
+    /// The first and the last failure of a period with no more completions than failures.
+    pub(super) failures: Option<(Millis, Millis)>,
+    pub(super) growth: Growth,
+    pub(super) inspection: Option<Arc<Inspection>>,
+    /// The number of inspections that have failed in a row, and the time of the last.
+    pub(super) failed_inspections: Option<(u32, Millis)>,
+}
+
+/// Counters of the queue's leader.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Totals {
+    delivered: u64,
+    /// Acknowledgements, and deliveries that need none.
+    pub(super) completed: u64,
+}
+
+/// A period in which messages were ready or in flight, and none was completed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stall {
+    pub(super) since: Millis,
+    /// Leases that ended without an acknowledgement.
+    pub(super) failures: u64,
+    /// The messages are older than this process, so the stall may be too.
+    pub(super) may_be_older: bool,
+}
+
+/// A period in which the backlog was longer after each threshold than before it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Growth {
+    pub(super) since: Millis,
+    pub(super) from: u64,
+    pub(super) steps: u32,
+    step_at: Millis,
+    step_backlog: u64,
+}
+
+impl Trend {
+    pub(super) fn new(sample: &QueueSample, slice: &SampledSlice, started_at: Millis) -> Self {
+        let now = slice.at;
+        let age_ms = sample.oldest_at.map_or(0, |it| it.until(sample.at));
+        let may_be_older = age_ms > started_at.until(now);
+        // The leader knows how long nothing has happened, even if this node has just started.
+        let idle_ms = sample.active_at.until(sample.at).min(age_ms);
+        let mut trend = Self {
+            name: Arc::clone(&sample.name),
+            group: sample.group,
+            leader: slice.leader,
+            depths: sample.depths,
+            totals: Totals::of(sample),
+            occupied_since: Millis(now.0.saturating_sub(idle_ms)),
+            seen_at: now,
+            forwards_expired: [Setting::MessageTtl, Setting::DeadLetterExchange]
+                .into_iter()
+                .all(|it| mentions(sample, it)),
+            was_consumed: false,
+            stall: None,
+            waiting_since: None,
+            parked_since: None,
+            unsent_since: None,
+            failures: None,
+            growth: Growth::new(now, backlog(&sample.depths)),
+            inspection: None,
+            failed_inspections: None,
+        };
+        trend.update_periods(trend.occupied_since);
+        trend.stall = trend.stall.map(|it| Stall { may_be_older, ..it });
+        trend
+    }
+
+    pub(super) fn record(&mut self, sample: &QueueSample, slice: &SampledSlice, threshold_ms: u64) {
+        let (now, totals, unacked) = (slice.at, Totals::of(sample), sample.depths.unacked);
+        if (self.group, self.leader) != (sample.group, slice.leader)
+            || totals.delivered < self.totals.delivered
+        {
+            self.totals = Totals::default();
+        }
+        let completed = totals.completed.saturating_sub(self.totals.completed);
+        let leases = self.depths.unacked + totals.delivered - self.totals.delivered;
+        let failed = leases.saturating_sub(completed + unacked);
+
+        // A consumer that has just started is not responsible for the time before.
+        let has_resumed = self.depths.unacked == 0 && unacked > 0;
+        self.stall
+            .take_if(|it| completed > 0 || has_resumed && it.failures == 0);
+        if let Some(stall) = &mut self.stall {
+            stall.failures += failed;
+        }
+        self.failures = match self.failures {
+            _ if completed > failed => None,
+            period if failed > 0 => Some((period.map_or(now, |it| it.0), now)),
+            // A long backoff ends no listed period.
+            Some((first, last))
+                if sample.depths.delayed > 0 && first.until(last) >= threshold_ms =>
+            {
+                Some((first, last))
+            }
+            period => period.filter(|it| it.1.until(now) <= 2 * threshold_ms),
+        };
+        self.growth
+            .record(now, backlog(&sample.depths), threshold_ms);
+        (self.group, self.leader, self.seen_at) = (sample.group, slice.leader, now);
+        (self.depths, self.totals) = (sample.depths, totals);
+        self.update_periods(now);
+    }
+
+    /// `None` is a failed inspection.
+    pub(super) fn on_inspected(&mut self, inspection: Option<Inspection>) {
+        let failures = self.failed_inspections.take().map_or(0, |it| it.0);
+        match inspection {
+            Some(it) => self.inspection = Some(Arc::new(it)),
+            None => self.failed_inspections = Some((failures.saturating_add(1), self.seen_at)),
+        }
+    }
+
+    /// Starts or ends each period, according to the depths.
+    fn update_periods(&mut self, since: Millis) {
+        let depths = &self.depths;
+        self.was_consumed |= self.totals.completed + depths.consumers > 0;
+        for (period, messages) in [
+            (&mut self.waiting_since, depths.ready + depths.behind),
+            (&mut self.parked_since, depths.parked),
+            (&mut self.unsent_since, unsent(depths)),
+        ] {
+            *period = (messages > 0).then_some(period.unwrap_or(since));
+        }
+        let new = Stall {
+            since,
+            failures: 0,
+            may_be_older: false,
+        };
+        self.stall = (depths.ready + depths.unacked > 0).then_some(self.stall.unwrap_or(new));
+    }
+
+    /// Whether no client subscribes to the queue or holds one of its messages.
+    pub(super) const fn is_unattended(&self) -> bool {
+        self.depths.consumers + self.depths.unacked == 0
+    }
+}
+
+impl Totals {
+    fn of(sample: &QueueSample) -> Self {
+        let readings = sample.readings();
+        let completions = [Counter::Ack, Counter::DeliverNoAck, Counter::GetNoAck];
+        Self {
+            delivered: readings.deliver_get().total,
+            completed: completions.iter().map(|it| readings[*it].total).sum(),
+        }
+    }
+}
+
+impl Growth {
+    const fn new(now: Millis, backlog: u64) -> Self {
+        Self {
+            since: now,
+            from: backlog,
+            steps: 0,
+            step_at: now,
+            step_backlog: backlog,
+        }
+    }
+
+    const fn record(&mut self, now: Millis, backlog: u64, threshold_ms: u64) {
+        let is_due = self.step_at.until(now) >= threshold_ms;
+        if backlog <= self.from || is_due && backlog <= self.step_backlog {
+            *self = Self::new(now, backlog);
+        } else if is_due {
+            (self.steps, self.step_at, self.step_backlog) = (self.steps + 1, now, backlog);
+        }
+    }
+}
+
+/// The messages that are due, and not yet delivered.
+pub(crate) const fn backlog(depths: &Depths) -> u64 {
+    depths.ready + depths.throttled + depths.behind
+}
+
+/// The dead letters that wait for their target.
+pub(crate) const fn unsent(depths: &Depths) -> u64 {
+    let others = backlog(depths) + depths.unacked + depths.delayed + depths.parked;
+    depths.messages.saturating_sub(others)
+}
+
+/// An estimate that needs no decoding. An inspection reads the effective settings.
+fn mentions(sample: &QueueSample, setting: Setting) -> bool {
+    let name = setting.name().as_bytes();
+    let has_name = |table: &[u8]| table.windows(name.len()).any(|it| it == name);
+    has_name(&sample.args) || has_name(&sample.policy.definition)
+}

@@ -1,0 +1,187 @@
+//! After each round of the sampler, inspects some queues and replaces the snapshot.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use tanda_model::{GroupId, Millis, QueueId, VhostId, manage::monitor::QueueSample};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{
+    AttentionMonitor, Snapshot, condition::Cause, inspection::Inspection, offload, rules::Rules,
+    snapshot::Entry, trend::Trend,
+};
+use crate::{
+    http::{monitor::sampler::Round, queries::scan::QueueScan, state::ApiState},
+    listing,
+};
+
+/// Inspections in one round, however many queues there are.
+const INSPECTIONS_MAX: usize = 200;
+const INSPECTIONS_TIME_MAX: Duration = Duration::from_secs(4);
+/// An inspection takes a shard up to a millisecond.
+const INSPECTION_PAUSE: Duration = Duration::from_millis(5);
+const STALE_INTERVALS: u64 = 3;
+const STALE_MS_MIN: u64 = 15_000;
+
+type QueueKey = (VhostId, QueueId);
+
+pub(crate) struct Updater(pub(crate) Arc<ApiState>);
+
+impl Updater {
+    /// Never returns. If an update fails, the last snapshot stays and becomes stale.
+    pub(crate) async fn run(self) {
+        let mut rounds = self.0.attention.last_round.subscribe();
+        rounds.mark_changed();
+        while rounds.changed().await.is_ok() {
+            let round = rounds.borrow_and_update().clone();
+            if let Some(round) = round {
+                self.update(&round).await;
+            }
+        }
+    }
+
+    async fn update(&self, round: &Round) -> Option<()> {
+        let (state, started_at) = (&*self.0, round.started_at);
+        let monitor = Arc::clone(&state.attention);
+        let due = offload(round.queues, move || due_inspections(&monitor, started_at)).await?;
+        let mut inspections = Vec::new();
+        let end = Instant::now() + INSPECTIONS_TIME_MAX;
+        // The remaining queues are the first of the next round.
+        for (key, trend) in &due {
+            if Instant::now() >= end {
+                break;
+            }
+            // One slow queue must not use the time of all.
+            let found = timeout(
+                INSPECTIONS_TIME_MAX / 2,
+                Inspection::run(state, *key, trend),
+            );
+            inspections.push((*key, found.await.ok().flatten()));
+            sleep(INSPECTION_PAUSE).await;
+        }
+
+        let scan = QueueScan::begin(&state.client).await;
+        let unavailable = scan.unavailable_queues(None).await.ok()?;
+        let mut snapshot = self.empty_snapshot(round, &scan).await?;
+        let monitor = Arc::clone(&state.attention);
+        offload(round.queues + unavailable.len(), move || {
+            fill(&mut snapshot, &monitor, inspections, unavailable);
+            // The previous snapshot is freed after the lock is released.
+            let _previous = std::mem::replace(&mut *monitor.snapshot.lock(), Arc::new(snapshot));
+        })
+        .await
+    }
+
+    async fn empty_snapshot(&self, round: &Round, scan: &QueueScan<'_>) -> Option<Snapshot> {
+        let (state, previous) = (&*self.0, self.0.attention.snapshot());
+        let groups = scan.view.iter().flat_map(|it| &it.groups).map(|it| it.id);
+        let missing = groups
+            .chain([GroupId::META])
+            .filter(|it| !round.complete_groups.contains(it));
+        let since = |group| {
+            *previous
+                .missing_groups
+                .get(&group)
+                .unwrap_or(&round.started_at)
+        };
+        let missing_groups = missing.map(|it| (it, since(it))).collect();
+        let vhosts = listing::vhosts(&state.client).await.ok()?;
+        let fresh_ms = STALE_INTERVALS * round.next_interval_ms(state);
+        Some(Snapshot {
+            sampled_at: Some(round.started_at),
+            stale_at: round.started_at.after_ms(fresh_ms.max(STALE_MS_MIN)),
+            wall_offset: state.clock.wall_offset(),
+            vhosts: vhosts.into_iter().map(|it| (it.id, it.name)).collect(),
+            missing_groups,
+            ..Snapshot::default()
+        })
+    }
+}
+
+/// The queues that have waited longest for an inspection. Virtual hosts and kinds of queues take
+/// turns, so that thousands of abandoned queues do not hide a poison message in another.
+fn due_inspections(monitor: &AttentionMonitor, round_at: Millis) -> Vec<(QueueKey, Trend)> {
+    let (trends, threshold_ms) = (monitor.trends.lock(), monitor.threshold_ms);
+    let mut classes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (key, trend) in trends.iter().filter(|it| it.1.seen_at >= round_at) {
+        let (last, depths) = (trend.inspection.as_deref(), &trend.depths);
+        let has_condition = last.is_some_and(Inspection::has_condition);
+        let is_inert = trend.is_unattended() && depths.behind == 0 && !has_condition;
+        let due_at = match last {
+            None => trend.occupied_since.after_ms(threshold_ms / 4),
+            Some(last) if is_inert => last.at.after_ms(threshold_ms),
+            Some(last) => last.at,
+        };
+        let failed_at = trend.failed_inspections.map(|it| it.1);
+        let due_at = failed_at.unwrap_or(due_at);
+        let is_needed = has_condition || failed_at.is_some() || depths.messages > depths.delayed;
+        if due_at <= trend.seen_at && is_needed {
+            let is_stalled = trend.stall.is_some_and(|it| it.since < trend.seen_at);
+            let class = (key.0, has_condition, is_inert, is_stalled);
+            classes.entry(class).or_default().push((due_at, *key));
+        }
+    }
+    let mut turns = Vec::new();
+    for mut class in classes.into_values() {
+        class.sort_unstable();
+        turns.extend(class.into_iter().take(INSPECTIONS_MAX).enumerate());
+    }
+    turns.sort_unstable();
+    let keys = turns
+        .into_iter()
+        .take(INSPECTIONS_MAX)
+        .map(|(_, (_, key))| key);
+    keys.filter_map(|it| Some((it, trends.get(&it)?.clone())))
+        .collect()
+}
+
+fn fill(
+    snapshot: &mut Snapshot,
+    monitor: &AttentionMonitor,
+    inspections: Vec<(QueueKey, Option<Inspection>)>,
+    unavailable: Vec<QueueSample>,
+) {
+    let mut leaderless = BTreeSet::new();
+    for sample in unavailable {
+        if let Some(since) = snapshot.missing_groups.get(&sample.group) {
+            leaderless.insert(sample.group);
+            snapshot.entries.push(Entry {
+                queue: (sample.vhost, sample.name),
+                depths: sample.depths,
+                condition: Cause::Unavailable.since(*since),
+            });
+        }
+    }
+    let (mut trends, threshold_ms) = (monitor.trends.lock(), monitor.threshold_ms);
+    for (key, inspection) in inspections {
+        if let Some(trend) = trends.get_mut(&key) {
+            trend.on_inspected(inspection);
+        }
+    }
+    for ((vhost, _), trend) in trends.iter().filter(|it| !leaderless.contains(&it.1.group)) {
+        let (rules, queue) = (
+            Rules {
+                trend,
+                threshold_ms,
+            },
+            (*vhost, Arc::clone(&trend.name)),
+        );
+        if let Some(condition) = rules.condition() {
+            snapshot.entries.push(Entry {
+                queue,
+                depths: trend.depths,
+                condition,
+            });
+        } else if rules.is_undecided() {
+            snapshot.undecided.push(queue);
+        } else if trend.failed_inspections.is_some_and(|it| it.0 > 1) {
+            // One failure may only mean that the queue was deleted after its sample.
+            snapshot.uninspected.push(queue);
+        }
+    }
+    drop(trends);
+    snapshot.sort();
+}

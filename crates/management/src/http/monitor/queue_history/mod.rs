@@ -1,0 +1,102 @@
+//! An hour of each queue's lengths and counters. Documented in `docs/monitoring.md`.
+
+pub(crate) mod point;
+mod series;
+#[cfg(test)]
+mod tests;
+pub(crate) mod timeline;
+
+use std::collections::{BTreeMap, btree_map::Entry};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tanda_model::{Millis, QueueId, VhostId, manage::monitor::QueueSample};
+
+use self::{point::Point, series::Series, timeline::Timeline};
+use super::sampler::{Observer, Round, SampledSlice};
+
+pub(crate) const RETENTION_MS: u64 = 3_600_000;
+/// The queues that change share this much, or a part of a low memory limit.
+const BUDGET_BYTES_MAX: usize = 32 << 20;
+const MEMORY_LIMIT_DIVISOR: usize = 32;
+/// Every queue may use this much, whatever the others do.
+const SERIES_BYTES_MIN: usize = 128;
+/// About an hour of a busy queue at the shortest interval.
+const SERIES_BYTES_MAX: usize = 12 << 10;
+
+/// An ID follows a moved queue and is never reused, so a recreated queue starts anew.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct QueueKey(VhostId, QueueId);
+
+impl QueueKey {
+    pub(crate) const fn of(sample: &QueueSample) -> Self {
+        Self(sample.vhost, sample.id)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct QueueHistory {
+    budget_bytes: usize,
+    table: Mutex<Table>,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    series: BTreeMap<QueueKey, Series>,
+    /// The series with more than one point, which share the budget.
+    changing: usize,
+    last_round: Round,
+}
+
+impl QueueHistory {
+    /// A limit of 0 is none.
+    pub(crate) fn new(memory_limit_bytes: u64) -> Self {
+        let limit = usize::try_from(memory_limit_bytes)
+            .ok()
+            .filter(|it| *it > 0);
+        Self {
+            budget_bytes: BUDGET_BYTES_MAX.min(limit.unwrap_or(usize::MAX) / MEMORY_LIMIT_DIVISOR),
+            table: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn timeline(&self, queue: QueueKey, now: Millis) -> Timeline {
+        let table = self.table.lock();
+        let Some(series) = table.series.get(&queue).cloned() else {
+            return Timeline::default();
+        };
+        let is_current = table.last_round.is_continuous(series.seen_at, now);
+        drop(table);
+        Timeline {
+            points: series.points(),
+            is_current,
+        }
+    }
+}
+
+impl Observer for QueueHistory {
+    fn on_slice(&self, round: &Round, slice: &SampledSlice) {
+        for sample in &slice.queues {
+            let point = Point::of(sample, slice.leader, slice.at);
+            // Locked for each queue, so that a request does not wait for a whole slice.
+            let mut table = self.table.lock();
+            let share = self.budget_bytes / table.changing.max(1);
+            match table.series.entry(QueueKey::of(sample)) {
+                Entry::Vacant(entry) => {
+                    entry.insert(Series::new(&point));
+                }
+                Entry::Occupied(entry) => {
+                    let bytes_max = share.clamp(SERIES_BYTES_MIN, SERIES_BYTES_MAX);
+                    entry.into_mut().record(point, round, bytes_max);
+                }
+            }
+        }
+    }
+
+    fn on_round_end(&self, round: &Round) {
+        let mut table = self.table.lock();
+        table.series.retain(|_, it| !it.is_obsolete(round));
+        table.changing = table.series.values().filter(|it| it.has_changed()).count();
+        table.last_round = round.clone();
+    }
+}

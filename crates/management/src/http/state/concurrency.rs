@@ -1,0 +1,94 @@
+//! Limits on the expensive requests that run at once.
+
+use std::sync::Arc;
+
+use tanda_runtime::users::KeyedSemaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::{job_kind::JobKind, jobs};
+use crate::http::principal::Principal;
+
+/// Concurrent lists of each class of callers. A list holds a reply of every node.
+const LISTS_MAX: usize = 4;
+
+/// Limits concurrent lists. Monitoring has its own share, so that tenants cannot delay it.
+#[derive(Debug)]
+pub(crate) struct ListLimit {
+    pub(crate) monitoring: Semaphore,
+    pub(crate) tenants: Semaphore,
+}
+
+impl Default for ListLimit {
+    fn default() -> Self {
+        Self {
+            monitoring: Semaphore::new(LISTS_MAX),
+            tenants: Semaphore::new(LISTS_MAX),
+        }
+    }
+}
+
+impl ListLimit {
+    pub(crate) async fn acquire(&self, principal: &Principal) -> Option<SemaphorePermit<'_>> {
+        match principal.can_monitor() {
+            true => self.monitoring.acquire().await.ok(),
+            false => self.tenants.acquire().await.ok(),
+        }
+    }
+}
+
+/// Imports that run at once, which bounds their memory. Others wait.
+pub(crate) const IMPORTS_MAX: usize = 8;
+
+/// Peeks that run at once. Others wait, so that peeks do not crowd out other admin requests.
+const PEEKS_MAX: usize = 8;
+
+/// The peeks, imports and jobs in progress.
+#[derive(Debug)]
+pub(crate) struct Browsing {
+    pub(crate) peeks: Arc<Semaphore>,
+    pub(crate) imports: Semaphore,
+    pub(super) redrives: jobs::Jobs,
+    pub(super) removals: jobs::Jobs,
+}
+
+impl Default for Browsing {
+    fn default() -> Self {
+        Self {
+            peeks: Arc::new(Semaphore::new(PEEKS_MAX)),
+            imports: Semaphore::new(IMPORTS_MAX),
+            redrives: jobs::Jobs::new(JobKind::Redrive),
+            removals: jobs::Jobs::new(JobKind::Removal),
+        }
+    }
+}
+
+/// Concurrent scans of each class of callers. A scan holds a sample of every queue.
+const SCANS_MAX: usize = 2;
+
+/// Limits concurrent scans. Monitoring has its own share, so that tenants cannot delay a scrape.
+#[derive(Debug)]
+pub(crate) struct ScanLimiter {
+    pub(crate) monitoring: Arc<Semaphore>,
+    pub(crate) tenants: Arc<Semaphore>,
+}
+
+impl Default for ScanLimiter {
+    fn default() -> Self {
+        Self {
+            monitoring: Arc::new(Semaphore::new(SCANS_MAX)),
+            tenants: Arc::new(Semaphore::new(SCANS_MAX)),
+        }
+    }
+}
+
+/// A quarter of the requests that the API can have in flight to the shard.
+const REQUESTS_MAX: usize = 16;
+
+#[derive(Debug)]
+pub(crate) struct TenantRequests(pub(crate) KeyedSemaphore<String>);
+
+impl Default for TenantRequests {
+    fn default() -> Self {
+        Self(KeyedSemaphore::new(REQUESTS_MAX))
+    }
+}

@@ -1,0 +1,85 @@
+//! The state that all handlers share.
+
+mod concurrency;
+pub(crate) mod job_kind;
+pub(crate) mod jobs;
+pub(crate) mod sessions;
+
+use std::{ops::Deref, sync::Arc};
+
+use tanda_runtime::{config::Behaviour, shard::ShardStatus};
+use tokio::sync::{Mutex, watch};
+
+use self::{
+    concurrency::{Browsing, ListLimit, ScanLimiter, TenantRequests},
+    sessions::Sessions,
+};
+use super::{
+    deps::ApiDeps,
+    monitor::{attention::AttentionMonitor, broker_history::History, queue_history::QueueHistory},
+    prometheus::counter_history::CounterHistory,
+    protocol::problem::Problem,
+};
+
+/// The API's own state. It dereferences to the dependencies.
+#[derive(Debug)]
+pub(crate) struct ApiState {
+    deps: ApiDeps,
+    pub(crate) behaviour: Behaviour,
+    /// From the last comparison of the nodes, so that a health check waits for no other node.
+    pub(crate) compatibility_warning: watch::Sender<Option<String>>,
+    pub(crate) browsing: Browsing,
+    pub(crate) tenant_requests: TenantRequests,
+    pub(crate) sessions: Sessions,
+    pub(crate) scan_limiter: ScanLimiter,
+    /// Scrapes of a cluster hold it in turn, so that they see each counter in order.
+    pub(crate) counter_history: Arc<Mutex<CounterHistory>>,
+    /// The same for bound keys, whose scrapes must not delay an operator's.
+    pub(crate) tenant_counter_history: Arc<Mutex<CounterHistory>>,
+    pub(crate) connection_lists: ListLimit,
+    pub(crate) history: History,
+    pub(crate) attention: Arc<AttentionMonitor>,
+    pub(crate) queue_history: Arc<QueueHistory>,
+}
+
+impl ApiState {
+    pub(crate) fn new(deps: ApiDeps) -> Self {
+        Self {
+            behaviour: deps.config.compatibility.behaviour(),
+            compatibility_warning: watch::Sender::default(),
+            queue_history: Arc::new(QueueHistory::new(deps.config.memory_limit.0)),
+            attention: Arc::new(AttentionMonitor::new(
+                deps.config.attention_threshold,
+                deps.clock.now(),
+            )),
+            deps,
+            browsing: Browsing::default(),
+            tenant_requests: TenantRequests::default(),
+            sessions: Sessions::default(),
+            scan_limiter: ScanLimiter::default(),
+            counter_history: Arc::default(),
+            tenant_counter_history: Arc::default(),
+            connection_lists: ListLimit::default(),
+            history: History::default(),
+        }
+    }
+
+    pub(crate) fn queue_defaults(&self) -> tanda_model::Defaults {
+        tanda_runtime::settings::defaults(&self.config)
+    }
+
+    pub(crate) async fn status(&self) -> Result<ShardStatus, Problem> {
+        self.node.status().await.ok_or_else(Problem::stopped)
+    }
+}
+
+impl Deref for ApiState {
+    type Target = ApiDeps;
+
+    fn deref(&self) -> &ApiDeps {
+        &self.deps
+    }
+}
+
+/// Extracts the API's state for a handler.
+pub(crate) type Api = axum::extract::State<Arc<ApiState>>;

@@ -1,0 +1,220 @@
+//! The part of the attention list that a caller may see.
+
+mod sentences;
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use serde::Deserialize;
+use tanda_api::attention::{
+    Attention, AttentionCounts, AttentionItem, AttentionStatus, AttentionSubject,
+};
+use tanda_text::{counted, durations::rough};
+use tokio::time::timeout;
+
+use self::sentences::Sentences;
+use super::clients::Clients;
+use crate::{
+    explain::text::Commands,
+    http::{
+        cluster::{self, quorum},
+        monitor::attention::{
+            Snapshot,
+            condition::State,
+            offload,
+            snapshot::{Entry, QueueName},
+        },
+        principal::{Principal, sees_all_queues},
+        protocol::problem::Problem,
+        state::ApiState,
+    },
+};
+
+const LIMIT_DEFAULT: usize = 100;
+/// The list matters most when a node does not answer, so it does not wait long for names.
+const CLIENTS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The counts of the queues that `principal` may see.
+pub(crate) async fn counts(state: &ApiState, principal: &Principal) -> Option<AttentionCounts> {
+    Some(
+        Selection::of(state, principal, Options::default())
+            .await?
+            .counts,
+    )
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Options {
+    pub(crate) vhost: Option<String>,
+    queue: Option<String>,
+    pub(crate) limit: Option<usize>,
+}
+
+pub(crate) async fn report(
+    state: &ApiState,
+    principal: &Principal,
+    options: Options,
+) -> Result<Attention, Problem> {
+    let selection = Selection::of(state, principal, options).await;
+    let selection = selection.ok_or_else(Problem::stopped)?;
+    let (clients, warnings) = (selection.clients(state).await, selection.warnings(state));
+    let Selection {
+        snapshot,
+        counts,
+        entries,
+        ..
+    } = &selection;
+    let items = entries
+        .iter()
+        .filter_map(|it| selection.item(state, &clients, it));
+    Ok(Attention {
+        status: match counts.total() {
+            0 if warnings.is_empty() => AttentionStatus::Ok,
+            0 => AttentionStatus::Unknown,
+            _ => AttentionStatus::Attention,
+        },
+        counts: *counts,
+        items: items.collect(),
+        omitted: counts.total() - entries.len() as u64,
+        warnings,
+        sampled_at_ms: snapshot
+            .sampled_at
+            .map(|it| snapshot.wall_offset.to_wall(it).0),
+        threshold_ms: state.attention.threshold_ms,
+    })
+}
+
+struct Selection {
+    snapshot: Arc<Snapshot>,
+    principal: Principal,
+    counts: AttentionCounts,
+    undecided: u64,
+    uninspected: u64,
+    /// Up to the limit.
+    entries: Vec<Entry>,
+}
+
+impl Selection {
+    async fn of(state: &ApiState, principal: &Principal, options: Options) -> Option<Self> {
+        let (snapshot, principal) = (state.attention.snapshot(), principal.clone());
+        let queues = snapshot.entries.len() + snapshot.undecided.len() + snapshot.uninspected.len();
+        offload(queues, move || Self::new(snapshot, principal, &options)).await
+    }
+
+    fn new(snapshot: Arc<Snapshot>, principal: Principal, options: &Options) -> Self {
+        let sees_all = sees_all_queues(&principal);
+        let is_selected = |(vhost, queue): &QueueName| {
+            snapshot.vhosts.get(vhost).is_some_and(|vhost| {
+                options.vhost.as_ref().is_none_or(|it| it == vhost)
+                    && options.queue.as_deref().is_none_or(|it| it == &**queue)
+                    && (sees_all || principal.has_any_permission(vhost, queue))
+            })
+        };
+        let (mut counts, mut entries) = (AttentionCounts::default(), Vec::new());
+        for entry in snapshot.entries.iter().filter(|it| is_selected(&it.queue)) {
+            match entry.condition.cause.state() {
+                State::Unavailable => counts.unavailable += 1,
+                State::Stuck => counts.stuck += 1,
+                State::Failing => counts.failing += 1,
+                State::Slow => counts.slow += 1,
+                State::Growing => counts.growing += 1,
+            }
+            if entries.len() < options.limit.unwrap_or(LIMIT_DEFAULT) {
+                entries.push(entry.clone());
+            }
+        }
+        let [undecided, uninspected] = [&snapshot.undecided, &snapshot.uninspected]
+            .map(|queues| queues.iter().filter(|it| is_selected(it)).count() as u64);
+        Self {
+            snapshot,
+            principal,
+            counts,
+            undecided,
+            uninspected,
+            entries,
+        }
+    }
+
+    async fn clients(&self, state: &ApiState) -> Clients {
+        let conns: BTreeSet<_> = self
+            .entries
+            .iter()
+            .filter_map(|it| it.condition.subject.as_ref()?.conn)
+            .collect();
+        if !conns.is_empty()
+            && let Ok(Ok((clients, _))) =
+                timeout(CLIENTS_TIMEOUT, Clients::find(state, conns)).await
+        {
+            return clients;
+        }
+        Clients::default()
+    }
+
+    fn warnings(&self, state: &ApiState) -> Vec<String> {
+        let (snapshot, now) = (&self.snapshot, state.clock.now());
+        let Some(sampled_at) = snapshot.sampled_at else {
+            return vec!["This node has not sampled the queues yet.".to_owned()];
+        };
+        let mut warnings = Vec::new();
+        if now > snapshot.stale_at {
+            let age = rough(sampled_at.until(now));
+            warnings.push(format!(
+                "The list is out of date: the last sample is {age} old."
+            ));
+        }
+        if let Some(cause) = cluster::view(state).and_then(|it| quorum::stalled_groups(&it)) {
+            warnings.push(format!("Some queues are unavailable: {cause}."));
+        } else {
+            warnings.extend(snapshot.missing_groups.keys().map(|group| {
+                format!("Group {group} did not answer, so the state of its queues is unknown.")
+            }));
+        }
+        if self.uninspected > 0 {
+            let queues = counted(self.uninspected, "queue");
+            warnings.push(format!(
+                "This node cannot inspect {queues}, so a cause may be missing."
+            ));
+        }
+        if self.undecided > 0 {
+            warnings.push(format!(
+                "This node has just started, and has seen no progress in {} yet.",
+                counted(self.undecided, "queue")
+            ));
+        }
+        warnings
+    }
+
+    fn item(&self, state: &ApiState, clients: &Clients, entry: &Entry) -> Option<AttentionItem> {
+        let (vhost, queue) = (self.snapshot.vhosts.get(&entry.queue.0)?, &*entry.queue.1);
+        let (principal, found) = (&self.principal, entry.condition.subject.as_deref());
+        // Tenants, consumers and messages need the same permission as an explanation.
+        let visible = found.filter(|_| principal.can_inspect(vhost, queue));
+        let conn = visible.and_then(|it| it.conn);
+        let mut subject = AttentionSubject {
+            connection: conn.and_then(|it| clients.name(it, principal)),
+            client_name: conn.and_then(|it| clients.client_name(it, principal)),
+            ..visible.map(|it| it.names.clone()).unwrap_or_default()
+        };
+        subject
+            .source_queue
+            .take_if(|it| !principal.has_any_permission(vhost, it));
+        let (cause, advice) = Sentences {
+            entry,
+            subject: &subject,
+            commands: Commands {
+                vhost,
+                is_default_vhost: *vhost == state.config.fila_vhost,
+            },
+        }
+        .cause_and_advice();
+        Some(AttentionItem {
+            vhost: vhost.clone(),
+            queue: queue.to_owned(),
+            summary: self.snapshot.summary(entry),
+            cause,
+            advice,
+            messages: entry.depths.messages,
+            subject,
+        })
+    }
+}

@@ -1,0 +1,181 @@
+//! The cause and the advice of an item. Any part of its subject may be unknown or hidden.
+
+use tanda_api::attention::AttentionSubject;
+use tanda_text::{counted, grouped};
+
+use crate::{
+    explain::text::{Commands, flag, quoted},
+    http::monitor::attention::{
+        condition::Cause,
+        snapshot::Entry,
+        trend::{backlog, unsent},
+    },
+};
+
+pub(crate) struct Sentences<'a> {
+    pub(crate) entry: &'a Entry,
+    pub(crate) subject: &'a AttentionSubject,
+    pub(crate) commands: Commands<'a>,
+}
+
+impl Sentences<'_> {
+    pub(crate) fn cause_and_advice(&self) -> (String, String) {
+        let depths = &self.entry.depths;
+        let waiting = counted(backlog(depths), "message");
+        match self.entry.condition.cause {
+            Cause::Unavailable => (
+                "The queue's group has no leader.".to_owned(),
+                "Start the missing nodes, which `tanda cluster status` shows.".to_owned(),
+            ),
+            Cause::Paused => self.paused(),
+            Cause::PoisonMessage => self.poison_message(),
+            Cause::ConsumerNotAcking => self.consumer_not_acking(),
+            Cause::SlowTenant { .. } => self.slow_tenant(),
+            Cause::DeadLetters => self.dead_letters(),
+            Cause::Growing { from } => self.growing(from),
+            Cause::NoConsumer => (
+                format!("The queue has no consumer, and {waiting} waiting."),
+                "Start the application that consumes from it, or set needs-consumer to false."
+                    .to_owned(),
+            ),
+            Cause::NotDelivering => self.with_explain(format!(
+                "The queue has {waiting} waiting, but its consumers receive none."
+            )),
+            Cause::Parked => self.with_explain(format!(
+                "Failures of the on_enqueue script hold back {}.",
+                counted(depths.parked, "message")
+            )),
+            Cause::DeadLettersWaiting => self.with_explain(format!(
+                "The queue cannot send {} to its dead-letter target.",
+                counted(unsent(depths), "message")
+            )),
+            Cause::Retrying => self.with_explain(
+                "At least half of the deliveries end without an acknowledgement.".to_owned(),
+            ),
+        }
+    }
+
+    fn paused(&self) -> (String, String) {
+        let held = counted(self.held(), "message");
+        if self.subject.pause.is_none() {
+            return self.with_explain(format!("A pause holds back {held}."));
+        }
+        let resume = self.command("queue resume", None, &self.key_flag());
+        (
+            format!(
+                "{} is paused, with {held} waiting.",
+                self.key_or("The queue")
+            ),
+            format!("{resume} ends the pause."),
+        )
+    }
+
+    fn poison_message(&self) -> (String, String) {
+        let held = counted(self.held(), "message");
+        let rest = format!("has failed, and holds back {held} of its ordering group.");
+        let Some(id) = self.subject.message_id.as_deref() else {
+            return self.with_explain(format!("A message {rest}"));
+        };
+        let show = self.command("message show", Some(id), "");
+        (
+            format!("Message {id} {rest}"),
+            format!("{show} shows its errors. Fix the consumer, or cancel the message."),
+        )
+    }
+
+    fn consumer_not_acking(&self) -> (String, String) {
+        let (subject, held) = (self.subject, counted(self.held(), "message"));
+        let Some(tag) = subject.consumer.as_deref().map(quoted) else {
+            return self.with_explain(format!("Consumers have not acknowledged {held}."));
+        };
+        let client = subject
+            .client_name
+            .as_deref()
+            .or(subject.connection.as_deref());
+        let client = client
+            .map(|it| format!(" of connection {}", quoted(it)))
+            .unwrap_or_default();
+        (
+            format!("Consumer {tag}{client} has not acknowledged {held}."),
+            "Restart that client, or close its connection. If its jobs take this long, raise \
+             attention.threshold."
+                .to_owned(),
+        )
+    }
+
+    fn slow_tenant(&self) -> (String, String) {
+        let leases = self.entry.depths.unacked.max(self.held());
+        let cause = format!(
+            "{} holds {} of the {} in flight, while other keys wait.",
+            self.key_or("One fairness key"),
+            grouped(self.held()),
+            counted(leases, "message"),
+        );
+        if self.subject.fairness_key.is_none() {
+            return self.with_explain(cause);
+        }
+        let limit = self.command(
+            "queue limit",
+            Some(&(leases / 2).to_string()),
+            &self.key_flag(),
+        );
+        (
+            cause,
+            format!("{limit} leaves half of the workers to the other keys."),
+        )
+    }
+
+    fn dead_letters(&self) -> (String, String) {
+        let count = counted(self.held(), "dead letter");
+        let source = self.subject.source_queue.as_deref();
+        let source = source.map(|it| format!(", most recently from {}", quoted(it)));
+        // Without the flag, the command would prefer the queue's own dead letters.
+        let exact = if self.entry.queue.1.ends_with(".dlq") {
+            ""
+        } else {
+            " --exact"
+        };
+        let groups = self.command("queue dead-letters", None, exact);
+        (
+            format!("The queue holds {count}{}.", source.unwrap_or_default()),
+            format!("{groups} groups them by error. Redrive them once the cause is fixed."),
+        )
+    }
+
+    fn growing(&self, from: u64) -> (String, String) {
+        let (from, to) = (grouped(from), grouped(backlog(&self.entry.depths)));
+        let cause = format!("The backlog has grown from {from} to {to} messages.");
+        self.with_explain(match self.subject.throttle.as_deref() {
+            Some(name) => format!("{cause} Throttle {} limits the deliveries.", quoted(name)),
+            None => cause,
+        })
+    }
+
+    fn with_explain(&self, cause: String) -> (String, String) {
+        let explain = self.command("queue explain", None, "");
+        (cause, format!("{explain} shows the details."))
+    }
+
+    fn command(&self, verb: &str, argument: Option<&str>, flags: &str) -> String {
+        let arguments: Vec<_> = [&*self.entry.queue.1].into_iter().chain(argument).collect();
+        self.commands.queue(verb, &arguments, flags)
+    }
+
+    fn held(&self) -> u64 {
+        let subject = self.entry.condition.subject.as_ref();
+        subject.map_or(self.entry.depths.unacked, |it| it.messages)
+    }
+
+    fn key_or(&self, otherwise: &str) -> String {
+        let key = self.subject.fairness_key.as_deref();
+        key.map_or_else(
+            || otherwise.to_owned(),
+            |it| format!("Fairness key {}", quoted(it)),
+        )
+    }
+
+    fn key_flag(&self) -> String {
+        let key = self.subject.fairness_key.as_deref();
+        key.map(|it| flag("fairness-key", it)).unwrap_or_default()
+    }
+}

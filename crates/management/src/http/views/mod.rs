@@ -1,0 +1,11 @@
+//! Describes the objects that appear in the responses of several endpoints.
+
+pub(crate) mod attention;
+pub(crate) mod clients;
+pub(crate) mod connection_names;
+pub(crate) mod connection_selection;
+pub(crate) mod consumers;
+pub(crate) mod nodes;
+pub(crate) mod queue_json;
+pub(crate) mod queue_rows;
+pub(crate) mod throttles;
