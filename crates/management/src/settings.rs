@@ -10,7 +10,7 @@ use tanda_model::{
         settings::{SettingsReport, ShowSettings},
     },
     parameter::definition::Definition,
-    settings::{PolicyValues, QueueDefinition, QueueType, Resolver, Setting, Values},
+    settings::{PolicyValues, QueueDefinition, QueueType, Resolver, Setting, SettingValue, Values},
 };
 use tanda_runtime::client::ClientError;
 
@@ -68,6 +68,14 @@ pub(crate) async fn report(
         policy,
         effective,
     })))
+}
+
+pub(crate) fn effective_value(report: &SettingsReport, setting: Setting) -> Option<&SettingValue> {
+    let (_, value, _) = report
+        .effective
+        .iter()
+        .find(|(name, ..)| *name == setting)?;
+    value.as_ref()
 }
 
 /// The queue settings in a policy's definition.

@@ -8,7 +8,15 @@ use crate::imports::{ENGINE_SOURCES, Import, Module, modules};
 use crate::tree::SourceFile;
 
 /// All enforced orders.
-pub const ORDERS: &[Order] = &[ENGINE, LEADER, CLI, CLI_COMMANDS];
+pub const ORDERS: &[Order] = &[
+    ENGINE,
+    LEADER,
+    CLI,
+    CLI_COMMANDS,
+    MANAGEMENT,
+    HTTP,
+    ENDPOINTS,
+];
 
 /// The layers within one module.
 #[derive(Clone, Copy, Debug)]
@@ -103,6 +111,55 @@ pub const LEADER: Order = Order {
         "host",
         "engine",
     ],
+};
+
+/// The top-level modules of `management`.
+pub const MANAGEMENT: Order = Order {
+    sources: "crates/management/src/",
+    has_independent_children: false,
+    parent: &[],
+    children: &[
+        "admin",
+        "arguments",
+        "queue_config",
+        "listing",
+        "dead_letter_route",
+        "settings",
+        "definitions",
+        "explain",
+        "http",
+    ],
+};
+
+/// The folders of the HTTP API.
+pub const HTTP: Order = Order {
+    parent: &["http"],
+    children: &[
+        "protocol",
+        "deps",
+        "cluster",
+        "principal",
+        "queries",
+        "monitor",
+        "prometheus",
+        "state",
+        "peers",
+        "auth",
+        "route_table",
+        "tenants",
+        "views",
+        "endpoints",
+        "server",
+    ],
+    ..MANAGEMENT
+};
+
+/// No endpoint imports from another.
+pub const ENDPOINTS: Order = Order {
+    parent: &["http", "endpoints"],
+    children: &[],
+    has_independent_children: true,
+    ..MANAGEMENT
 };
 
 impl Order {

@@ -12,6 +12,7 @@ use tanda_text::{counted, durations::rough, grouped};
 use super::{
     Draft, Facts,
     consumers::severity_of_age,
+    rules::is_held,
     text::{flag, quoted},
 };
 
@@ -77,10 +78,7 @@ fn stopped_keys<'a>(facts: &Facts<'a>) -> impl Iterator<Item = &'a KeyReport> {
 }
 
 fn is_stopped(key: &KeyReport) -> bool {
-    let is_at_limit = key
-        .max_in_flight
-        .is_some_and(|it| key.in_flight >= u64::from(it));
-    key.pause.is_some() || is_at_limit && key.waiting > 0
+    key.pause.is_some() || is_held(key) && key.waiting > 0
 }
 
 fn of_key(facts: &Facts<'_>, key: &KeyReport) -> Finding {

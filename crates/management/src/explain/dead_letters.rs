@@ -7,7 +7,7 @@ use tanda_model::{
 };
 use tanda_text::{counted, grouped};
 
-use super::{Draft, Facts, text::quoted};
+use super::{Draft, Facts, rules::exact_flag, text::quoted};
 
 /// Where a queue's dead letters go.
 #[derive(Clone, Copy)]
@@ -130,13 +130,8 @@ fn redrive(facts: &Facts<'_>) -> Option<Finding> {
     Some(finding)
 }
 
-/// Without `--exact`, the command would prefer the queue's own dead letters.
 fn redrive_command(facts: &Facts<'_>, queue: &str, flag: &str) -> String {
-    let exact = if queue.ends_with(".dlq") {
-        ""
-    } else {
-        " --exact"
-    };
+    let exact = exact_flag(queue);
     facts
         .commands()
         .queue("redrive", &[queue], &format!("{exact} {flag}"))

@@ -15,7 +15,9 @@ use super::{
 pub(super) fn findings(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) -> Vec<Finding> {
     let mut findings = holds(facts, status);
     if let Some(pause) = key_pause(facts)
-        && findings.iter().all(|it| it.cause != pause.cause)
+        && findings
+            .iter()
+            .all(|it| paused_key(it) != paused_key(&pause))
     {
         findings.push(pause);
     }
@@ -35,6 +37,11 @@ pub(super) fn findings(facts: &Facts<'_>, id: MessageId, status: &MessageStatus)
     }
     findings.extend(history::last_failure(facts, id));
     findings
+}
+
+fn paused_key(finding: &Finding) -> Option<&str> {
+    let object = finding.object.as_ref()?;
+    (finding.code == "paused" && object.kind == ObjectKind::FairnessKey).then_some(&object.name)
 }
 
 /// The pauses and limits that a message waits for. Only the status of a ready one has its key.

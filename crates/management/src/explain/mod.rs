@@ -12,6 +12,7 @@ pub(crate) mod memory;
 mod message;
 mod pending;
 mod quotas;
+pub(crate) mod rules;
 pub(crate) mod text;
 mod waiting;
 
@@ -26,6 +27,7 @@ use tanda_runtime::alarms::Alarms;
 use tanda_text::{ahead, counted, grouped};
 
 use self::text::{Commands, quoted};
+use crate::settings::effective_value;
 
 /// What the caller may see.
 pub(crate) trait Visibility {
@@ -114,12 +116,7 @@ impl Facts<'_> {
 
     /// The effective value of a setting.
     fn setting(&self, setting: Setting) -> Option<&SettingValue> {
-        self.settings
-            .effective
-            .iter()
-            .find(|it| it.0 == setting)?
-            .1
-            .as_ref()
+        effective_value(self.settings, setting)
     }
 
     fn text(&self, setting: Setting) -> Option<&str> {
@@ -131,7 +128,8 @@ impl Facts<'_> {
         let SettingsReport {
             effective, policy, ..
         } = self.settings;
-        match effective.iter().find(|it| it.0 == setting)?.2 {
+        let (_, _, source) = effective.iter().find(|(name, ..)| *name == setting)?;
+        match source {
             Source::Policy => policy.policy.as_deref(),
             Source::OperatorPolicy => policy.operator_policy.as_deref(),
             Source::Default | Source::Queue => None,

@@ -52,6 +52,12 @@ pub struct ApiDeps {
     pub stop: watch::Receiver<bool>,
 }
 
+impl ApiDeps {
+    pub(crate) fn queue_defaults(&self) -> tanda_model::Defaults {
+        tanda_runtime::settings::defaults(&self.config)
+    }
+}
+
 /// An open listener and its address.
 #[derive(Clone, Copy, Debug)]
 pub struct Listener {

@@ -9,19 +9,19 @@ use std::sync::Arc;
 
 use tanda_model::{ClusterView, NodeId};
 
-use super::state::ApiState;
+use super::deps::ApiDeps;
 
 /// The name of a single node, and the default name of a cluster.
 pub(crate) const DEFAULT_NAME: &str = "tanda";
 
 /// This node's view of its cluster; `None` on a single node.
-pub(crate) fn view(state: &ApiState) -> Option<Arc<ClusterView>> {
-    Some(Arc::clone(&state.client.cluster()?.borrow()))
+pub(crate) fn view(deps: &ApiDeps) -> Option<Arc<ClusterView>> {
+    Some(Arc::clone(&deps.client.cluster()?.borrow()))
 }
 
 /// The name of the node that answers.
-pub(crate) fn own_name(state: &ApiState) -> String {
-    name(view(state).and_then(|it| it.own_id))
+pub(crate) fn own_name(deps: &ApiDeps) -> String {
+    name(view(deps).and_then(|it| it.own_id))
 }
 
 pub(crate) fn name(id: Option<NodeId>) -> String {
@@ -32,8 +32,8 @@ pub(crate) fn name(id: Option<NodeId>) -> String {
 }
 
 /// Whether the broker has no other node.
-pub(crate) fn is_alone(state: &ApiState) -> bool {
-    view(state).is_none_or(|it| it.nodes.len() <= 1)
+pub(crate) fn is_alone(deps: &ApiDeps) -> bool {
+    view(deps).is_none_or(|it| it.nodes.len() <= 1)
 }
 
 /// The ID in a name such as `tanda@2`.

@@ -63,13 +63,19 @@ impl Call for ReadHistory {
 
     async fn answer(self, state: &ApiState) -> Result<NodeHistory, Problem> {
         let clock = &state.clock;
-        let in_wall_time = |(it, _): &(Sample, _)| Sample {
+        let in_wall_time = |it: Sample| Sample {
             at_ms: clock.wall_offset().to_wall(Millis(it.at_ms)).0,
-            ..*it
+            ..it
         };
         Ok(NodeHistory {
             started_at_ms: clock.wall_now().0.saturating_sub(clock.uptime_ms()),
-            samples: state.history.0.lock().iter().map(in_wall_time).collect(),
+            samples: state
+                .monitor
+                .broker_history
+                .samples()
+                .into_iter()
+                .map(in_wall_time)
+                .collect(),
         })
     }
 }

@@ -1,20 +1,23 @@
-//! Samples all queues in the background, and shows them to [`Observer`]s.
+//! Samples the broker's totals and each queue, for the [`Monitor`].
 //!
-//! Every node samples every group, so what an observer has learnt outlasts a change of leader.
+//! Every node samples every group, so what the monitor has learnt outlasts a change of leader.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use serde::{Deserialize, Serialize};
+use tanda_api::overview::Sample;
 use tanda_model::{
-    GroupId, Millis, NodeId,
-    manage::monitor::{QueueSample, SampleQueues},
+    GroupId, Millis, NodeId, QueueId, VhostId,
+    manage::monitor::{Counter, QueueSample, ReadBroker, SampleQueues},
 };
-use tanda_runtime::client::ClientError;
+use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::{
     task::spawn_blocking,
-    time::{sleep, sleep_until},
+    time::{MissedTickBehavior, interval, sleep, sleep_until},
 };
 
-use crate::http::{cluster, queries::scan::QueueScan, state::ApiState};
+use super::{Monitor, broker_history};
+use crate::http::{cluster, queries::scan::QueueScan};
 
 /// The interval grows by this much for every [`QUEUES_PER_STEP`], so the load stays constant.
 const INTERVAL_STEP_MS: u64 = 5000;
@@ -25,14 +28,14 @@ const SLICE_PAUSE: Duration = Duration::from_millis(20);
 /// More queues are observed on another thread, where they delay no connection's task.
 const INLINE_QUEUES_MAX: usize = 8;
 
-/// Keeps state about queues over time.
-pub(crate) trait Observer: Send + Sync {
-    /// A round has each queue once. A moving queue may be absent, or also be in a slice of its
-    /// target group, with a part of its messages.
-    fn on_slice(&self, round: &Round, slice: &SampledSlice);
+/// An ID follows a moved queue and is never reused, so a recreated queue starts anew.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct QueueKey(pub(super) VhostId, pub(super) QueueId);
 
-    /// Follows the last slice, also if no group has answered.
-    fn on_round_end(&self, round: &Round);
+impl QueueKey {
+    pub(crate) const fn of(sample: &QueueSample) -> Self {
+        Self(sample.vhost, sample.id)
+    }
 }
 
 /// One pass over all queues. Times are those of this node's monotonic clock.
@@ -48,7 +51,8 @@ pub(crate) struct Round {
     pub(crate) queues: usize,
 }
 
-/// Up to about a thousand queues of one group.
+/// Up to about a thousand queues of one group. A round has each queue once, but a moving queue may
+/// be absent, or also be in a slice of its target group, with a part of its messages.
 pub(crate) struct SampledSlice {
     /// When the samples arrived.
     pub(crate) at: Millis,
@@ -63,10 +67,10 @@ impl Round {
         seen_at >= self.previous_started_at && seen_at.until(now) <= 3 * self.interval_ms
     }
 
-    pub(crate) fn next_interval_ms(&self, state: &ApiState) -> u64 {
+    pub(crate) fn next_interval_ms(&self, monitor: &Monitor) -> u64 {
         // A condition needs a few samples within the threshold.
-        let step_ms = INTERVAL_STEP_MS.min(state.attention.threshold_ms / 2);
-        let now = state.clock.now();
+        let step_ms = INTERVAL_STEP_MS.min(monitor.attention.threshold_ms / 2);
+        let now = monitor.deps.clock.now();
         let steps = self.queues.div_ceil(QUEUES_PER_STEP).max(1) as u64;
         let planned = (steps * step_ms).min(INTERVAL_MS_MAX);
         planned.max(self.started_at.until(now).min(INTERVAL_MS_MAX))
@@ -74,42 +78,42 @@ impl Round {
 }
 
 pub(crate) struct Sampler {
-    state: Arc<ApiState>,
-    observers: Arc<[Arc<dyn Observer>]>,
+    monitor: Arc<Monitor>,
     round: Round,
 }
 
 impl Sampler {
-    pub(crate) fn new(state: Arc<ApiState>) -> Self {
-        let history: Arc<dyn Observer> = Arc::clone(&state.queue_history) as _;
-        let attention = Arc::clone(&state.attention) as _;
+    pub(crate) fn new(monitor: Arc<Monitor>) -> Self {
         Self {
-            state,
-            observers: Arc::new([history, attention]),
+            monitor,
             round: Round::default(),
         }
     }
 
     /// Never returns.
     pub(crate) async fn run(mut self) {
-        let (state, mut interval_ms) = (Arc::clone(&self.state), INTERVAL_STEP_MS);
+        let (monitor, mut interval_ms) = (Arc::clone(&self.monitor), INTERVAL_STEP_MS);
         loop {
             self.round = Round {
-                started_at: state.clock.now(),
+                started_at: monitor.deps.clock.now(),
                 previous_started_at: self.round.started_at,
                 interval_ms,
                 ..Round::default()
             };
-            let scan = QueueScan::begin(&state.client).await;
+            let scan = QueueScan::begin(&monitor.deps.client).await;
             for group in scan.available_groups() {
                 if self.sample_group(&scan, group).await.is_ok() {
                     self.round.complete_groups.insert(group);
                 }
             }
-            self.notify(|it, round| it.on_round_end(round)).await;
-            interval_ms = self.round.next_interval_ms(&state);
+            self.notify(|monitor, round| {
+                monitor.queue_history.on_round_end(round);
+                monitor.attention.on_round_end(round);
+            })
+            .await;
+            interval_ms = self.round.next_interval_ms(&monitor);
             let next = Millis(self.round.started_at.0 + interval_ms);
-            sleep_until(state.clock.instant_of(next).into()).await;
+            sleep_until(monitor.deps.clock.instant_of(next).into()).await;
         }
     }
 
@@ -125,12 +129,15 @@ impl Sampler {
                 .await?;
             self.round.queues += reply.part.len();
             let slice = SampledSlice {
-                at: self.state.clock.now(),
-                leader: cluster::view(&self.state).and_then(|it| it.leader_of(group)),
+                at: self.monitor.deps.clock.now(),
+                leader: cluster::view(&self.monitor.deps).and_then(|it| it.leader_of(group)),
                 queues: reply.part,
             };
-            self.notify(move |it, round| it.on_slice(round, &slice))
-                .await;
+            self.notify(move |monitor, round| {
+                monitor.queue_history.on_slice(round, &slice);
+                monitor.attention.on_slice(round, &slice);
+            })
+            .await;
             let Some(next) = reply.next else {
                 return Ok(());
             };
@@ -139,13 +146,54 @@ impl Sampler {
         }
     }
 
-    async fn notify(&self, call: impl Fn(&dyn Observer, &Round) + Send + 'static) {
-        let (observers, round) = (Arc::clone(&self.observers), self.round.clone());
-        let work = move || observers.iter().for_each(|it| call(&**it, &round));
+    async fn notify(&self, call: impl FnOnce(&Monitor, &Round) + Send + 'static) {
+        let (monitor, round) = (Arc::clone(&self.monitor), self.round.clone());
+        let work = move || call(&monitor, &round);
         if self.round.queues <= INLINE_QUEUES_MAX {
             work();
         } else {
             drop(spawn_blocking(work).await);
         }
     }
+}
+
+/// Never returns. The totals need no sample of each queue, so their interval stays the same with
+/// any number of queues.
+pub(super) async fn sample_totals(monitor: Arc<Monitor>) {
+    let deps = &monitor.deps;
+    let mut ticks = interval(Duration::from_millis(broker_history::INTERVAL_MS));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let totals = deps.registry.totals();
+        // An overloaded shard or an unavailable group leaves a gap.
+        if let Some(sample) = read_totals(&deps.client, deps.clock.now(), totals.connections).await
+        {
+            monitor.broker_history.push(sample, totals);
+        }
+    }
+}
+
+async fn read_totals(client: &LocalClient, at: Millis, connections: u64) -> Option<Sample> {
+    let broker = client.ask(ReadBroker {}).await.ok()?;
+    let mut scan = QueueScan::begin(client).await;
+    let depths = scan.sum().await.ok()?;
+    scan.is_complete().then(|| Sample {
+        at_ms: at.0,
+        publish_rate: broker.publish.rate(),
+        deliver_rate: broker.queues.deliver_get().rate(),
+        ack_rate: broker.queues[Counter::Ack].rate(),
+        redeliver_rate: broker.queues[Counter::Redeliver].rate(),
+        dead_letter_rate: broker.queues[Counter::DeadLetter].rate(),
+        unroutable_rate: (broker.dropped + broker.returned).rate(),
+        messages: depths.messages,
+        ready: depths.ready,
+        unacknowledged: depths.unacked,
+        delayed: depths.delayed,
+        throttled: depths.throttled,
+        behind: depths.behind,
+        parked: depths.parked,
+        consumers: depths.consumers,
+        connections,
+    })
 }

@@ -8,7 +8,7 @@ use tanda_runtime::oauth::Token;
 use tanda_session::login::Identity;
 
 use super::{Principal, UserSource};
-use crate::http::state::ApiState;
+use crate::http::deps::ApiDeps;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SessionCredential {
@@ -42,20 +42,20 @@ impl SessionCredential {
     }
 
     /// The principal with its current permissions; `None` if the credential is no longer valid.
-    pub(crate) fn principal(&self, state: &ApiState) -> Option<Principal> {
-        let newest = state.authenticator.newest();
+    pub(crate) fn principal(&self, deps: &ApiDeps) -> Option<Principal> {
+        let newest = deps.authenticator.newest();
         let principal = match self {
             Self::Key(id) => {
                 let key = newest.keys.find(*id);
-                let key = key.filter(|key| !key.is_expired(state.clock.wall_now()))?;
-                Principal::of_key(Arc::clone(key), state)
+                let key = key.filter(|key| !key.is_expired(deps.clock.wall_now()))?;
+                Principal::of_key(Arc::clone(key), deps)
             }
             Self::Password { user, .. } => {
-                Principal::of_user(Arc::clone(newest.users.find(user)?), state)
+                Principal::of_user(Arc::clone(newest.users.find(user)?), deps)
             }
             Self::Token(token) => {
-                let is_valid = state.authenticator.tokens.is_some()
-                    && state.clock.wall_now() < token.expires_at();
+                let is_valid = deps.authenticator.tokens.is_some()
+                    && deps.clock.wall_now() < token.expires_at();
                 return is_valid.then(|| Principal::of_token(Arc::clone(token)));
             }
         };

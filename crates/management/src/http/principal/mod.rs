@@ -9,7 +9,7 @@ use tanda_runtime::oauth::Token;
 use tanda_session::login::{Identity, Role};
 
 use self::credential::SessionCredential;
-use super::state::ApiState;
+use super::deps::ApiDeps;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Principal {
@@ -57,8 +57,8 @@ fn can_use_http_api(user: &UserSource) -> bool {
 }
 
 impl Principal {
-    pub(crate) fn of_user(user: Arc<User>, state: &ApiState) -> Self {
-        let identity = state.authenticator.identity_of(&user);
+    pub(crate) fn of_user(user: Arc<User>, deps: &ApiDeps) -> Self {
+        let identity = deps.authenticator.identity_of(&user);
         Self::User {
             user: UserSource::Stored(user),
             identity,
@@ -72,8 +72,8 @@ impl Principal {
         }
     }
 
-    pub(crate) fn of_key(key: Arc<ApiKey>, state: &ApiState) -> Self {
-        let vhost = state.authenticator.vhost_of(&key);
+    pub(crate) fn of_key(key: Arc<ApiKey>, deps: &ApiDeps) -> Self {
+        let vhost = deps.authenticator.vhost_of(&key);
         Self::Caller(Caller::Key(key), vhost)
     }
 
@@ -197,8 +197,8 @@ impl Principal {
     }
 
     /// The principal with its current permissions; `None` if its credentials are no longer valid.
-    pub(crate) fn renew(&self, state: &ApiState) -> Option<Self> {
-        SessionCredential::of(self).map_or_else(|| Some(self.clone()), |it| it.principal(state))
+    pub(crate) fn renew(&self, deps: &ApiDeps) -> Option<Self> {
+        SessionCredential::of(self).map_or_else(|| Some(self.clone()), |it| it.principal(deps))
     }
 
     pub(crate) const fn key(&self) -> Option<&Arc<ApiKey>> {

@@ -1,31 +1,32 @@
 //! Reads a queue's pauses, and the limits of its fairness keys.
 
+use tanda_api::controls::Pause;
 use tanda_model::{
-    Feature, QueueNotFound, VhostId,
-    manage::controls::{ControlReport, ShowControls},
+    Feature, Millis, QueueNotFound, VhostId,
+    manage::controls::{ControlReport, PauseReport, ShowControls},
 };
 
-use crate::http::{protocol::problem::Problem, state::ApiState};
+use crate::http::{deps::ApiDeps, protocol::problem::Problem};
 
 /// Empty at cluster version 1, whose leaders may not know the request.
 pub(crate) async fn report(
-    state: &ApiState,
+    deps: &ApiDeps,
     vhost: VhostId,
     name: &str,
 ) -> Result<ControlReport, Problem> {
-    report_with_key(state, vhost, name, None).await
+    report_with_key(deps, vhost, name, None).await
 }
 
 pub(crate) async fn report_with_key(
-    state: &ApiState,
+    deps: &ApiDeps,
     vhost: VhostId,
     name: &str,
     key: Option<&str>,
 ) -> Result<ControlReport, Problem> {
-    if !state.client.supports(Feature::QueueControls) {
+    if !deps.client.supports(Feature::QueueControls) {
         return Ok(ControlReport::default());
     }
-    let report = state
+    let report = deps
         .client
         .ask(ShowControls {
             vhost,
@@ -34,4 +35,11 @@ pub(crate) async fn report_with_key(
         })
         .await?;
     report.map_err(|QueueNotFound| Problem::queue_not_found(name))
+}
+
+pub(crate) fn describe_pause(pause: PauseReport, wall_now: Millis) -> Pause {
+    Pause {
+        started_at_ms: wall_now.0.saturating_sub(pause.elapsed_ms),
+        ends_at_ms: pause.remaining_ms.map(|ms| wall_now.after_ms(ms).0),
+    }
 }

@@ -5,28 +5,28 @@ use tanda_model::{Feature, VhostId, VhostInfo, admin::admin_call};
 
 use crate::{
     http::{
+        deps::ApiDeps,
         protocol::problem::{Problem, no_vhost},
-        state::ApiState,
     },
     listing,
 };
 
 /// The virtual host of that name. The caller must have checked the client's access to it.
-pub(crate) async fn find(state: &ApiState, name: &str) -> Result<VhostInfo, Problem> {
-    let all = listing::vhosts(&state.client).await?;
+pub(crate) async fn find(deps: &ApiDeps, name: &str) -> Result<VhostInfo, Problem> {
+    let all = listing::vhosts(&deps.client).await?;
     let found = all.into_iter().find(|it| it.name == name);
     found.ok_or_else(|| no_vhost(name))
 }
 
-pub(crate) async fn id_of(state: &ApiState, name: &str) -> Result<VhostId, Problem> {
+pub(crate) async fn id_of(deps: &ApiDeps, name: &str) -> Result<VhostId, Problem> {
     let request = admin_call::OpenVhost { name: name.into() };
-    let found = state.client.ask(request).await?;
+    let found = deps.client.ask(request).await?;
     found.ok().ok_or_else(|| no_vhost(name))
 }
 
 /// Fails until every node supports bound keys and a runtime configuration for each virtual host.
-pub(crate) fn require_scopes(state: &ApiState, feature: &str) -> Result<(), Problem> {
-    if state.client.supports(Feature::VhostScopes) {
+pub(crate) fn require_scopes(deps: &ApiDeps, feature: &str) -> Result<(), Problem> {
+    if deps.client.supports(Feature::VhostScopes) {
         return Ok(());
     }
     Err(Problem::new(

@@ -37,7 +37,6 @@ use tokio::{sync::watch, task::JoinSet};
 use super::{
     deps::ApiDeps,
     endpoints::upgrade::{SessionEndpoint, SessionUpgrade, UpgradedConnection},
-    monitor::{attention, broker_history, sampler::Sampler},
     protocol::{
         Peer,
         activity::{Activity, RequestBody, ResponseBody},
@@ -97,9 +96,7 @@ impl HttpService {
     ) -> Self {
         let state = Arc::new(ApiState::new(deps));
         tasks.spawn(peer_calls::serve_peers(Arc::clone(&state)));
-        tasks.spawn(broker_history::record(Arc::clone(&state)));
-        tasks.spawn(attention::Updater(Arc::clone(&state)).run());
-        tasks.spawn(Sampler::new(Arc::clone(&state)).run());
+        state.monitor.start(tasks);
         Self {
             state,
             router: OnceLock::new(),

@@ -15,16 +15,14 @@ use self::{
     sessions::Sessions,
 };
 use super::{
-    deps::ApiDeps,
-    monitor::{attention::AttentionMonitor, broker_history::History, queue_history::QueueHistory},
-    prometheus::counter_history::CounterHistory,
+    deps::ApiDeps, monitor::Monitor, prometheus::counter_history::CounterHistory,
     protocol::problem::Problem,
 };
 
 /// The API's own state. It dereferences to the dependencies.
 #[derive(Debug)]
 pub(crate) struct ApiState {
-    deps: ApiDeps,
+    deps: Arc<ApiDeps>,
     pub(crate) behaviour: Behaviour,
     /// From the last comparison of the nodes, so that a health check waits for no other node.
     pub(crate) compatibility_warning: watch::Sender<Option<String>>,
@@ -37,21 +35,16 @@ pub(crate) struct ApiState {
     /// The same for bound keys, whose scrapes must not delay an operator's.
     pub(crate) tenant_counter_history: Arc<Mutex<CounterHistory>>,
     pub(crate) connection_lists: ListLimit,
-    pub(crate) history: History,
-    pub(crate) attention: Arc<AttentionMonitor>,
-    pub(crate) queue_history: Arc<QueueHistory>,
+    pub(crate) monitor: Arc<Monitor>,
 }
 
 impl ApiState {
     pub(crate) fn new(deps: ApiDeps) -> Self {
+        let deps = Arc::new(deps);
         Self {
             behaviour: deps.config.compatibility.behaviour(),
             compatibility_warning: watch::Sender::default(),
-            queue_history: Arc::new(QueueHistory::new(deps.config.memory_limit.0)),
-            attention: Arc::new(AttentionMonitor::new(
-                deps.config.attention_threshold,
-                deps.clock.now(),
-            )),
+            monitor: Arc::new(Monitor::new(Arc::clone(&deps))),
             deps,
             browsing: Browsing::default(),
             tenant_requests: TenantRequests::default(),
@@ -60,12 +53,7 @@ impl ApiState {
             counter_history: Arc::default(),
             tenant_counter_history: Arc::default(),
             connection_lists: ListLimit::default(),
-            history: History::default(),
         }
-    }
-
-    pub(crate) fn queue_defaults(&self) -> tanda_model::Defaults {
-        tanda_runtime::settings::defaults(&self.config)
     }
 
     pub(crate) async fn status(&self) -> Result<ShardStatus, Problem> {

@@ -89,7 +89,7 @@ pub(crate) async fn with_depth<T: Send + 'static>(
         )
     };
     let (principal, (done, result)) = (principal.clone(), tokio::sync::oneshot::channel());
-    let (view, attention) = (scan.view, state.attention.snapshot());
+    let (view, attention) = (scan.view, state.monitor.attention.snapshot());
     spawn_blocking(move || {
         let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect();
         let sees_all = sees_all_queues(&principal);

@@ -158,6 +158,7 @@ pub(super) fn problem(state: &ApiState, error: ClusterChangeError, id: &str) -> 
             };
             (StatusCode::NOT_FOUND, "node_not_found", message)
         }
+        // This constant is part of the protocol between nodes, which has no variant for it.
         ClusterChangeError::Refused(text) if text == tanda_cluster::RETIRING => {
             (StatusCode::CONFLICT, "retiring", text)
         }

@@ -60,14 +60,7 @@ pub(super) async fn list(
 }
 
 fn target(report: &SettingsReport) -> DeadLetterTarget {
-    let value = |setting| {
-        report
-            .effective
-            .iter()
-            .find(|it| it.0 == setting)?
-            .1
-            .as_ref()
-    };
+    let value = |setting| crate::settings::effective_value(report, setting);
     let text = |setting| value(setting)?.as_text().map(Into::into);
     if value(Setting::DeadLetterQueue) == Some(&SettingValue::Flag(true)) {
         return DeadLetterTarget::Paired;

@@ -57,7 +57,12 @@ impl Call for ReadTotals {
 
     async fn answer(self, state: &ApiState) -> Result<NodeTotals, Problem> {
         let totals = state.registry.totals();
-        let rated = |of| state.history.rated(state.clock.now(), &totals, of);
+        let rated = |of| {
+            state
+                .monitor
+                .broker_history
+                .rated(state.clock.now(), &totals, of)
+        };
         let all = || state.listeners.iter();
         Ok(NodeTotals {
             connections: state.messaging_limit.now(),

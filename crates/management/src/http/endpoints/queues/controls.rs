@@ -13,7 +13,7 @@ use tanda_api::{
 };
 use tanda_model::{
     Feature, VhostId,
-    manage::controls::{ControlChange, ControlSummary, PauseReport, SetControl},
+    manage::controls::{ControlChange, ControlSummary, SetControl},
 };
 use tanda_session::login::Permission;
 
@@ -29,7 +29,10 @@ use crate::{
             pagination::Query,
             problem::Problem,
         },
-        queries::{controls::report_with_key, vhosts},
+        queries::{
+            controls::{describe_pause, report_with_key},
+            vhosts,
+        },
         route_table::Routes,
         state::{Api, ApiState},
     },
@@ -89,10 +92,7 @@ async fn show(
     let query = Query::read(query.0.as_deref())?;
     let report = report_with_key(&state, id, &name, query.text("fairness_key")).await?;
     let now = state.clock.wall_now();
-    let pause = |it: PauseReport| api::Pause {
-        started_at_ms: now.0.saturating_sub(it.elapsed_ms),
-        ends_at_ms: it.remaining_ms.map(|ms| now.after_ms(ms).0),
-    };
+    let pause = |it| describe_pause(it, now);
     let keys = report.keys.into_iter().map(|it| KeyControls {
         key: it.key,
         pause: it.pause.map(pause),

@@ -4,7 +4,10 @@ use serde::{Deserialize, Serialize};
 use tanda_model::Millis;
 
 use crate::http::{
-    monitor::queue_history::{QueueKey, RETENTION_MS, timeline::Timeline},
+    monitor::{
+        QueueKey,
+        queue_history::{RETENTION_MS, timeline::Timeline},
+    },
     peers::{Call, Nodes},
     protocol::problem::Problem,
     state::ApiState,
@@ -29,7 +32,7 @@ impl Call for ReadQueueHistory {
 
     async fn answer(self, state: &ApiState) -> Result<NodeTimeline, Problem> {
         let now = state.clock.now();
-        let timeline = state.queue_history.timeline(self.queue, now);
+        let timeline = state.monitor.queue_history.timeline(self.queue, now);
         Ok(NodeTimeline { now, timeline })
     }
 }
@@ -39,7 +42,10 @@ pub(super) async fn longest_timeline(
     state: &ApiState,
     queue: QueueKey,
 ) -> Result<Timeline, Problem> {
-    let own = state.queue_history.timeline(queue, state.clock.now());
+    let own = state
+        .monitor
+        .queue_history
+        .timeline(queue, state.clock.now());
     if own.is_unbroken() && own.covered_ms() >= RETENTION_MS {
         return Ok(own);
     }

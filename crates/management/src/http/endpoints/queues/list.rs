@@ -57,7 +57,7 @@ async fn list(
     let permitted = PermissionFilter::read(&query)?;
     let is_folded = query.is(FOLD.0)?;
     let samples = SampleRequest::read(&query, &state.clock)?;
-    let history = Arc::clone(&state.queue_history);
+    let monitor = Arc::clone(&state.monitor);
     let mut vhosts = listing::vhosts(&state.client).await?;
     if let Some(Path(name)) = vhost {
         vhosts.retain(|it| it.name == name);
@@ -73,7 +73,7 @@ async fn list(
             fold_dead_letters(&mut rows);
         }
         let listing = match samples {
-            Some(it) => it.list(&history, &pages, &rows)?,
+            Some(it) => it.list(&monitor.queue_history, &pages, &rows)?,
             None => pages.rows(&rows)?,
         };
         // `body::Json` would first build a tree of the whole list.

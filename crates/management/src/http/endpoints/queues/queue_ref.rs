@@ -135,7 +135,7 @@ impl<'a> QueueRef<'a> {
             sample: &sample,
             controls,
             viewer,
-            attention: &state.attention.snapshot(),
+            attention: &state.monitor.attention.snapshot(),
             dead_letter_queue: None,
             ledger: None,
             is_unavailable,

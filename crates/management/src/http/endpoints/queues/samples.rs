@@ -12,7 +12,10 @@ use tanda_runtime::clock::Clock;
 
 use super::history::longest_timeline;
 use crate::http::{
-    monitor::queue_history::{QueueHistory, QueueKey, point::Point, timeline::Timeline},
+    monitor::{
+        QueueKey,
+        queue_history::{QueueHistory, point::Point, timeline::Timeline},
+    },
     protocol::{
         Parameter,
         pagination::{Columns, Pages, Query, Row, SortKey, bad_query},

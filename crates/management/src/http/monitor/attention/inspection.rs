@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_api::{attention::AttentionSubject, controls::Pause};
+use tanda_api::attention::AttentionSubject;
 use tanda_model::{
     Content, DeadLetterReason, Feature, HeldGroup, MessageId, MessageStatus, Millis,
     QueueExplanation, QueueId, VhostId,
@@ -25,9 +25,11 @@ use super::{
     trend::Trend,
 };
 use crate::{
+    explain::rules::is_held,
     http::{
+        deps::ApiDeps,
+        monitor::{Monitor, QueueKey},
         queries::{content, controls},
-        state::ApiState,
     },
     settings,
 };
@@ -84,8 +86,8 @@ impl Purpose {
 impl Inspection {
     /// `None` if the queue is gone or does not answer.
     pub(super) async fn run(
-        state: &ApiState,
-        (vhost, id): (VhostId, QueueId),
+        monitor: &Monitor,
+        QueueKey(vhost, id): QueueKey,
         trend: &Trend,
     ) -> Option<Self> {
         let request = admin_call::Explain {
@@ -94,10 +96,13 @@ impl Inspection {
             message: None,
         };
         let inspector = Inspector {
-            queue: state.client.ask(request).await.ok()?.ok()?,
-            controls: controls::report(state, vhost, &trend.name).await.ok()?,
+            queue: monitor.deps.client.ask(request).await.ok()?.ok()?,
+            controls: controls::report(&monitor.deps, vhost, &trend.name)
+                .await
+                .ok()?,
             previous: trend.inspection.clone().unwrap_or_default(),
-            state,
+            deps: &monitor.deps,
+            threshold_ms: monitor.attention.threshold_ms,
             vhost,
             id,
             trend,
@@ -133,7 +138,8 @@ impl Inspection {
 }
 
 struct Inspector<'a> {
-    state: &'a ApiState,
+    deps: &'a ApiDeps,
+    threshold_ms: u64,
     vhost: VhostId,
     id: QueueId,
     trend: &'a Trend,
@@ -148,13 +154,10 @@ impl Inspector<'_> {
         let of_keys = keys.filter_map(|it| Some((it.pause?, Some(it))));
         let of_queue = self.controls.pause.map(|it| (it, None));
         let (pause, key) = of_queue.or_else(|| of_keys.max_by_key(|it| it.0.elapsed_ms))?;
-        let now = self.state.clock.wall_now();
+        let now = self.deps.clock.wall_now();
         let names = AttentionSubject {
             fairness_key: key.map(|it| it.key.clone()),
-            pause: Some(Pause {
-                started_at_ms: now.0.saturating_sub(pause.elapsed_ms),
-                ends_at_ms: pause.remaining_ms.map(|it| now.after_ms(it).0),
-            }),
+            pause: Some(controls::describe_pause(pause, now)),
             ..AttentionSubject::default()
         };
         let waiting = key.map_or(self.queue.counts.depth, |it| it.waiting);
@@ -211,7 +214,7 @@ impl Inspector<'_> {
             queues: vec![self.id],
             top: usize::MAX,
         };
-        let served = self.state.client.ask(request).await.ok()?.pop()?;
+        let served = self.deps.client.ask(request).await.ok()?.pop()?;
         let own = served.keys.iter().find(|it| it.0 == key.key);
         let now = Deliveries {
             of_tenant: own.map_or(0, |it| it.1.total),
@@ -240,8 +243,7 @@ impl Inspector<'_> {
     /// One inspection can fall between two slow jobs, so it does not end a listed condition.
     fn listed_slow_tenant(&self) -> Option<Condition> {
         let previous = self.previous.slow_tenant.clone()?;
-        let was_listed =
-            previous.since.until(self.previous.at) >= self.state.attention.threshold_ms;
+        let was_listed = previous.since.until(self.previous.at) >= self.threshold_ms;
         (was_listed && !self.previous.has_missed_tenant).then_some(previous)
     }
 
@@ -249,12 +251,7 @@ impl Inspector<'_> {
     fn dominant_key(&self) -> Option<&KeyReport> {
         let keys = &self.controls.keys;
         let top = keys.iter().max_by_key(|it| it.in_flight)?;
-        let is_held = |it: &KeyReport| {
-            it.pause.is_some()
-                || it
-                    .max_in_flight
-                    .is_some_and(|max| it.in_flight >= u64::from(max))
-        };
+
         let held: u64 = keys
             .iter()
             .filter(|it| is_held(it))
@@ -262,7 +259,7 @@ impl Inspector<'_> {
             .sum();
         let leases: u64 = keys.iter().map(|it| it.in_flight).sum();
         let is_slow = self.previous.slow_tenant.is_some()
-            || self.oldest_lease_ms()? >= self.state.attention.threshold_ms / SLOW_JOB_DIVISOR;
+            || self.oldest_lease_ms()? >= self.threshold_ms / SLOW_JOB_DIVISOR;
         let is_dominant = top.in_flight >= 2 && 3 * top.in_flight >= 2 * leases && !is_held(top);
         let others_wait = self.queue.counts.ready > top.waiting + held;
         (is_slow && is_dominant && others_wait && self.trend.totals.completed > 0).then_some(top)
@@ -279,7 +276,7 @@ impl Inspector<'_> {
         } else {
             LONG_JOB_THRESHOLDS
         };
-        (age_ms >= thresholds * self.state.attention.threshold_ms).then(|| Condition {
+        (age_ms >= thresholds * self.threshold_ms).then(|| Condition {
             subject: Some(self.holder(lease.id, &lease.status)),
             ..Cause::ConsumerNotAcking.since(self.ago(age_ms))
         })
@@ -310,9 +307,8 @@ impl Inspector<'_> {
     }
 
     async fn holds_scheduled_task(&self) -> Option<bool> {
-        let client = &self.state.client;
-        if self.oldest_lease_ms()? < self.state.attention.threshold_ms
-            || !client.supports(Feature::MessageRequests)
+        let client = &self.deps.client;
+        if self.oldest_lease_ms()? < self.threshold_ms || !client.supports(Feature::MessageRequests)
         {
             return None;
         }
@@ -331,16 +327,16 @@ impl Inspector<'_> {
         let parse = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok();
         let eta = parse(&eta).or_else(|| parse(&format!("{eta}Z")))?;
         let due_at = Millis(u64::try_from(eta.unix_timestamp()).ok()? * 1000);
-        let running_ms = due_at.until(self.state.clock.wall_now());
-        Some(running_ms < LONG_JOB_THRESHOLDS * self.state.attention.threshold_ms)
+        let running_ms = due_at.until(self.deps.clock.wall_now());
+        Some(running_ms < LONG_JOB_THRESHOLDS * self.threshold_ms)
     }
 
     async fn purpose(&self) -> Option<Purpose> {
         let (details, was_consumed) = (&self.queue.details, self.trend.was_consumed);
-        let (mut client, defaults) = (self.state.client.clone(), self.state.queue_defaults());
+        let (mut client, defaults) = (self.deps.client.clone(), self.deps.queue_defaults());
         let report = settings::report(&mut client, self.vhost, &self.queue.name, &defaults);
         let report = report.await.ok()??;
-        let needs_consumer = match value_of(&report, Setting::NeedsConsumer) {
+        let needs_consumer = match settings::effective_value(&report, Setting::NeedsConsumer) {
             Some(value) => *value == SettingValue::Flag(true),
             None => was_consumed || !self.is_delay_queue(&report).await?,
         };
@@ -360,8 +356,8 @@ impl Inspector<'_> {
     }
 
     async fn is_delay_queue(&self, report: &SettingsReport) -> Option<bool> {
-        let (client, name) = (&self.state.client, self.queue.name.clone());
-        let has = |setting| value_of(report, setting).is_some();
+        let (client, name) = (&self.deps.client, self.queue.name.clone());
+        let has = |setting| settings::effective_value(report, setting).is_some();
         if !has(Setting::DeadLetterExchange) {
             return Some(false);
         }
@@ -384,19 +380,10 @@ impl Inspector<'_> {
 
     fn oldest_lease_ms(&self) -> Option<u64> {
         let lease = self.queue.details.oldest_lease.as_ref()?;
-        Some(lease.since.until(self.state.clock.wall_now()))
+        Some(lease.since.until(self.deps.clock.wall_now()))
     }
 
     fn ago(&self, ms: u64) -> Millis {
-        Millis(self.state.clock.now().0.saturating_sub(ms))
+        Millis(self.deps.clock.now().0.saturating_sub(ms))
     }
-}
-
-fn value_of(report: &SettingsReport, setting: Setting) -> Option<&SettingValue> {
-    report
-        .effective
-        .iter()
-        .find(|it| it.0 == setting)?
-        .1
-        .as_ref()
 }

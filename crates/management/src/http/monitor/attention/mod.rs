@@ -17,14 +17,14 @@ mod updater;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tanda_model::{Millis, QueueId, VhostId};
+use tanda_model::Millis;
 use tokio::{sync::watch, task::spawn_blocking};
 
 use self::trend::Trend;
 pub(crate) use self::{snapshot::Snapshot, updater::Updater};
-use super::sampler::{Observer, Round, SampledSlice};
+use super::sampler::{QueueKey, Round, SampledSlice};
 
-type Trends = BTreeMap<(VhostId, QueueId), Trend>;
+type Trends = BTreeMap<QueueKey, Trend>;
 
 #[derive(Debug)]
 pub(crate) struct AttentionMonitor {
@@ -50,14 +50,12 @@ impl AttentionMonitor {
     pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
         Arc::clone(&self.snapshot.lock())
     }
-}
 
-impl Observer for AttentionMonitor {
-    fn on_slice(&self, round: &Round, slice: &SampledSlice) {
+    pub(super) fn on_slice(&self, round: &Round, slice: &SampledSlice) {
         let mut trends = self.trends.lock();
         for sample in slice.queues.iter().filter(|it| it.depths.messages > 0) {
             trends
-                .entry((sample.vhost, sample.id))
+                .entry(QueueKey::of(sample))
                 .and_modify(|it| {
                     // The other sample of a moving queue may be the partial one.
                     if it.seen_at < round.started_at
@@ -71,7 +69,7 @@ impl Observer for AttentionMonitor {
         }
     }
 
-    fn on_round_end(&self, round: &Round) {
+    pub(super) fn on_round_end(&self, round: &Round) {
         self.trends.lock().retain(|_, it| {
             it.seen_at >= round.started_at || !round.complete_groups.contains(&it.group)
         });

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use tanda_model::{GroupId, Millis, QueueId, VhostId, manage::monitor::QueueSample};
+use tanda_model::{GroupId, Millis, manage::monitor::QueueSample};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -14,7 +14,10 @@ use super::{
     snapshot::Entry, trend::Trend,
 };
 use crate::{
-    http::{monitor::sampler::Round, queries::scan::QueueScan, state::ApiState},
+    http::{
+        monitor::{Monitor, QueueKey, sampler::Round},
+        queries::scan::QueueScan,
+    },
     listing,
 };
 
@@ -26,9 +29,7 @@ const INSPECTION_PAUSE: Duration = Duration::from_millis(5);
 const STALE_INTERVALS: u64 = 3;
 const STALE_MS_MIN: u64 = 15_000;
 
-type QueueKey = (VhostId, QueueId);
-
-pub(crate) struct Updater(pub(crate) Arc<ApiState>);
+pub(crate) struct Updater(pub(crate) Arc<Monitor>);
 
 impl Updater {
     /// Never returns. If an update fails, the last snapshot stays and becomes stale.
@@ -44,9 +45,12 @@ impl Updater {
     }
 
     async fn update(&self, round: &Round) -> Option<()> {
-        let (state, started_at) = (&*self.0, round.started_at);
-        let monitor = Arc::clone(&state.attention);
-        let due = offload(round.queues, move || due_inspections(&monitor, started_at)).await?;
+        let started_at = round.started_at;
+        let monitor = Arc::clone(&self.0);
+        let due = offload(round.queues, move || {
+            due_inspections(&monitor.attention, started_at)
+        })
+        .await?;
         let mut inspections = Vec::new();
         let end = Instant::now() + INSPECTIONS_TIME_MAX;
         // The remaining queues are the first of the next round.
@@ -57,26 +61,27 @@ impl Updater {
             // One slow queue must not use the time of all.
             let found = timeout(
                 INSPECTIONS_TIME_MAX / 2,
-                Inspection::run(state, *key, trend),
+                Inspection::run(&self.0, *key, trend),
             );
             inspections.push((*key, found.await.ok().flatten()));
             sleep(INSPECTION_PAUSE).await;
         }
 
-        let scan = QueueScan::begin(&state.client).await;
+        let scan = QueueScan::begin(&self.0.deps.client).await;
         let unavailable = scan.unavailable_queues(None).await.ok()?;
         let mut snapshot = self.empty_snapshot(round, &scan).await?;
-        let monitor = Arc::clone(&state.attention);
+        let monitor = Arc::clone(&self.0);
         offload(round.queues + unavailable.len(), move || {
-            fill(&mut snapshot, &monitor, inspections, unavailable);
+            let attention = &monitor.attention;
+            fill(&mut snapshot, attention, inspections, unavailable);
             // The previous snapshot is freed after the lock is released.
-            let _previous = std::mem::replace(&mut *monitor.snapshot.lock(), Arc::new(snapshot));
+            let _previous = std::mem::replace(&mut *attention.snapshot.lock(), Arc::new(snapshot));
         })
         .await
     }
 
     async fn empty_snapshot(&self, round: &Round, scan: &QueueScan<'_>) -> Option<Snapshot> {
-        let (state, previous) = (&*self.0, self.0.attention.snapshot());
+        let (monitor, previous) = (&*self.0, self.0.attention.snapshot());
         let groups = scan.view.iter().flat_map(|it| &it.groups).map(|it| it.id);
         let missing = groups
             .chain([GroupId::META])
@@ -88,12 +93,12 @@ impl Updater {
                 .unwrap_or(&round.started_at)
         };
         let missing_groups = missing.map(|it| (it, since(it))).collect();
-        let vhosts = listing::vhosts(&state.client).await.ok()?;
-        let fresh_ms = STALE_INTERVALS * round.next_interval_ms(state);
+        let vhosts = listing::vhosts(&monitor.deps.client).await.ok()?;
+        let fresh_ms = STALE_INTERVALS * round.next_interval_ms(monitor);
         Some(Snapshot {
             sampled_at: Some(round.started_at),
             stale_at: round.started_at.after_ms(fresh_ms.max(STALE_MS_MIN)),
-            wall_offset: state.clock.wall_offset(),
+            wall_offset: monitor.deps.clock.wall_offset(),
             vhosts: vhosts.into_iter().map(|it| (it.id, it.name)).collect(),
             missing_groups,
             ..Snapshot::default()
@@ -161,7 +166,8 @@ fn fill(
             trend.on_inspected(inspection);
         }
     }
-    for ((vhost, _), trend) in trends.iter().filter(|it| !leaderless.contains(&it.1.group)) {
+    for (QueueKey(vhost, _), trend) in trends.iter().filter(|it| !leaderless.contains(&it.1.group))
+    {
         let (rules, queue) = (
             Rules {
                 trend,

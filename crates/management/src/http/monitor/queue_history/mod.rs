@@ -9,11 +9,10 @@ pub(crate) mod timeline;
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
-use tanda_model::{Millis, QueueId, VhostId, manage::monitor::QueueSample};
+use tanda_model::Millis;
 
 use self::{point::Point, series::Series, timeline::Timeline};
-use super::sampler::{Observer, Round, SampledSlice};
+use super::sampler::{QueueKey, Round, SampledSlice};
 
 pub(crate) const RETENTION_MS: u64 = 3_600_000;
 /// The queues that change share this much, or a part of a low memory limit.
@@ -23,16 +22,6 @@ const MEMORY_LIMIT_DIVISOR: usize = 32;
 const SERIES_BYTES_MIN: usize = 128;
 /// About an hour of a busy queue at the shortest interval.
 const SERIES_BYTES_MAX: usize = 12 << 10;
-
-/// An ID follows a moved queue and is never reused, so a recreated queue starts anew.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct QueueKey(VhostId, QueueId);
-
-impl QueueKey {
-    pub(crate) const fn of(sample: &QueueSample) -> Self {
-        Self(sample.vhost, sample.id)
-    }
-}
 
 #[derive(Debug)]
 pub(crate) struct QueueHistory {
@@ -72,10 +61,8 @@ impl QueueHistory {
             is_current,
         }
     }
-}
 
-impl Observer for QueueHistory {
-    fn on_slice(&self, round: &Round, slice: &SampledSlice) {
+    pub(super) fn on_slice(&self, round: &Round, slice: &SampledSlice) {
         for sample in &slice.queues {
             let point = Point::of(sample, slice.leader, slice.at);
             // Locked for each queue, so that a request does not wait for a whole slice.
@@ -93,7 +80,7 @@ impl Observer for QueueHistory {
         }
     }
 
-    fn on_round_end(&self, round: &Round) {
+    pub(super) fn on_round_end(&self, round: &Round) {
         let mut table = self.table.lock();
         table.series.retain(|_, it| !it.is_obsolete(round));
         table.changing = table.series.values().filter(|it| it.has_changed()).count();

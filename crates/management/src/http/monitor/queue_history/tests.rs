@@ -1,4 +1,7 @@
-use tanda_model::{Caller, GroupId, NodeId, manage::monitor::Readings};
+use tanda_model::{
+    Caller, GroupId, NodeId, QueueId, VhostId,
+    manage::monitor::{QueueSample, Readings},
+};
 use tanda_runtime::clock::Clock;
 
 use super::*;

@@ -80,7 +80,7 @@ pub(crate) async fn report(
         sampled_at_ms: snapshot
             .sampled_at
             .map(|it| snapshot.wall_offset.to_wall(it).0),
-        threshold_ms: state.attention.threshold_ms,
+        threshold_ms: state.monitor.attention.threshold_ms,
     })
 }
 
@@ -96,7 +96,7 @@ struct Selection {
 
 impl Selection {
     async fn of(state: &ApiState, principal: &Principal, options: Options) -> Option<Self> {
-        let (snapshot, principal) = (state.attention.snapshot(), principal.clone());
+        let (snapshot, principal) = (state.monitor.attention.snapshot(), principal.clone());
         let queues = snapshot.entries.len() + snapshot.undecided.len() + snapshot.uninspected.len();
         offload(queues, move || Self::new(snapshot, principal, &options)).await
     }

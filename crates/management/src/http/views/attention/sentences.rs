@@ -4,7 +4,10 @@ use tanda_api::attention::AttentionSubject;
 use tanda_text::{counted, grouped};
 
 use crate::{
-    explain::text::{Commands, flag, quoted},
+    explain::{
+        rules::exact_flag,
+        text::{Commands, flag, quoted},
+    },
     http::monitor::attention::{
         condition::Cause,
         snapshot::Entry,
@@ -129,12 +132,7 @@ impl Sentences<'_> {
         let count = counted(self.held(), "dead letter");
         let source = self.subject.source_queue.as_deref();
         let source = source.map(|it| format!(", most recently from {}", quoted(it)));
-        // Without the flag, the command would prefer the queue's own dead letters.
-        let exact = if self.entry.queue.1.ends_with(".dlq") {
-            ""
-        } else {
-            " --exact"
-        };
+        let exact = exact_flag(&self.entry.queue.1);
         let groups = self.command("queue dead-letters", None, exact);
         (
             format!("The queue holds {count}{}.", source.unwrap_or_default()),

@@ -84,11 +84,8 @@ pub(crate) async fn delivery_limit(
     let (mut client, defaults) = (state.client.clone(), state.queue_defaults());
     let report = settings::report(&mut client, queue.vhost, &queue.name, &defaults).await?;
     let report = report.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
-    let found = report
-        .effective
-        .into_iter()
-        .find(|it| it.0 == Setting::DeliveryLimit);
-    let limit = found.and_then(|it| u32::try_from(it.1?.as_integer()?).ok());
+    let found = settings::effective_value(&report, Setting::DeliveryLimit);
+    let limit = found.and_then(|it| u32::try_from(it.as_integer()?).ok());
     Ok(match limit {
         Some(limit) => Some(DeliveryLimit::Limited(limit)),
         None => (queue.kind == QueueKind::Quorum).then_some(DeliveryLimit::Unlimited),
