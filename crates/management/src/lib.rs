@@ -5,6 +5,8 @@
 
 mod admin;
 mod arguments;
+mod blocking;
+mod collections;
 mod dead_letter_route;
 pub mod definitions;
 mod explain;

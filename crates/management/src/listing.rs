@@ -18,7 +18,7 @@ use tanda_model::{
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 
-use crate::{admin::Admin, arguments};
+use crate::{admin::Admin, arguments, blocking};
 
 /// All virtual hosts, sorted by name.
 pub(crate) async fn vhosts(client: &LocalClient) -> Result<Vec<VhostInfo>, ClientError> {
@@ -78,12 +78,12 @@ async fn sorted<T: Send + 'static>(
     mut all: Vec<T>,
     order: fn(&T, &T) -> Ordering,
 ) -> Result<Vec<T>, ClientError> {
-    let sorting = tokio::task::spawn_blocking(move || {
+    let sorting = blocking::run(move || {
         all.sort_by(order);
         all.dedup_by(|a, b| order(a, b).is_eq());
         all
     });
-    sorting.await.map_err(|_cancelled| ClientError::Stopped)
+    sorting.await
 }
 
 /// A virtual host's queues, sorted by name; empty if it has been deleted. It fails rather than

@@ -119,6 +119,8 @@ pub const MANAGEMENT: Order = Order {
     has_independent_children: false,
     parent: &[],
     children: &[
+        "blocking",
+        "collections",
         "admin",
         "arguments",
         "queue_config",

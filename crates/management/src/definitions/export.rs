@@ -17,7 +17,7 @@ use tanda_runtime::{
 };
 
 use super::{global, limits, metadata, policy, queue::export::QueueExport};
-use crate::{listing, settings};
+use crate::{collections::CollectTree, listing, settings};
 
 /// Exports the whole broker, with password hashes, in the format that [`super::read()`] reads.
 ///
@@ -126,7 +126,7 @@ async fn add_vhost(
     bindings.retain(|it| {
         !it.source.is_empty() && ends.contains(&Destination::Exchange(it.source.clone()))
     });
-    let bound: BTreeSet<_> = bindings.iter().map(|it| &it.destination).collect();
+    let bound: BTreeSet<_> = bindings.iter().map(|it| &it.destination).collect_tree();
     for it in listing::queues(client, vhost.id).await? {
         let end = Destination::Queue(it.name.clone());
         // RabbitMQ needs an entry for the destination of each binding.
@@ -187,7 +187,7 @@ async fn queue(
 
 async fn users(client: &LocalClient, newest: &Principals) -> Result<Vec<User>, ClientError> {
     let quotas = client.ask(ListQuotas { subject: None }).await?.into_iter();
-    let quotas: BTreeMap<_, _> = quotas.map(|it| (it.subject, it.quota)).collect();
+    let quotas: BTreeMap<_, _> = quotas.map(|it| (it.subject, it.quota)).collect_tree();
     let users = newest.users.iter().map(|user| {
         let hash = user.password.as_ref().map_or("", |hash| hash.reveal());
         let (algorithm, hash) = password::export(hash);

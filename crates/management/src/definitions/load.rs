@@ -27,7 +27,7 @@ use super::{
     routes::BrokenRoutes,
     target::Target,
 };
-use crate::listing;
+use crate::{collections, listing};
 
 const USER_FAILED: &str = "not granted, because the user's own entry failed";
 const TOPIC_FAILED: &str = "not granted, because a topic permission that restricts it failed";
@@ -281,7 +281,7 @@ impl<T: Target> Import<'_, T> {
     }
 
     async fn queues(&mut self, mut items: Vec<Item<InVhost<Queue>>>) -> Result<(), ClientError> {
-        items.sort_by_key(|it| it.value.1.is_automatic());
+        collections::sort_by_key(&mut items, |it| it.value.1.is_automatic());
         for Item { label, value } in items {
             let (target, queue) = (&mut *self.target, &value.1);
             let outcome = match self.vhosts.get(&value.0) {

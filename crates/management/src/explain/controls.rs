@@ -15,6 +15,7 @@ use super::{
     rules::is_held,
     text::{flag, quoted},
 };
+use crate::collections;
 
 /// Fairness keys with a finding of their own.
 const KEYS_MAX: usize = 5;
@@ -23,7 +24,9 @@ const LIMIT_ENDS: &str =
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let mut keys: Vec<_> = stopped_keys(facts).collect();
-    keys.sort_by_key(|it| (it.waiting == 0, it.pause.is_none(), Reverse(it.waiting)));
+    collections::sort_by_key(&mut keys, |it| {
+        (it.waiting == 0, it.pause.is_none(), Reverse(it.waiting))
+    });
     let of_keys = keys.iter().take(KEYS_MAX).map(|it| of_key(facts, it));
     let mut all: Vec<_> = of_queue(facts).into_iter().chain(of_keys).collect();
     if let Some(last) = all.last_mut().filter(|_| keys.len() > KEYS_MAX) {

@@ -27,7 +27,7 @@ use tanda_runtime::alarms::Alarms;
 use tanda_text::{ahead, counted, grouped};
 
 use self::text::{Commands, quoted};
-use crate::settings::effective_value;
+use crate::{collections, settings::effective_value};
 
 /// What the caller may see.
 pub(crate) trait Visibility {
@@ -76,7 +76,7 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
     ];
     let mut findings = parts.concat();
     findings.retain(|it| !is_held || it.severity != Severity::Ok);
-    findings.sort_by_key(|it| match it.severity {
+    collections::sort_by_key(&mut findings, |it| match it.severity {
         Severity::Critical => 0,
         Severity::Warning => 1,
         Severity::Ok => 2,

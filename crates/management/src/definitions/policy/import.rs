@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     admin::Admin,
+    collections,
     definitions::{
         Item,
         report::{Report, quote},
@@ -107,7 +108,9 @@ impl<'a> PolicyImport<'a> {
                 changes.push(change);
             }
         }
-        changes.sort_by(|a, b| (a.scope.kind, a.scope.rank()).cmp(&(b.scope.kind, b.scope.rank())));
+        collections::sort_by(&mut changes, |a, b| {
+            (a.scope.kind, a.scope.rank()).cmp(&(b.scope.kind, b.scope.rank()))
+        });
         let count = changes.len();
         if count > SCOPE_PARAMETERS_MAX {
             let reason = format!(

@@ -8,16 +8,13 @@ use tanda_model::{
     settings::{QueueDefinition, QueueSettings, QueueType},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
-use tokio::{
-    sync::{Mutex, MutexGuard},
-    task::spawn_blocking,
-};
+use tokio::sync::{Mutex, MutexGuard};
 
 use super::{
     forecast::{Forecast, Visibility},
     loss::QueueChange,
 };
-use crate::{listing, settings};
+use crate::{blocking, listing, settings};
 
 /// A change to the policies of one virtual host.
 pub(crate) enum Proposal {
@@ -45,8 +42,8 @@ impl Proposal {
         let running = wait_for_turn(vhost.id).await;
         let stored = listing::policies(&mut client.clone(), vhost.id).await?;
         let queues = listing::queues(client, vhost.id).await?;
-        let compared = spawn_blocking(move || (self.affected(stored, queues), running));
-        let (compared, _running) = compared.await.map_err(|_cancelled| ClientError::Stopped)?;
+        let compared = blocking::run(move || (self.affected(stored, queues), running));
+        let (compared, _running) = compared.await?;
         let Comparison {
             mut before,
             after,
@@ -151,8 +148,8 @@ impl SettingsChange<'_> {
     ) -> Result<Result<Vec<Loss>, TopologyError>, ClientError> {
         let running = wait_for_turn(vhost.id).await;
         let stored = listing::policies(&mut client.clone(), vhost.id).await?;
-        let compiled = spawn_blocking(move || (PolicyPreview::new(&stored), running));
-        let (policies, _running) = compiled.await.map_err(|_cancelled| ClientError::Stopped)?;
+        let compiled = blocking::run(move || (PolicyPreview::new(&stored), running));
+        let (policies, _running) = compiled.await?;
         let mut forecast = match policies {
             Ok(policies) => Forecast::new(client, vhost, is_visible, policies),
             Err(error) => return Ok(Err(error)),

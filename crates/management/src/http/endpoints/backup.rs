@@ -25,8 +25,11 @@ use tokio::{
     time::timeout,
 };
 
-use crate::http::{
-    auth::AuthContext, cluster, protocol::problem::Problem, route_table::Routes, state::Api,
+use crate::{
+    blocking,
+    http::{
+        auth::AuthContext, cluster, protocol::problem::Problem, route_table::Routes, state::Api,
+    },
 };
 
 /// Number of chunks, about 1 MiB each, read ahead of the client.
@@ -61,7 +64,7 @@ async fn backup(state: Api, auth: AuthContext) -> Result<Response, Problem> {
     auth.audit_success("backup", "");
     let (pieces, receiver) = channel(AHEAD);
     let runtime = Handle::current();
-    tokio::task::spawn_blocking(move || read(source, &pieces, &runtime));
+    blocking::spawn(Box::new(move || read(source, &pieces, &runtime)));
     let mut response = Body::new(BackupBody { receiver, auth }).into_response();
     response.headers_mut().insert(
         header::CONTENT_TYPE,

@@ -11,9 +11,10 @@ use tanda_api::{
     definitions::{Export, ImportError, ImportReport},
 };
 use tanda_model::{VhostInfo, admin::admin_call};
-use tokio::{sync::Mutex, task::spawn_blocking};
+use tokio::sync::Mutex;
 
 use crate::{
+    blocking,
     definitions::{self, Broker, Definitions, policy::preview::Proposal},
     http::{
         auth::AuthContext,
@@ -130,7 +131,7 @@ async fn dry_run(
     let current =
         definitions::export(&state.client, &state.authenticator.newest(), &state.config).await?;
     let client = state.client.clone();
-    let report = spawn_blocking(move || {
+    let report = blocking::run(move || {
         let _running = running;
         definitions::dry_run(
             &state.config,
@@ -139,7 +140,7 @@ async fn dry_run(
             document,
         )
     });
-    let report = report.await.map_err(|_cancelled| Problem::stopped())?;
+    let report = report.await?;
     let (mut report, mut losses) = (report.map_err(bad)?, Vec::new());
     for vhost in client.ask(admin_call::ListVhosts {}).await? {
         if let Some(changed) = report
@@ -169,10 +170,8 @@ async fn read(request: Request, vhost: Option<String>) -> Result<Definitions, Pr
         Problem::new(error.status(), "bad_request", error.body_text(), hint)
     })?;
     // Parsing a large document and compiling its patterns would delay other connections.
-    let read = spawn_blocking(move || definitions::read(&body, vhost.as_deref()));
-    read.await
-        .map_err(|_cancelled| Problem::stopped())?
-        .map_err(bad)
+    let read = blocking::run(move || definitions::read(&body, vhost.as_deref()));
+    read.await?.map_err(bad)
 }
 
 /// The report, with status 400 and the message `if_refused` when an entry failed.

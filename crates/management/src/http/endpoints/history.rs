@@ -4,13 +4,16 @@ use serde::{Deserialize, Serialize};
 use tanda_api::overview::{self, Sample};
 use tanda_model::Millis;
 
-use crate::http::{
-    auth::AuthContext,
-    monitor::broker_history::INTERVAL_MS,
-    peers::{Call, Missing, Nodes},
-    protocol::{body::Json, problem::Problem},
-    route_table::Routes,
-    state::{Api, ApiState},
+use crate::{
+    collections,
+    http::{
+        auth::AuthContext,
+        monitor::broker_history::INTERVAL_MS,
+        peers::{Call, Missing, Nodes},
+        protocol::{body::Json, problem::Problem},
+        route_table::Routes,
+        state::{Api, ApiState},
+    },
 };
 
 pub(super) fn routes(routes: &mut Routes) {
@@ -34,7 +37,7 @@ async fn show(
 /// Every node samples all queues, but only its own connections. The node that has run longest
 /// provides the samples, so that a chart is the same through every node.
 fn merge(mut nodes: Vec<NodeHistory>) -> Vec<Sample> {
-    nodes.sort_by_key(|it| it.started_at_ms);
+    collections::sort_by_key(&mut nodes, |it| it.started_at_ms);
     let mut nodes = nodes.into_iter().map(|it| it.samples);
     let mut merged = nodes.next().unwrap_or_default();
     for samples in nodes {

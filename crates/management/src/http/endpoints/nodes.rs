@@ -8,19 +8,22 @@ use tanda_api::{
 };
 use tanda_runtime::platform;
 
-use crate::http::{
-    auth::AuthContext,
-    cluster::{self, id_of},
-    peers::{Call, Missing, Nodes},
-    protocol::{
-        Answer,
-        body::Json,
-        pagination::{LIST_OPTIONS, Pages},
-        problem::Problem,
+use crate::{
+    collections::CollectTree,
+    http::{
+        auth::AuthContext,
+        cluster::{self, id_of},
+        peers::{Call, Missing, Nodes},
+        protocol::{
+            Answer,
+            body::Json,
+            pagination::{LIST_OPTIONS, Pages},
+            problem::Problem,
+        },
+        route_table::Routes,
+        state::{Api, ApiState},
+        views::nodes::{describe, peers, status_of},
     },
-    route_table::Routes,
-    state::{Api, ApiState},
-    views::nodes::{describe, peers, status_of},
 };
 
 /// Parts of an Erlang node's memory that Tanda does not have. Clients require them.
@@ -87,7 +90,7 @@ async fn memory(state: Api, auth: AuthContext, Path(name): Path<String>) -> Answ
         unused: ERLANG_PARTS
             .split(' ')
             .map(|it| (it.to_owned(), 0))
-            .collect(),
+            .collect_tree(),
     };
     Ok(Json(NodeMemory { memory }))
 }

@@ -21,6 +21,7 @@ use tanda_runtime::users::{Authenticator, password, tag_warning};
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
 use crate::{
+    collections::CollectTree,
     definitions::limits,
     http::{
         auth::AuthContext,
@@ -225,7 +226,7 @@ async fn bulk_delete(state: Api, auth: AuthContext, body: Bytes) -> EmptyAnswer 
     let names = names.ok_or_else(|| bad("\"users\" must be an array of user names"))?;
     let known = state.authenticator.newest().users;
     let names = names.iter().filter(|name| known.find(name).is_some());
-    for name in names.collect::<BTreeSet<_>>() {
+    for name in names.collect_tree::<BTreeSet<_>>() {
         let request = admin_call::DeleteUser { name: name.clone() };
         if state.client.ask(request).await?.is_ok() {
             auth.audit_success("DeleteUser", name);

@@ -11,13 +11,13 @@ use tanda_model::{
     manage::monitor::{Counter, QueueSample, ReadBroker, SampleQueues},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
-use tokio::{
-    task::spawn_blocking,
-    time::{MissedTickBehavior, interval, sleep, sleep_until},
-};
+use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until};
 
 use super::{Monitor, broker_history};
-use crate::http::{cluster, queries::scan::QueueScan};
+use crate::{
+    blocking,
+    http::{cluster, queries::scan::QueueScan},
+};
 
 /// The interval grows by this much for every [`QUEUES_PER_STEP`], so the load stays constant.
 const INTERVAL_STEP_MS: u64 = 5000;
@@ -152,7 +152,7 @@ impl Sampler {
         if self.round.queues <= INLINE_QUEUES_MAX {
             work();
         } else {
-            drop(spawn_blocking(work).await);
+            blocking::run(work).await.ok();
         }
     }
 }

@@ -9,12 +9,15 @@ use tanda_runtime::random;
 use tokio::time::sleep;
 
 use super::{Call, Missing, Nodes};
-use crate::http::{
-    protocol::problem::Problem,
-    state::{
-        ApiState,
-        job_kind::JobKind,
-        jobs::{JobEntry, check_conflict},
+use crate::{
+    collections,
+    http::{
+        protocol::problem::Problem,
+        state::{
+            ApiState,
+            job_kind::JobKind,
+            jobs::{JobEntry, check_conflict},
+        },
     },
 };
 
@@ -37,7 +40,7 @@ impl ListJobs {
     ) -> Result<(Vec<Job>, Missing), Problem> {
         let (jobs, missing) = nodes.ask(state, self).await?.into_parts();
         let mut jobs: Vec<_> = jobs.flatten().collect();
-        jobs.sort_by_key(|it| it.started_at_ms);
+        collections::sort_by_key(&mut jobs, |it| it.started_at_ms);
         Ok((jobs, missing))
     }
 }

@@ -10,7 +10,10 @@ use tanda_api::partial::{HEADER, MissingNode, MissingReason};
 use tanda_model::NodeId;
 use tanda_runtime::cluster::rpc::{CallError, Rpc};
 
-use crate::http::{cluster, protocol::problem::Problem, state::ApiState};
+use crate::{
+    collections,
+    http::{cluster, protocol::problem::Problem, state::ApiState},
+};
 
 /// Proxies limit the size of a response's head.
 const HEADER_CHARS_MAX: usize = 2048;
@@ -49,7 +52,7 @@ impl Missing {
 
     pub(crate) fn extend(&mut self, other: Self) {
         self.0.extend(other.0);
-        self.0.sort_by(|a, b| a.node.cmp(&b.node));
+        collections::sort_by(&mut self.0, |a, b| a.node.cmp(&b.node));
         self.0.dedup_by(|a, b| a.node == b.node);
     }
 

@@ -8,16 +8,17 @@ pub(crate) mod jobs;
 mod missing;
 pub(crate) mod sessions;
 
-use std::sync::Arc;
+use std::{any::Any, pin::Pin, sync::Arc};
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 use tanda_model::NodeId;
 use tanda_runtime::cluster::rpc::{CallError, Request, Rpc};
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
 pub(crate) use self::missing::Missing;
 use super::{cluster, protocol::problem::Problem, state::ApiState};
+use crate::{blocking, collections};
 
 /// A longer reply is decoded on another thread, where it delays no connection's task.
 const INLINE_BYTES_MAX: usize = 64 << 10;
@@ -46,6 +47,10 @@ pub(crate) struct Replies<T> {
     pub(crate) missing: Missing,
 }
 
+type AnyReply = Box<dyn Any + Send>;
+type OwnAnswer<'a> = Pin<Box<dyn Future<Output = Result<AnyReply, Problem>> + Send + 'a>>;
+type Decode = fn(&[u8]) -> Option<AnyReply>;
+
 impl Nodes {
     /// Asks the nodes concurrently. Fails only if this node's own answer does.
     pub(crate) async fn ask<C: Call>(
@@ -53,6 +58,29 @@ impl Nodes {
         state: &ApiState,
         call: C,
     ) -> Result<Replies<C::Reply>, Problem> {
+        let request = state.rpc.as_ref().map(|_| Request {
+            method: C::METHOD.to_owned(),
+            body: json!(call).to_string().into(),
+        });
+        let answer: OwnAnswer<'_> =
+            Box::pin(async move { Ok(Box::new(call.answer(state).await?) as AnyReply) });
+        let decode: Decode =
+            |bytes| Some(Box::new(serde_json::from_slice::<C::Reply>(bytes).ok()?));
+        let Replies { by_node, missing } = self.ask_untyped(state, request, answer, decode).await?;
+        // Both `answer` and `decode` return a `C::Reply`.
+        let typed = |(node, reply): (NodeId, AnyReply)| Some((node, *reply.downcast().ok()?));
+        let by_node = by_node.into_iter().filter_map(typed).collect();
+        Ok(Replies { by_node, missing })
+    }
+
+    /// Not generic, so that its tasks are compiled once for all calls.
+    async fn ask_untyped(
+        self,
+        state: &ApiState,
+        request: Option<Request>,
+        answer: OwnAnswer<'_>,
+        decode: Decode,
+    ) -> Result<Replies<AnyReply>, Problem> {
         let view = cluster::view(state).unwrap_or_default();
         let (own, mut calls) = (view.own_id.unwrap_or_default(), JoinSet::new());
         let includes = |node| match self {
@@ -60,25 +88,21 @@ impl Nodes {
             Self::Others => node != own,
             Self::One(only) => node == only,
         };
-        if let Some(rpc) = state.rpc.as_ref() {
-            let request = Request {
-                method: C::METHOD.to_owned(),
-                body: json!(call).to_string().into(),
-            };
+        if let Some((rpc, request)) = state.rpc.as_ref().zip(request) {
             let members = view.nodes.iter().map(|it| it.id);
             for node in members.filter(|it| *it != own && includes(*it)) {
-                let reply = ask_peer::<C::Reply>(Arc::clone(rpc), node, request.clone());
+                let reply = ask_peer(Arc::clone(rpc), node, request.clone(), decode);
                 calls.spawn(async move { (node, reply.await) });
             }
         }
         let mut outcomes = Vec::new();
         if includes(own) {
-            outcomes.push((own, Ok(call.answer(state).await?)));
+            outcomes.push((own, Ok(answer.await?)));
         }
         while let Some(outcome) = calls.join_next().await {
             outcomes.push(outcome.ok().ok_or_else(Problem::stopped)?);
         }
-        outcomes.sort_by_key(|it| it.0);
+        collections::sort_by_key(&mut outcomes, |it| it.0);
         let (mut by_node, mut missing) = (Vec::new(), Missing::default());
         for (node, outcome) in outcomes {
             match outcome {
@@ -108,17 +132,18 @@ impl<T> Replies<Option<T>> {
     }
 }
 
-async fn ask_peer<T: DeserializeOwned + Send + 'static>(
+async fn ask_peer(
     rpc: Arc<Rpc>,
     node: NodeId,
     request: Request,
-) -> Result<T, CallError> {
+    decode: Decode,
+) -> Result<AnyReply, CallError> {
     let reply = rpc.call(node, request).await?;
     let is_short = reply.len() <= INLINE_BYTES_MAX;
-    let decode = move || serde_json::from_slice(&reply).ok();
+    let decode = move || decode(&reply);
     let decoded = match is_short {
         true => decode(),
-        false => spawn_blocking(decode).await.ok().flatten(),
+        false => blocking::run(decode).await.ok().flatten(),
     };
     let problem = "its reply is unreadable; run the same release on all nodes";
     decoded.ok_or_else(|| CallError::Failed(problem.to_owned()))

@@ -11,13 +11,16 @@ use sha2::{Digest, Sha256};
 use tokio::{task::yield_now, time::sleep};
 
 use super::{Call, Missing, Nodes, Replies};
-use crate::http::{
-    cluster,
-    principal::credential::SessionCredential,
-    protocol::problem::Problem,
-    state::{
-        ApiState,
-        sessions::{Login, Record, Sessions, TokenHash},
+use crate::{
+    collections::CollectTree,
+    http::{
+        cluster,
+        principal::credential::SessionCredential,
+        protocol::problem::Problem,
+        state::{
+            ApiState,
+            sessions::{Login, Record, Sessions, TokenHash},
+        },
     },
 };
 
@@ -81,7 +84,7 @@ pub(crate) async fn copy_from_peers(state: Arc<ApiState>) {
         let reachable: BTreeSet<_> = others
             .filter(|it| it.is_reachable)
             .map(|it| it.id)
-            .collect();
+            .collect_tree();
         copied = &copied & &reachable;
         for node in &reachable - &copied {
             let replies = Nodes::One(node).ask(&state, ListSessions {}).await;

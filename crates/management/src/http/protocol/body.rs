@@ -30,9 +30,13 @@ pub(crate) fn object<T: DeserializeOwned + Default>(body: &Bytes) -> Result<T, P
     if body.is_empty() {
         return Ok(T::default());
     }
+    parse_object(body).map(fields)
+}
+
+fn parse_object(body: &Bytes) -> Result<Value, Problem> {
     let text = tanda_text::decode(body).map_err(|error| bad(error.to_string()))?;
     match serde_json::from_str(&text) {
-        Ok(object @ Value::Object(_)) => Ok(fields(object)),
+        Ok(object @ Value::Object(_)) => Ok(object),
         // Do not quote the body: it may contain a password.
         Ok(_) => Err(bad("the body is not a JSON object")),
         Err(error) => {

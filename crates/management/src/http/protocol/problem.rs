@@ -7,7 +7,6 @@ use axum::{
 use tanda_api::{Error, ErrorResponse, RabbitError};
 use tanda_model::{Feature, Outcome};
 use tanda_runtime::client::ClientError;
-use tokio::task::spawn_blocking;
 
 use super::body::{Json, bad};
 
@@ -218,14 +217,6 @@ pub(crate) async fn convert_rejection(response: Response) -> Response {
     let text = axum::body::to_bytes(response.into_body(), TEXT_BYTES_MAX).await;
     let problem = bad(String::from_utf8_lossy(&text.unwrap_or_default()));
     Problem { status, ..problem }.into_response()
-}
-
-/// Runs work on a long list on another thread, where it delays no connection's task.
-pub(crate) async fn in_background<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
-) -> Result<T, Problem> {
-    let result = spawn_blocking(work).await;
-    result.unwrap_or_else(|_| Err(Problem::stopped()))
 }
 
 /// Does not repeat the ID, which may be a secret that was sent by mistake.

@@ -12,6 +12,7 @@ use tanda_wire::{
 
 use crate::{
     arguments,
+    collections::CollectTree,
     http::protocol::{body::bad, problem::Problem},
 };
 
@@ -90,7 +91,7 @@ pub(crate) fn properties(
     ];
     let all = texts.into_iter().chain(others);
     all.filter_map(|(name, value)| Some((name.to_owned(), value?)))
-        .collect()
+        .collect_tree()
 }
 
 fn amqp_properties(content: Content<'_>, id: MessageId, offset: WallOffset) -> Option<Vec<u8>> {
@@ -129,7 +130,7 @@ pub(crate) fn properties_and_headers(
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let headers = content.headers();
         let headers = headers.map(|(name, value)| (text(&name), text(&value).into()));
-        return (Map::new(), headers.collect());
+        return (Map::new(), headers.collect_tree());
     }
     let mut properties = properties(content, it.id, it.wall_offset, None);
     match properties.remove("headers") {

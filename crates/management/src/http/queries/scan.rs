@@ -19,7 +19,7 @@ use tanda_model::{
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::time::timeout;
 
-use crate::{http::cluster::quorum, listing};
+use crate::{collections::CollectTree, http::cluster::quorum, listing};
 
 /// Longer than the election after a leader has failed, and well within a scrape's 10 seconds.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -35,7 +35,7 @@ pub(crate) struct QueueScan<'a> {
 impl<'a> QueueScan<'a> {
     pub(crate) async fn begin(client: &'a LocalClient) -> Self {
         let view = quorum::settled_view(client).await;
-        let unavailable = view.iter().flat_map(|it| without_leader(it)).collect();
+        let unavailable = view.iter().flat_map(|it| without_leader(it)).collect_tree();
         Self {
             client,
             view,
@@ -104,7 +104,7 @@ impl<'a> QueueScan<'a> {
         let slices = self
             .visit_despite_moves(move |from| SampleControls { vhost, from })
             .await?;
-        Ok(slices.into_iter().flatten().collect())
+        Ok(slices.into_iter().flatten().collect_tree())
     }
 
     /// The ledgers of the available queues, unless empty. `None` if the cluster has no ledgers yet.
@@ -116,7 +116,7 @@ impl<'a> QueueScan<'a> {
             return Ok(None);
         }
         let slices = self.visit_despite_moves(move |from| SampleLedgers { vhost, from });
-        Ok(Some(slices.await?.into_iter().flatten().collect()))
+        Ok(Some(slices.await?.into_iter().flatten().collect_tree()))
     }
 
     /// The available queues that would lose messages if connections closed.

@@ -4,17 +4,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_runtime::cluster::rpc::Request;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
-use crate::http::{
-    endpoints::{connections, history, node_metrics, nodes, overview::node_totals, queues},
-    peers::{
-        Call,
-        compatibility::{self, ReadCompatibility},
-        jobs, sessions,
+use crate::{
+    blocking,
+    http::{
+        endpoints::{connections, history, node_metrics, nodes, overview::node_totals, queues},
+        peers::{
+            Call,
+            compatibility::{self, ReadCompatibility},
+            jobs, sessions,
+        },
+        protocol::problem::Problem,
+        state::ApiState,
+        views::clients,
     },
-    state::ApiState,
-    views::clients,
 };
 
 /// Runs until it is dropped. Returns at once on a single node.
@@ -64,7 +68,7 @@ async fn answer<C: Call>(state: &ApiState, body: &[u8]) -> Result<Bytes, String>
     let call: Option<C> = serde_json::from_slice(body).ok();
     let call = call.ok_or("it cannot read the request; run the same release on all nodes")?;
     let reply = call.answer(state).await.map_err(|it| it.to_string())?;
-    let encoded = spawn_blocking(move || serde_json::to_vec(&reply)).await;
-    let encoded = encoded.map_err(|it| it.to_string())?;
+    let encoded = blocking::run(move || serde_json::to_vec(&reply)).await;
+    let encoded = encoded.map_err(|it| Problem::from(it).to_string())?;
     encoded.map(Bytes::from).map_err(|it| it.to_string())
 }

@@ -15,11 +15,12 @@ use super::{
     connection_selection::{Access, Owner},
 };
 use crate::{
-    arguments,
+    arguments, blocking,
+    collections::CollectTree,
     http::{
         peers::{Call, Missing, Nodes},
         principal::Principal,
-        protocol::problem::{Problem, in_background},
+        protocol::problem::Problem,
         state::ApiState,
     },
 };
@@ -63,7 +64,7 @@ impl Clients {
         state: &ApiState,
         consumers: &[ConsumerInfo],
     ) -> Result<(Self, Missing), Problem> {
-        Self::find(state, consumers.iter().map(|it| it.conn).collect()).await
+        Self::find(state, consumers.iter().map(|it| it.conn).collect_tree()).await
     }
 
     pub(crate) async fn find(
@@ -73,7 +74,7 @@ impl Clients {
         let conns = Some(conns).filter(|it| it.len() <= IDS_MAX);
         let replies = Nodes::All.ask(state, DescribeClients { conns }).await?;
         let (clients, missing) = replies.into_parts();
-        Ok((Self(clients.flatten().collect()), missing))
+        Ok((Self(clients.flatten().collect_tree()), missing))
     }
 
     /// The name of a connection, if the principal may see it.
@@ -108,7 +109,7 @@ impl Call for DescribeClients {
         let describe = move |it: Arc<Entry>| (it.conn, Arc::new(Client::new(&it, &names)));
         let Some(conns) = self.conns else {
             let all = move || Ok(registry.entries().into_iter().map(describe).collect());
-            return in_background(all).await;
+            return blocking::run(all).await?;
         };
         let entries = conns.into_iter().filter_map(|it| registry.find(it));
         Ok(entries.map(describe).collect())

@@ -16,6 +16,7 @@ use super::{
     connection_names::channel_name,
 };
 use crate::{
+    collections::CollectTree,
     http::{
         peers::Missing,
         protocol::{
@@ -59,7 +60,7 @@ pub(crate) async fn with_clients(
         true => Vec::new(),
         false => listing::vhosts(&state.client).await?,
     };
-    let vhosts: BTreeMap<_, _> = vhosts.into_iter().map(|it| (it.id, it.name)).collect();
+    let vhosts: BTreeMap<_, _> = vhosts.into_iter().map(|it| (it.id, it.name)).collect_tree();
     let now = state.clock.wall_now();
     let rows = consumers.into_iter().filter_map(|info| {
         Some(match clients.0.get(&info.conn) {
@@ -155,7 +156,7 @@ impl Row for ConsumerRow {
             },
             prefetch_count: info.prefetch.unwrap_or(0),
             consumer_timeout: info.ack_timeout_ms.unwrap_or(0),
-            arguments: priority.into_iter().collect(),
+            arguments: priority.into_iter().collect_tree(),
             messages_unacknowledged: info.unacked,
             oldest_unacknowledged: info.oldest_unacked.map(|it| OldestUnacknowledged {
                 id: it.id.to_string(),

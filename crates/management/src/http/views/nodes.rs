@@ -7,9 +7,11 @@ use tanda_api::{
 };
 use tanda_model::NodeView;
 use tanda_runtime::{open_files, platform, shard::ShardStatus};
-use tokio::task::spawn_blocking;
 
-use crate::http::{cluster, deps::Listener, protocol::problem::Problem, state::ApiState};
+use crate::{
+    blocking,
+    http::{cluster, deps::Listener, protocol::problem::Problem, state::ApiState},
+};
 
 pub(crate) async fn status_of(state: &ApiState, name: &str) -> Result<ShardStatus, Problem> {
     if name != cluster::own_name(state) {
@@ -61,7 +63,7 @@ fn unmeasured(state: &ApiState, name: String) -> Node {
 pub(crate) async fn describe(state: &ApiState, status: &ShardStatus) -> Node {
     let node = state.node.clone();
     // A network file system may block.
-    let measured = spawn_blocking(move || {
+    let measured = blocking::run(move || {
         let files = std::fs::read_dir("/dev/fd").map(Iterator::count);
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         (node.disk_free_bytes(), files.ok(), processors)

@@ -9,14 +9,18 @@ use tanda_model::{
     ClusterView, Ledger, VhostInfo,
     manage::{controls::ControlSummary, monitor::QueueSample},
 };
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::time::timeout;
 
-use crate::http::{
-    monitor::attention::Snapshot,
-    principal::{Principal, sees_all_queues},
-    protocol::problem::Problem,
-    queries::scan::QueueScan,
-    state::ApiState,
+use crate::{
+    blocking,
+    collections::CollectTree,
+    http::{
+        monitor::attention::Snapshot,
+        principal::{Principal, sees_all_queues},
+        protocol::problem::Problem,
+        queries::scan::QueueScan,
+        state::ApiState,
+    },
 };
 
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -66,6 +70,23 @@ pub(crate) async fn with_depth<T: Send + 'static>(
     depth: Depth,
     work: impl FnOnce(Vec<QueueRow<'_>>) -> T + Send + 'static,
 ) -> Result<T, Problem> {
+    let (done, result) = tokio::sync::oneshot::channel();
+    // The client need not wait until the samples are freed. It may also have left.
+    let work: Work = Box::new(move |rows| drop(done.send(work(rows))));
+    start(state, principal, vhosts, depth, work).await?;
+    result.await.ok().ok_or_else(Problem::stopped)
+}
+
+/// One type for all callers, so that the scan is compiled once.
+type Work = Box<dyn FnOnce(Vec<QueueRow<'_>>) + Send>;
+
+async fn start(
+    state: &ApiState,
+    principal: &Principal,
+    vhosts: Vec<VhostInfo>,
+    depth: Depth,
+    work: Work,
+) -> Result<(), Problem> {
     let scans = if principal.can_monitor() {
         &state.scan_limiter.monitoring
     } else {
@@ -88,10 +109,10 @@ pub(crate) async fn with_depth<T: Send + 'static>(
             scan.unavailable_queues(only).await?,
         )
     };
-    let (principal, (done, result)) = (principal.clone(), tokio::sync::oneshot::channel());
+    let principal = principal.clone();
     let (view, attention) = (scan.view, state.monitor.attention.snapshot());
-    spawn_blocking(move || {
-        let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect();
+    blocking::spawn(Box::new(move || {
+        let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect_tree();
         let sees_all = sees_all_queues(&principal);
         let samples = slices.iter().flatten().map(|it| (it, false));
         let samples = samples.chain(unavailable.iter().map(|it| (it, true)));
@@ -116,12 +137,11 @@ pub(crate) async fn with_depth<T: Send + 'static>(
         if view.is_some() {
             remove_partial_copies(&mut rows);
         }
-        // The client need not wait until the samples are freed. It may also have left.
-        drop(done.send(work(rows)));
+        work(rows);
         drop(slices);
         drop(permit);
-    });
-    result.await.ok().ok_or_else(Problem::stopped)
+    }));
+    Ok(())
 }
 
 /// Both groups list a moving queue, and the target has only a part of its messages.

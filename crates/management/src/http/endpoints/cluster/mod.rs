@@ -10,12 +10,15 @@ use tanda_api::{
 };
 use tanda_model::{ClusterView, GroupView, Membership, NodeRole, NodeView, OwnState, ReplicaView};
 
-use crate::http::{
-    auth::AuthContext,
-    cluster::{name, outage::Outage, view},
-    protocol::{Answer, body::Json, paths},
-    route_table::Routes,
-    state::Api,
+use crate::{
+    collections::{self, CollectTree},
+    http::{
+        auth::AuthContext,
+        cluster::{name, outage::Outage, view},
+        protocol::{Answer, body::Json, paths},
+        route_table::Routes,
+        state::Api,
+    },
 };
 
 pub(super) fn routes(routes: &mut Routes) {
@@ -69,7 +72,7 @@ fn group(view: &ClusterView, group: &GroupView) -> api::Group {
         lag_entries: it.lag_entries,
     };
     let mut replicas: Vec<_> = group.replicas.iter().map(replica).collect();
-    replicas.sort_by_key(|it| it.node);
+    collections::sort_by_key(&mut replicas, |it| it.node);
     let mut planned_replicas: Vec<_> = group.planned.iter().map(|it| it.0).collect();
     planned_replicas.sort_unstable();
     api::Group {
@@ -93,7 +96,7 @@ fn member(node: &NodeView) -> Member {
         id: node.id.0,
         name: name(Some(node.id)),
         address: node.info.address.clone(),
-        listeners: node.info.listeners.iter().cloned().collect(),
+        listeners: node.info.listeners.iter().cloned().collect_tree(),
         zone: node.info.zone.clone(),
         release: node.info.release.clone(),
         version: node.info.version,

@@ -21,20 +21,23 @@ use super::{
     find_vhost,
     list::{Listed, merge},
 };
-use crate::http::{
-    auth::AuthContext,
-    cluster::{self, quorum},
-    peers::Missing,
-    protocol::{
-        body::Json,
-        pagination::{LIST_OPTIONS, Pages, Part, Query, Spread, bad_query},
-        problem::{Problem, in_background},
-    },
-    route_table::Routes,
-    state::{Api, ApiState},
-    views::{
-        connection_selection::Access,
-        consumers::{of_queue, with_clients},
+use crate::{
+    blocking,
+    http::{
+        auth::AuthContext,
+        cluster::{self, quorum},
+        peers::Missing,
+        protocol::{
+            body::Json,
+            pagination::{LIST_OPTIONS, Pages, Part, Query, Spread, bad_query},
+            problem::Problem,
+        },
+        route_table::Routes,
+        state::{Api, ApiState},
+        views::{
+            connection_selection::Access,
+            consumers::{of_queue, with_clients},
+        },
     },
 };
 
@@ -87,7 +90,7 @@ async fn list(
     if !has_all_groups && missing.is_empty() {
         return Err(Problem::unavailable(Outcome::NotExecuted));
     }
-    in_background(move || {
+    blocking::run(move || {
         let access = Access::to_see(&auth.principal);
         rows.retain(|it| match &it.client {
             Some(client) => access.includes(&client.owner, &it.vhost),
@@ -97,7 +100,7 @@ async fn list(
         let part = Part::of(pages()?, &rows, |_| 0, Spread::OneNode)?;
         merge(pages()?, once(part), missing)
     })
-    .await
+    .await?
 }
 
 /// The consumers of one group's queues. Fails at once if the group has no leader.

@@ -13,16 +13,19 @@ use super::{
     channels::{ChannelRow, channels_of},
     row::ConnectionRow,
 };
-use crate::http::{
-    cluster,
-    peers::{Call, Missing, Nodes},
-    principal::Principal,
-    protocol::{
-        pagination::{Pages, Part, Spread},
-        problem::{Problem, in_background},
+use crate::{
+    blocking,
+    http::{
+        cluster,
+        peers::{Call, Missing, Nodes},
+        principal::Principal,
+        protocol::{
+            pagination::{Pages, Part, Spread},
+            problem::Problem,
+        },
+        state::ApiState,
+        views::{connection_names::Names, connection_selection::Selection},
     },
-    state::ApiState,
-    views::{connection_names::Names, connection_selection::Selection},
 };
 
 pub(super) type Listed = Result<(Missing, Response), Problem>;
@@ -63,7 +66,7 @@ impl ListRows {
             self.spread = Spread::OneNode;
         }
         let (parts, missing) = nodes.ask(state, self).await?.into_parts();
-        in_background(move || merge(pages, parts, missing)).await
+        blocking::run(move || merge(pages, parts, missing)).await?
     }
 }
 
@@ -74,7 +77,7 @@ impl Call for ListRows {
     async fn answer(self, state: &ApiState) -> Result<Part, Problem> {
         let (names, clock) = (Names::of(state), state.clock.clone());
         let registry = Arc::clone(&state.registry);
-        in_background(move || {
+        blocking::run(move || {
             let pages = Pages::read(self.query.as_deref())?;
             let entries = self.selection.entries(&registry).into_iter();
             let rows = entries.map(|it| ConnectionRow::new(it, &names, &clock));
@@ -87,7 +90,7 @@ impl Call for ListRows {
                 }
             }
         })
-        .await
+        .await?
     }
 }
 

@@ -5,6 +5,7 @@ use tanda_model::{ClusterView, Restriction};
 use tanda_runtime::shard::ShardStatus;
 
 use crate::{
+    collections,
     explain::memory,
     http::{
         cluster::outage,
@@ -123,7 +124,7 @@ pub(super) fn of_restrictions(
         .iter()
         .filter(|it| viewer.is_some_and(|viewer| can_see_restriction(viewer, it)));
     let mut visible: Vec<_> = visible.collect();
-    visible.sort_by_key(|it| core::cmp::Reverse(it.bytes));
+    collections::sort_by_key(&mut visible, |it| core::cmp::Reverse(it.bytes));
     let hidden = (visible.len() < restrictions.len()).then(|| {
         let cause = "A queue or virtual host uses more than its share of `memory.limit`. Its \
                      publishers are blocked or refused, and others keep working.";

@@ -11,17 +11,18 @@ use tanda_model::{
     error_pattern,
     manage::browse::{Peek, Peeked},
 };
-use tokio::task::spawn_blocking;
 
 use super::{QueuePath, ReadableQueue, browse, filter, peek};
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        Answer, Parameter,
-        body::{Json, bad},
-        problem::Problem,
+use crate::{
+    blocking,
+    http::{
+        auth::AuthContext,
+        protocol::{
+            Answer, Parameter,
+            body::{Json, bad},
+        },
+        state::Api,
     },
-    state::Api,
 };
 
 pub(super) const PARAMETERS: &[Parameter] = &[
@@ -72,8 +73,7 @@ pub(super) async fn groups(
         let page = browse(&state, request).await?;
         let page = page.map_err(|error| queue.problem(error))?;
         next = page.next;
-        let counted = spawn_blocking(move || count(tally, page.messages)).await;
-        tally = counted.map_err(|_cancelled| Problem::stopped())?;
+        tally = blocking::run(move || count(tally, page.messages)).await?;
     }
     tally.keep_largest();
     tally.next_cursor = next.map(|it| it.to_string());

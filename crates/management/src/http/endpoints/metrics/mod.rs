@@ -22,13 +22,11 @@ use tanda_model::{
     manage::monitor::{ReadBroker, ReadLedgerTotals},
 };
 use tanda_runtime::settings;
-use tokio::{
-    task::spawn_blocking,
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, timeout};
 
 use self::queues::TopQueues;
 use crate::{
+    blocking,
     http::{
         self,
         auth::AuthContext,
@@ -98,7 +96,7 @@ async fn standard_text(
         }
         Some(view) => member(&mut families, &mut history, state, auth, &view).await,
     };
-    let text = spawn_blocking(move || {
+    let text = blocking::run(move || {
         if let Some(top) = top {
             top.add_to(&mut families, &mut history);
         }
@@ -114,10 +112,7 @@ async fn standard_text(
         let mut text = String::new();
         prometheus_text::encode(&mut text, &registry).map(|()| text)
     });
-    text.await
-        .ok()
-        .and_then(Result::ok)
-        .ok_or_else(Problem::stopped)
+    text.await?.ok().ok_or_else(Problem::stopped)
 }
 
 /// Each node reports the messages of its own engines, and only the leader reports queues. A sum

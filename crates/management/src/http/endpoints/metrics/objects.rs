@@ -12,10 +12,11 @@ use tanda_model::{
     },
 };
 use tanda_runtime::client::ClientError;
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::time::timeout;
 
 use super::{LEADER_TIMEOUT, catalog, selection::Selection};
 use crate::{
+    blocking,
     http::{
         cluster,
         principal::Principal,
@@ -54,8 +55,8 @@ impl ObjectScrape {
                 result => return result,
             }
         }
-        let text = spawn_blocking(move || self.encode(head, &Topology::default(), Vec::new()));
-        text.await.ok().ok_or_else(Problem::stopped)?
+        let text = blocking::run(move || self.encode(head, &Topology::default(), Vec::new()));
+        text.await?
     }
 
     /// The selected virtual hosts; `None` if the node cannot serve requests.

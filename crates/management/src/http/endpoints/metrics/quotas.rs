@@ -3,9 +3,12 @@
 use tanda_api::quota::{LimitUse, Quota};
 use tanda_model::Resource;
 
-use crate::http::prometheus::{
-    counter_history::{CounterHistory, CounterOrigin},
-    families::{Families, Labels},
+use crate::{
+    collections,
+    http::prometheus::{
+        counter_history::{CounterHistory, CounterOrigin},
+        families::{Families, Labels},
+    },
 };
 
 /// Adds series for at most `limits_max` limits, those closest to their value first.
@@ -75,7 +78,7 @@ fn by_fraction(quotas: &[Quota]) -> Vec<(&Quota, &LimitUse)> {
         set.map(move |limit| (quota, limit))
     });
     let mut limits: Vec<_> = limits.collect();
-    limits.sort_by(|a, b| fraction(b.1).total_cmp(&fraction(a.1)));
+    collections::sort_by(&mut limits, |a, b| fraction(b.1).total_cmp(&fraction(a.1)));
     limits
 }
 

@@ -8,9 +8,9 @@ use tanda_model::{
 };
 use tanda_session::Permits;
 use tanda_wire::amqp::Table;
-use tokio::task::spawn_blocking;
 
 use crate::{
+    blocking,
     definitions::policy::{preview, scope::Scope},
     http::{
         auth::{AuthContext, scope::HttpIdentity},
@@ -72,7 +72,7 @@ impl Authority<'_> {
         if matches!(&scopes[..], [old, new] if old.is_same(new)) {
             return Ok(Ok(()));
         }
-        let check = spawn_blocking(move || {
+        let check = blocking::run(move || {
             let mut scripted = stored.iter().filter(|it| has_script(it));
             let displaced =
                 scripted.find(|it| scopes.iter().any(|own| own.may_displace(&Scope::of(it))));
@@ -84,7 +84,7 @@ impl Authority<'_> {
                 ))
             })
         });
-        check.await.map_err(|_cancelled| Problem::stopped())
+        Ok(check.await?)
     }
 
     /// As in RabbitMQ, `dead-letter-exchange` for classic and quorum queues needs no permission.
@@ -98,7 +98,7 @@ impl Authority<'_> {
         let turn = preview::wait_for_turn(self.vhost.id).await;
         let queues = listing::queues(&self.state.client, self.vhost.id).await?;
         let (identity, vhost) = (HttpIdentity::new(self.auth), self.vhost.name.clone());
-        let check = spawn_blocking(move || {
+        let check = blocking::run(move || {
             let _turn = turn;
             let permits = Permits {
                 identity: &identity,
@@ -123,7 +123,7 @@ impl Authority<'_> {
                     "a dead-letter target needs read access to every matching queue".to_owned()
                 })
         });
-        check.await.map_err(|_cancelled| Problem::stopped())
+        Ok(check.await?)
     }
 }
 

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use tanda_api::queue::{FairnessKey, Stats};
 use tanda_model::manage::monitor::Served;
 
-use crate::http::protocol::Parameter;
+use crate::{collections::CollectTree, http::protocol::Parameter};
 
 pub(super) const PARAMETERS: &[Parameter] = &[
     (
@@ -21,7 +21,11 @@ pub(super) const PARAMETERS: &[Parameter] = &[
 /// With `top`, keeps that many keys: those with the most recent deliveries, even if they have no
 /// backlog, and those with the longest backlog.
 pub(super) fn add_deliveries(stats: &mut Stats, served: &Served, top: Option<usize>) {
-    let mut unlisted: BTreeMap<_, _> = served.keys.iter().map(|(key, it)| (&**key, *it)).collect();
+    let mut unlisted: BTreeMap<_, _> = served
+        .keys
+        .iter()
+        .map(|(key, it)| (&**key, *it))
+        .collect_tree();
     let count = |key: &mut FairnessKey, reading: tanda_model::Reading| {
         (key.delivered, key.delivery_rate) = reading.into();
         key.share = served.share(reading);

@@ -10,6 +10,7 @@ use tanda_api::{rabbit_queue::ListedQueue, topology::Listing};
 
 use super::samples::{SAMPLE_OPTIONS, SampleRequest};
 use crate::{
+    collections::CollectTree,
     http::{
         auth::{AuthContext, permission_filter::PermissionFilter},
         protocol::{
@@ -90,7 +91,7 @@ fn fold_dead_letters(rows: &mut Vec<QueueRow<'_>>) {
         .map(|it| it.sample);
     let mut unlinked: BTreeMap<_, _> = available
         .filter_map(|it| Some(((it.vhost, it.name.strip_suffix(".dlq")?), it)))
-        .collect();
+        .collect_tree();
     for row in rows.iter_mut().filter(|it| !it.is_unavailable) {
         let sample = row.sample;
         row.dead_letter_queue = unlinked.remove(&(sample.vhost, &*sample.name));

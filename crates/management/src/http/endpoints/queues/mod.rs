@@ -28,25 +28,27 @@ use tanda_model::{
     manage::monitor::ServedKeys,
 };
 use tanda_runtime::client::ClientError;
-use tokio::task::spawn_blocking;
 
 use self::{
     explain::Viewer,
     queue_ref::QueueRef,
     samples::{SAMPLE_OPTIONS, SampleRequest},
 };
-use crate::http::{
-    auth::AuthContext,
-    peers::Missing,
-    protocol::{
-        Answer,
-        body::{Json, bad, refused},
-        pagination::{Columns, Query},
-        problem::Problem,
+use crate::{
+    blocking,
+    http::{
+        auth::AuthContext,
+        peers::Missing,
+        protocol::{
+            Answer,
+            body::{Json, bad, refused},
+            pagination::{Columns, Query},
+            problem::Problem,
+        },
+        queries::scan::QueueScan,
+        route_table::Routes,
+        state::Api,
     },
-    queries::scan::QueueScan,
-    route_table::Routes,
-    state::Api,
 };
 
 /// A virtual host name and a queue name.
@@ -176,7 +178,7 @@ async fn stats(
     };
     let served = state.client.ask(request).await?.pop().unwrap_or_default();
     // A queue may have a million keys.
-    let stats = spawn_blocking(move || {
+    let stats = blocking::run(move || {
         let mut stats = json::stats(&stats);
         match key {
             Some(key) => fairness::select_key(&mut stats, served, &key),
@@ -184,7 +186,7 @@ async fn stats(
         }
         stats
     });
-    stats.await.ok().map(Json).ok_or_else(Problem::stopped)
+    Ok(Json(stats.await?))
 }
 
 async fn explain(
@@ -262,12 +264,11 @@ async fn one(
     );
     let (missing, json) = queue.describe(&vhost, &auth.principal, samples).await?;
     // There can be thousands of samples.
-    let response = spawn_blocking(move || match columns {
+    let response = blocking::run(move || match columns {
         Some(columns) => Json(columns.of(&json)).into_response(),
         None => Json(json).into_response(),
     });
-    let response = response.await.ok().ok_or_else(Problem::stopped)?;
-    Ok((missing, response))
+    Ok((missing, response.await?))
 }
 
 async fn remove(

@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tanda_model::VhostId;
-use tokio::task::spawn_blocking;
 
 use crate::{
+    blocking,
     http::{
         auth::AuthContext,
         protocol::{
@@ -63,6 +63,5 @@ impl Vhosts {
 pub(super) async fn render<T: Serialize>(
     list: impl FnOnce() -> Result<T, Problem> + Send + 'static,
 ) -> Result<Response, Problem> {
-    let rendered = spawn_blocking(|| Ok(Json(list()?).into_response())).await;
-    rendered.unwrap_or_else(|_stopping| Err(Problem::stopped()))
+    blocking::run(|| Ok(Json(list()?).into_response())).await?
 }

@@ -10,21 +10,23 @@ use tanda_model::{PublishError, PublishResult, Reasons, Subject};
 use tanda_runtime::client::{ClientError, PublishFailure};
 use tanda_session::{amqp::MessageRefused, login::Permission};
 use tanda_wire::base64;
-use tokio::task::spawn_blocking;
 
 use super::{fields::map, message::Message};
-use crate::http::{
-    auth::{
-        AuthContext,
-        scope::{Scope, exchange_name, no_exchange},
+use crate::{
+    blocking,
+    http::{
+        auth::{
+            AuthContext,
+            scope::{Scope, exchange_name, no_exchange},
+        },
+        protocol::{
+            Answer,
+            body::{Json, bad, object, text},
+            problem::Problem,
+        },
+        route_table::Routes,
+        state::Api,
     },
-    protocol::{
-        Answer,
-        body::{Json, bad, object, text},
-        problem::Problem,
-    },
-    route_table::Routes,
-    state::Api,
 };
 
 const REQUEST_BYTES_MAX: usize = 10 << 20;
@@ -59,8 +61,7 @@ async fn publish(
     let body = to_bytes(body, REQUEST_BYTES_MAX).await;
     let body = body.ok().ok_or_else(too_large)?;
     // Parsing megabytes would delay the connections that share this thread.
-    let message = spawn_blocking(move || read_message(exchange, object(&body)?)).await;
-    let message = message.ok().ok_or_else(Problem::stopped)??;
+    let message = blocking::run(move || read_message(exchange, object(&body)?)).await??;
     let (len, max) = (message.payload.len(), state.config.limits_max_message.0);
     if len as u64 > max {
         return Err(bad(format!(

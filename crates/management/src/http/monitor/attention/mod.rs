@@ -18,11 +18,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tanda_model::Millis;
-use tokio::{sync::watch, task::spawn_blocking};
+use tokio::sync::watch;
 
 use self::trend::Trend;
 pub(crate) use self::{snapshot::Snapshot, updater::Updater};
 use super::sampler::{QueueKey, Round, SampledSlice};
+use crate::blocking;
 
 type Trends = BTreeMap<QueueKey, Trend>;
 
@@ -87,5 +88,5 @@ pub(crate) async fn offload<T: Send + 'static>(
     if queues <= INLINE_QUEUES_MAX {
         return Some(work());
     }
-    spawn_blocking(work).await.ok()
+    blocking::run(work).await.ok()
 }

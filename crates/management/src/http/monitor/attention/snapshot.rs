@@ -9,6 +9,7 @@ use tanda_model::{
 };
 
 use super::condition::Condition;
+use crate::collections::CollectTree;
 
 /// A queue's virtual host and name.
 pub(crate) type QueueName = (VhostId, Arc<str>);
@@ -74,6 +75,6 @@ impl Snapshot {
             .iter()
             .map(|it| it.queue.clone())
             .zip(0..)
-            .collect();
+            .collect_tree();
     }
 }

@@ -14,6 +14,7 @@ use super::{
     snapshot::Entry, trend::Trend,
 };
 use crate::{
+    collections::CollectTree,
     http::{
         monitor::{Monitor, QueueKey, sampler::Round},
         queries::scan::QueueScan,
@@ -92,14 +93,14 @@ impl Updater {
                 .get(&group)
                 .unwrap_or(&round.started_at)
         };
-        let missing_groups = missing.map(|it| (it, since(it))).collect();
+        let missing_groups = missing.map(|it| (it, since(it))).collect_tree();
         let vhosts = listing::vhosts(&monitor.deps.client).await.ok()?;
         let fresh_ms = STALE_INTERVALS * round.next_interval_ms(monitor);
         Some(Snapshot {
             sampled_at: Some(round.started_at),
             stale_at: round.started_at.after_ms(fresh_ms.max(STALE_MS_MIN)),
             wall_offset: monitor.deps.clock.wall_offset(),
-            vhosts: vhosts.into_iter().map(|it| (it.id, it.name)).collect(),
+            vhosts: vhosts.into_iter().map(|it| (it.id, it.name)).collect_tree(),
             missing_groups,
             ..Snapshot::default()
         })

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use self::sentences::Sentences;
 use super::clients::Clients;
 use crate::{
+    collections::CollectTree,
     explain::text::Commands,
     http::{
         cluster::{self, quorum},
@@ -140,7 +141,7 @@ impl Selection {
             .entries
             .iter()
             .filter_map(|it| it.condition.subject.as_ref()?.conn)
-            .collect();
+            .collect_tree();
         if !conns.is_empty()
             && let Ok(Ok((clients, _))) =
                 timeout(CLIENTS_TIMEOUT, Clients::find(state, conns)).await

@@ -21,13 +21,16 @@ use self::{
     options::{Identifier, Options},
 };
 use super::{IdPath, QueuePath, ReadableQueue, peek};
-use crate::http::{
-    auth::AuthContext,
-    peers::Missing,
-    protocol::{body::Json, problem::Problem},
-    route_table::Routes,
-    state::{Api, ApiState},
-    views::clients::Clients,
+use crate::{
+    collections::CollectTree,
+    http::{
+        auth::AuthContext,
+        peers::Missing,
+        protocol::{body::Json, problem::Problem},
+        route_table::Routes,
+        state::{Api, ApiState},
+        views::clients::Clients,
+    },
 };
 
 type Details = Result<(Missing, Json<MessageDetails>), Problem>;
@@ -197,7 +200,7 @@ impl<'a> MessageRequest<'a> {
             .events
             .iter()
             .filter_map(|it| it.consumer.as_ref()?.conn)
-            .collect();
+            .collect_tree();
         let (clients, missing) = match conns.is_empty() {
             true => (Clients::default(), Missing::default()),
             false => Clients::find(self.state, conns).await?,
