@@ -134,32 +134,32 @@ pub(crate) async fn homes(
 }
 
 /// An exchange, as it appears in lists and definitions.
-pub(crate) fn exchange_json(vhost: Option<&str>, it: &ExchangeInfo) -> Exchange {
+pub(crate) fn exchange_json(vhost: Option<&str>, exchange: &ExchangeInfo) -> Exchange {
     Exchange {
-        name: it.name.clone(),
+        name: exchange.name.clone(),
         vhost: vhost.map(str::to_owned),
-        kind: it.kind.name().to_owned(),
-        durable: it.durable,
-        auto_delete: it.auto_delete,
-        internal: it.internal,
-        arguments: arguments::decode(&it.args),
+        kind: exchange.kind.name().to_owned(),
+        durable: exchange.durable,
+        auto_delete: exchange.auto_delete,
+        internal: exchange.internal,
+        arguments: arguments::decode(&exchange.args),
         ..Exchange::default()
     }
 }
 
 /// A binding, as it appears in lists and definitions.
-pub(crate) fn binding_json(vhost: Option<&str>, it: &BindingInfo) -> Binding {
-    let (kind, destination) = match &it.destination {
+pub(crate) fn binding_json(vhost: Option<&str>, binding: &BindingInfo) -> Binding {
+    let (kind, destination) = match &binding.destination {
         Destination::Queue(name) => (DestinationType::Queue, name),
         Destination::Exchange(name) => (DestinationType::Exchange, name),
     };
     Binding {
-        source: it.source.clone(),
+        source: binding.source.clone(),
         vhost: vhost.map(str::to_owned),
         destination: destination.clone(),
         destination_type: kind,
-        routing_key: it.key.clone(),
-        arguments: arguments::decode(&it.args),
+        routing_key: binding.key.clone(),
+        arguments: arguments::decode(&binding.args),
         properties_key: None,
     }
 }

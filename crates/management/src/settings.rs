@@ -129,9 +129,11 @@ async fn applied_values(
             caps = of_policy(&it.policy.definition);
         }
     }
-    let capped = caps.iter().filter(|it| values.get(it.0) == Some(it.1));
+    let capped = caps
+        .iter()
+        .filter(|&(setting, cap)| values.get(setting) == Some(cap));
     Ok(PolicyValues {
-        of_operator: capped.map(|it| it.0).collect(),
+        of_operator: capped.map(|(setting, _)| setting).collect(),
         values,
         ..PolicyValues::default()
     })

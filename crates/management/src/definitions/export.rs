@@ -97,10 +97,10 @@ async fn add_vhost(
 ) -> Result<(), ClientError> {
     let is_single_vhost = document.original_vhost_name.is_some();
     let name = (!is_single_vhost).then_some(vhost.name.as_str());
-    for it in listing::policies(&mut client.clone(), vhost.id).await? {
-        let json = policy::to_export(name, &it);
-        let is_tandas = it.policy.needs_settings_version();
-        match it.kind {
+    for entry in listing::policies(&mut client.clone(), vhost.id).await? {
+        let json = policy::to_export(name, &entry);
+        let is_tandas = entry.policy.needs_settings_version();
+        match entry.kind {
             PolicyKind::Regular if is_tandas => document.tanda_policies.push(json),
             PolicyKind::Operator if is_tandas => document.tanda_operator_policies.push(json),
             PolicyKind::Regular => document.policies.push(json),
@@ -108,18 +108,21 @@ async fn add_vhost(
         }
     }
     let subject = Some(Subject::Vhost(vhost.name.as_str().into()));
-    for it in client.ask(ListQuotas { subject }).await? {
-        let parameter = (!it.quota.0.is_empty()).then(|| limits::to_parameter(name, &it.quota));
+    for status in client.ask(ListQuotas { subject }).await? {
+        let parameter =
+            (!status.quota.0.is_empty()).then(|| limits::to_parameter(name, &status.quota));
         document.parameters.extend(parameter);
     }
     let mut ends = BTreeSet::new();
-    for it in listing::exchanges(client, vhost.id).await? {
-        let is_built_in = it.name.is_empty() || it.name.starts_with("amq.");
-        if it.durable && !is_built_in {
-            document.exchanges.push(listing::exchange_json(name, &it));
+    for exchange in listing::exchanges(client, vhost.id).await? {
+        let is_built_in = exchange.name.is_empty() || exchange.name.starts_with("amq.");
+        if exchange.durable && !is_built_in {
+            document
+                .exchanges
+                .push(listing::exchange_json(name, &exchange));
         }
-        if it.durable {
-            ends.insert(Destination::Exchange(it.name));
+        if exchange.durable {
+            ends.insert(Destination::Exchange(exchange.name));
         }
     }
     let mut bindings = listing::bindings(client, vhost.id).await?;
@@ -127,17 +130,17 @@ async fn add_vhost(
         !it.source.is_empty() && ends.contains(&Destination::Exchange(it.source.clone()))
     });
     let bound: BTreeSet<_> = bindings.iter().map(|it| &it.destination).collect_tree();
-    for it in listing::queues(client, vhost.id).await? {
-        let end = Destination::Queue(it.name.clone());
+    for info in listing::queues(client, vhost.id).await? {
+        let end = Destination::Queue(info.name.clone());
         // RabbitMQ needs an entry for the destination of each binding.
-        let is_needed = it.origin != QueueOrigin::DeadLetters || bound.contains(&end);
-        if it.durable
-            && !it.exclusive
+        let is_needed = info.origin != QueueOrigin::DeadLetters || bound.contains(&end);
+        if info.durable
+            && !info.exclusive
             && is_needed
-            && let Some(entry) = queue(client, vhost, metadata, config, &it).await?
+            && let Some(entry) = queue(client, vhost, metadata, config, &info).await?
         {
             document.queues.push(Queue {
-                name: it.name,
+                name: info.name,
                 vhost: name.map(str::to_owned),
                 ..entry
             });
@@ -157,9 +160,9 @@ async fn queue(
     vhost: &VhostInfo,
     metadata: &VhostMetadata,
     config: &Config,
-    it: &QueueInfo,
+    info: &QueueInfo,
 ) -> Result<Option<Queue>, ClientError> {
-    if it.origin == QueueOrigin::DeadLetters {
+    if info.origin == QueueOrigin::DeadLetters {
         return Ok(Some(Queue {
             durable: true,
             arguments: serde_json::json!({}),
@@ -167,7 +170,7 @@ async fn queue(
             ..Queue::default()
         }));
     }
-    let Some(own) = &settings::definition(&mut client.clone(), vhost.id, &it.name).await? else {
+    let Some(own) = &settings::definition(&mut client.clone(), vhost.id, &info.name).await? else {
         return Ok(None);
     };
     let needs_type = metadata.default_queue_type.is_some();

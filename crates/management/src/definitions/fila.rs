@@ -55,20 +55,20 @@ pub(super) fn export(own: &QueueDefinition) -> FilaSettings {
     let mut config = own.to_config(&own.resolve(&defaults));
     // The ordering of the stored messages may be a policy's, or an earlier one.
     config.ordering = Resolver::new(own, None, &defaults).ordering();
-    let it = queue_config::config(&config);
+    let json = queue_config::config(&config);
     FilaSettings {
-        visibility_timeout_ms: it.visibility_timeout_ms,
-        ordering: Some(it.ordering),
-        dedup_key: it.dedup_key,
-        dedup_window_ms: it.dedup_window_ms,
-        on_enqueue: it.on_enqueue.map(|script| script.text),
-        on_failure: it.on_failure.map(|script| script.text),
-        script_failure: Some(it.script_failure),
-        park_dead_letter_after: it.park_dead_letter_after,
-        retry: it.retry,
-        delivery_durability: Some(it.delivery_durability),
-        reclaim_grace_ms: it.reclaim_grace_ms,
-        max_length: it.max_length,
+        visibility_timeout_ms: json.visibility_timeout_ms,
+        ordering: Some(json.ordering),
+        dedup_key: json.dedup_key,
+        dedup_window_ms: json.dedup_window_ms,
+        on_enqueue: json.on_enqueue.map(|script| script.text),
+        on_failure: json.on_failure.map(|script| script.text),
+        script_failure: Some(json.script_failure),
+        park_dead_letter_after: json.park_dead_letter_after,
+        retry: json.retry,
+        delivery_durability: Some(json.delivery_durability),
+        reclaim_grace_ms: json.reclaim_grace_ms,
+        max_length: json.max_length,
     }
 }
 
@@ -89,47 +89,47 @@ fn difference(path: &str, given: &Value, other: &Value) -> Option<String> {
     }
 }
 
-pub(super) fn spec(name: String, it: FilaSettings) -> Result<QueueSpec, String> {
+pub(super) fn spec(name: String, fila: FilaSettings) -> Result<QueueSpec, String> {
     Ok(QueueSpec {
         name,
-        lease_ms: it.visibility_timeout_ms,
-        ordering: it.ordering.map_or(Ok(Ordering::None), ordering)?,
-        dedup_key: it.dedup_key.map(key).transpose()?,
-        dedup_window_ms: it.dedup_window_ms,
-        on_enqueue: it.on_enqueue,
-        on_failure: it.on_failure,
-        script_failure: match it.script_failure {
+        lease_ms: fila.visibility_timeout_ms,
+        ordering: fila.ordering.map_or(Ok(Ordering::None), ordering)?,
+        dedup_key: fila.dedup_key.map(key).transpose()?,
+        dedup_window_ms: fila.dedup_window_ms,
+        on_enqueue: fila.on_enqueue,
+        on_failure: fila.on_failure,
+        script_failure: match fila.script_failure {
             None | Some(queue::ScriptFailure::Reject) => ScriptFailure::Reject,
             Some(queue::ScriptFailure::Park) => ScriptFailure::Park,
             Some(other) => return Err(invalid("script_failure", other, "reject or park")),
         },
-        park_dead_letter_after: it.park_dead_letter_after,
-        max_attempts: it.retry.max_attempts,
-        backoff: backoff(it.retry.backoff)?,
-        backoff_initial_ms: it.retry.initial_ms,
-        backoff_max_ms: it.retry.max_ms,
-        durability: match it.delivery_durability {
+        park_dead_letter_after: fila.park_dead_letter_after,
+        max_attempts: fila.retry.max_attempts,
+        backoff: backoff(fila.retry.backoff)?,
+        backoff_initial_ms: fila.retry.initial_ms,
+        backoff_max_ms: fila.retry.max_ms,
+        durability: match fila.delivery_durability {
             None | Some(queue::DeliveryDurability::Committed) => DeliveryDurability::Committed,
             Some(queue::DeliveryDurability::Fast) => DeliveryDurability::Fast,
             Some(other) => return Err(invalid("delivery_durability", other, "committed or fast")),
         },
-        reclaim_grace_ms: it.reclaim_grace_ms,
-        max_length: it.max_length.map(max_length).transpose()?,
+        reclaim_grace_ms: fila.reclaim_grace_ms,
+        max_length: fila.max_length.map(max_length).transpose()?,
         ..QueueSpec::default()
     })
 }
 
-fn ordering(it: queue::Ordering) -> Result<Ordering, String> {
-    if it.by != queue::OrderBy::Key && (it.key.is_some() || it.missing.is_some()) {
-        return Err(invalid("ordering.by", it.by, "key when a key is given"));
+fn ordering(given: queue::Ordering) -> Result<Ordering, String> {
+    if given.by != queue::OrderBy::Key && (given.key.is_some() || given.missing.is_some()) {
+        return Err(invalid("ordering.by", given.by, "key when a key is given"));
     }
-    let missing = match it.missing {
+    let missing = match given.missing {
         None | Some(queue::MissingOrderingKey::Reject) => MissingOrderingKey::Reject,
         Some(queue::MissingOrderingKey::Unordered) => MissingOrderingKey::Unordered,
         Some(other) => return Err(invalid("ordering.missing", other, "reject or unordered")),
     };
-    let key = key(it.key.unwrap_or_default())?;
-    match it.by {
+    let key = key(given.key.unwrap_or_default())?;
+    match given.by {
         queue::OrderBy::None => Ok(Ordering::None),
         queue::OrderBy::Queue => Ok(Ordering::Queue),
         queue::OrderBy::Key => Ok(Ordering::Key { key, missing }),
@@ -157,12 +157,12 @@ fn key(parts: Vec<queue::KeyPart>) -> Result<Vec<KeyPart>, String> {
     parts.into_iter().map(part).collect()
 }
 
-fn backoff(it: queue::Backoff) -> Result<Option<Backoff>, String> {
-    match it {
+fn backoff(given: queue::Backoff) -> Result<Option<Backoff>, String> {
+    match given {
         queue::Backoff::None => Ok(Some(Backoff::None)),
         queue::Backoff::Fixed => Ok(Some(Backoff::Fixed)),
         queue::Backoff::Exponential => Ok(Some(Backoff::Exponential)),
-        queue::Backoff::Other(_) if it == queue::Backoff::default() => Ok(None),
+        queue::Backoff::Other(_) if given == queue::Backoff::default() => Ok(None),
         queue::Backoff::Other(other) => Err(invalid(
             "retry.backoff",
             other,
@@ -171,15 +171,15 @@ fn backoff(it: queue::Backoff) -> Result<Option<Backoff>, String> {
     }
 }
 
-fn max_length(it: queue::MaxLength) -> Result<MaxLength, String> {
-    let overflow = match it.overflow {
+fn max_length(given: queue::MaxLength) -> Result<MaxLength, String> {
+    let overflow = match given.overflow {
         queue::Overflow::DropHead => Overflow::DropHead,
         queue::Overflow::Reject => Overflow::Reject,
         queue::Overflow::Other(other) => {
             return Err(invalid("max_length.overflow", other, "drop_head or reject"));
         }
     };
-    let messages = it.messages;
+    let messages = given.messages;
     Ok(MaxLength { messages, overflow })
 }
 

@@ -173,7 +173,7 @@ impl<T: Target> Import<'_, T> {
             for (_, max) in raised
                 .changes
                 .iter_mut()
-                .filter(|it| it.0 == Resource::Queues)
+                .filter(|(resource, _)| *resource == Resource::Queues)
             {
                 *max = max.map(|max| if max < 0 { max } else { max.max(count) });
             }

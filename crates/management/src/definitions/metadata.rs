@@ -70,10 +70,12 @@ pub(crate) const fn kind_name(kind: QueueKind) -> &'static str {
     }
 }
 
-pub(crate) fn to_json(it: &VhostMetadata) -> Metadata {
+pub(crate) fn to_json(metadata: &VhostMetadata) -> Metadata {
     Metadata {
-        description: it.description.clone(),
-        tags: it.tags.clone(),
-        default_queue_type: it.default_queue_type.map(|it| kind_name(it).to_owned()),
+        description: metadata.description.clone(),
+        tags: metadata.tags.clone(),
+        default_queue_type: metadata
+            .default_queue_type
+            .map(|it| kind_name(it).to_owned()),
     }
 }

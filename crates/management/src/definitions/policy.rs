@@ -80,14 +80,14 @@ fn priority(entry: &mut Entry) -> Result<i64, String> {
 }
 
 pub(crate) fn to_json(vhost: Option<&str>, entry: &PolicyEntry) -> policy::Policy {
-    let it = &entry.policy;
-    let definition = arguments::decode(&KeyTable::Policy(&it.definition).written());
+    let stored = &entry.policy;
+    let definition = arguments::decode(&KeyTable::Policy(&stored.definition).written());
     policy::Policy {
         vhost: vhost.map(str::to_owned),
-        name: it.name.clone(),
-        pattern: it.pattern.clone(),
-        apply_to: it.apply_to.name().to_owned(),
-        priority: it.priority,
+        name: stored.name.clone(),
+        pattern: stored.pattern.clone(),
+        apply_to: stored.apply_to.name().to_owned(),
+        priority: stored.priority,
         definition: definition.as_object().cloned().unwrap_or_default(),
         queue_types: entry.queue_types.map(reach::names),
     }
@@ -105,17 +105,17 @@ pub(super) fn to_export(vhost: Option<&str>, entry: &PolicyEntry) -> policy::Pol
 }
 
 /// An operator policy as a parameter.
-pub(crate) fn to_parameter(it: policy::Policy) -> Parameter {
+pub(crate) fn to_parameter(policy: policy::Policy) -> Parameter {
     Parameter {
-        vhost: it.vhost,
+        vhost: policy.vhost,
         component: OPERATOR_COMPONENT.to_owned(),
-        name: it.name,
-        queue_types: it.queue_types,
+        name: policy.name,
+        queue_types: policy.queue_types,
         value: json!({
-            "pattern": it.pattern,
-            "apply-to": it.apply_to,
-            "priority": it.priority,
-            "definition": it.definition,
+            "pattern": policy.pattern,
+            "apply-to": policy.apply_to,
+            "priority": policy.priority,
+            "definition": policy.definition,
         }),
     }
 }

@@ -28,10 +28,9 @@ pub(super) fn last_failure(facts: &Facts<'_>, id: MessageId) -> Option<Finding> 
         (EventKind::Rejected, "was rejected"),
         (EventKind::LeaseExpired, "timed out"),
     ];
-    let (event, (_, verb)) = events(facts)
-        .iter()
-        .rev()
-        .find_map(|event| Some(event).zip(FAILURES.into_iter().find(|it| it.0 == event.kind)))?;
+    let (event, (_, verb)) = events(facts).iter().rev().find_map(|event| {
+        Some(event).zip(FAILURES.into_iter().find(|(kind, _)| *kind == event.kind))
+    })?;
     let (attempt, age) = (event.attempt, rough(facts.age_ms(event.at)));
     let tag = event.consumer.as_ref().and_then(|it| it.tag.as_deref());
     let consumer = tag

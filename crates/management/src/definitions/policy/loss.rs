@@ -314,28 +314,34 @@ impl QueueChange<'_> {
 }
 
 /// A limit that rejects publishes removes no message.
-fn length_limit(it: &QueueSettings) -> Option<u64> {
-    it.max_messages
-        .filter(|_| it.overflow == AmqpOverflow::DropHead)
+fn length_limit(settings: &QueueSettings) -> Option<u64> {
+    settings
+        .max_messages
+        .filter(|_| settings.overflow == AmqpOverflow::DropHead)
 }
 
-fn byte_limit(it: &QueueSettings) -> Option<u64> {
-    it.max_bytes
-        .filter(|_| it.overflow == AmqpOverflow::DropHead)
+fn byte_limit(settings: &QueueSettings) -> Option<u64> {
+    settings
+        .max_bytes
+        .filter(|_| settings.overflow == AmqpOverflow::DropHead)
 }
 
-fn attempt_limit(it: &QueueSettings) -> Option<u64> {
-    it.max_attempts.filter(|max| *max < u32::MAX).map(u64::from)
+fn attempt_limit(settings: &QueueSettings) -> Option<u64> {
+    settings
+        .max_attempts
+        .filter(|max| *max < u32::MAX)
+        .map(u64::from)
 }
 
 /// Without a dead-letter target, a parked message stays.
-fn parking_limit(it: &QueueSettings) -> Option<u64> {
-    Some(it.park_dead_letter_after.into()).filter(|max| *max > 0 && it.has_dead_letter_target())
+fn parking_limit(settings: &QueueSettings) -> Option<u64> {
+    Some(settings.park_dead_letter_after.into())
+        .filter(|max| *max > 0 && settings.has_dead_letter_target())
 }
 
-fn expires_or_overflows(it: &QueueSettings) -> bool {
-    it.message_ttl_ms.is_some()
-        || it.ttl_header.is_some()
-        || length_limit(it).is_some()
-        || byte_limit(it).is_some()
+fn expires_or_overflows(settings: &QueueSettings) -> bool {
+    settings.message_ttl_ms.is_some()
+        || settings.ttl_header.is_some()
+        || length_limit(settings).is_some()
+        || byte_limit(settings).is_some()
 }

@@ -43,7 +43,7 @@ pub(crate) async fn check(
     let policy = &entry.policy;
     let values = settings::of_policy(&policy.definition);
     let outcome = if !client.supports(Feature::AllSettings) && policy.needs_settings_version() {
-        let keys: Vec<_> = values.iter().map(|it| it.0.name()).collect();
+        let keys: Vec<_> = values.iter().map(|(setting, _)| setting.name()).collect();
         let (keys, objects) = (keys.join(", "), policy.apply_to.name());
         Err(format!(
             "setting {keys} with apply-to {objects} {NEEDS_FINALIZE}"

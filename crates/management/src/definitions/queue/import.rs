@@ -90,20 +90,20 @@ impl<T: Admin> QueueImport<'_, T> {
         })
     }
 
-    async fn create_fila(&mut self, it: &FilaQueue) -> Result<Outcome, ClientError> {
-        let compare = |current| it.check_same(&current).map_err(Refusal::Invalid);
-        if let Some(current) = self.definition(&it.spec.name).await? {
+    async fn create_fila(&mut self, fila: &FilaQueue) -> Result<Outcome, ClientError> {
+        let compare = |current| fila.check_same(&current).map_err(Refusal::Invalid);
+        if let Some(current) = self.definition(&fila.spec.name).await? {
             return Ok(compare(current));
         }
         let spec = QueueSpec {
             vhost: self.vhost,
-            ..it.spec.clone()
+            ..fila.spec.clone()
         };
         let Err(error) = self.target.ask(admin_call::CreateQueue { spec }).await? else {
             return Ok(Ok(()));
         };
         // Another node may just have created the queue from the same file.
-        let current = self.definition(&it.spec.name).await?;
+        let current = self.definition(&fila.spec.name).await?;
         Ok(current.map_or_else(|| Err(error.into()), compare))
     }
 
@@ -143,9 +143,12 @@ impl<T: Admin> QueueImport<'_, T> {
             let mut changes = Changes(differing.cloned().collect());
             // The first delay alone would raise the maximum.
             if is_new && changes.has(Setting::RetryInitial) && !changes.has(Setting::RetryMax) {
-                changes
-                    .0
-                    .extend(wanted.0.into_iter().find(|it| it.0 == Setting::RetryMax));
+                changes.0.extend(
+                    wanted
+                        .0
+                        .into_iter()
+                        .find(|(setting, _)| *setting == Setting::RetryMax),
+                );
             }
             if !changes.0.is_empty() {
                 all.push(ChangeSettings {
@@ -174,7 +177,12 @@ impl<T: Admin> QueueImport<'_, T> {
 
 /// An import changes no existing queue, because a lower limit would remove its messages.
 fn conflict(difference: &ChangeSettings) -> Outcome {
-    let names: Vec<_> = difference.changes.0.iter().map(|it| it.0.name()).collect();
+    let names: Vec<_> = difference
+        .changes
+        .0
+        .iter()
+        .map(|(setting, _)| setting.name())
+        .collect();
     invalid(format!(
         "the queue {} exists, and differs in {}; change the queue with `tanda queue update`, or \
          correct the entry",

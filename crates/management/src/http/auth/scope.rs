@@ -140,7 +140,7 @@ impl Scope {
     }
 }
 
-fn audit_name(vhost: &str, object: &str) -> String {
+pub(crate) fn audit_name(vhost: &str, object: &str) -> String {
     match vhost {
         "/" => object.to_owned(),
         vhost => format!("{vhost}/{object}"),
@@ -255,6 +255,7 @@ impl Identity for HttpIdentity {
 
 #[derive(Deserialize)]
 pub(crate) struct QueuePath {
+    /// `None` selects the caller's default virtual host.
     vhost: Option<String>,
     name: String,
 }

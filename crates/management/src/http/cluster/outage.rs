@@ -135,8 +135,7 @@ pub(crate) fn peer_alarms(view: &ClusterView) -> impl Iterator<Item = (&NodeView
             (node.is_disk_short, "disk"),
         ];
         all.into_iter()
-            .filter(|it| it.0)
-            .map(move |it| (node, it.1))
+            .filter_map(move |(is_short, resource)| is_short.then_some((node, resource)))
     })
 }
 

@@ -19,8 +19,12 @@ const TURN_OPEN_MS: u64 = 1_000;
 struct Quorum {
     group: GroupId,
     has_leader: bool,
-    /// Each with whether it is up.
-    voters: Vec<(NodeId, bool)>,
+    voters: Vec<Voter>,
+}
+
+struct Voter {
+    id: NodeId,
+    is_up: bool,
 }
 
 impl Quorum {
@@ -31,7 +35,10 @@ impl Quorum {
             has_leader: view.leader.is_some(),
             voters: view
                 .voters()
-                .map(|it| (it.id, it.is_caught_up && !it.is_damaged))
+                .map(|it| Voter {
+                    id: it.id,
+                    is_up: it.is_caught_up && !it.is_damaged,
+                })
                 .collect(),
         };
         once(meta).chain(view.groups.iter().map(Self::of))
@@ -42,10 +49,15 @@ impl Quorum {
             .replicas
             .iter()
             .filter(|it| it.membership == Membership::Voter);
-        let mut voters: Vec<_> = voters.map(|it| (it.node, it.is_up)).collect();
+        let mut voters: Vec<_> = voters
+            .map(|it| Voter {
+                id: it.node,
+                is_up: it.is_up,
+            })
+            .collect();
         // No leader has reported since this node started.
         if voters.is_empty() {
-            voters.extend(group.planned.iter().map(|it| (*it, false)));
+            voters.extend(group.planned.iter().map(|&id| Voter { id, is_up: false }));
         }
         Self {
             group: group.id,
@@ -54,21 +66,21 @@ impl Quorum {
         }
     }
 
-    fn has_majority(&self, counts: impl Fn(NodeId, bool) -> bool) -> bool {
-        2 * self.voters.iter().filter(|it| counts(it.0, it.1)).count() > self.voters.len()
+    fn has_majority(&self, counts: impl Fn(&Voter) -> bool) -> bool {
+        2 * self.voters.iter().filter(|it| counts(it)).count() > self.voters.len()
     }
 
     /// For the meta group, the node's lease already proves the quorum.
     fn is_stalled(&self) -> bool {
-        !self.has_leader || !self.group.is_meta() && !self.has_majority(|_, is_up| is_up)
+        !self.has_leader || !self.group.is_meta() && !self.has_majority(|voter| voter.is_up)
     }
 
     fn is_reachable(&self, view: &ClusterView) -> bool {
-        self.has_majority(|id, _| view.node(id).is_some_and(|it| it.is_reachable))
+        self.has_majority(|voter| view.node(voter.id).is_some_and(|it| it.is_reachable))
     }
 
     fn includes(&self, node: Option<NodeId>) -> bool {
-        self.voters.iter().any(|it| Some(it.0) == node)
+        self.voters.iter().any(|it| Some(it.id) == node)
     }
 }
 
@@ -114,7 +126,7 @@ pub(crate) fn is_critical(view: &ClusterView) -> bool {
         .any(|it| {
             // Only its leader knows which replicas of a data group are up.
             let is_known = it.has_leader || it.group.is_meta();
-            !is_known || !it.has_majority(|id, is_up| is_up && Some(id) != view.own_id)
+            !is_known || !it.has_majority(|voter| voter.is_up && Some(voter.id) != view.own_id)
         })
 }
 
@@ -138,7 +150,7 @@ pub(crate) fn may_stop(view: &ClusterView, wall_now: Millis) -> bool {
             && it
                 .voters
                 .iter()
-                .all(|(id, is_up)| *is_up || Some(*id) == view.own_id)
+                .all(|voter| voter.is_up || Some(voter.id) == view.own_id)
     });
     is_turn && now_ms % TURN_MS < TURN_OPEN_MS && are_others_up
 }

@@ -41,7 +41,7 @@ async fn compare(state: &ApiState) -> Option<String> {
         .await
         .ok()?
         .by_node;
-    replies.iter().any(|it| it.1 != own).then(|| {
+    replies.iter().any(|(_, value)| value != own).then(|| {
         let nodes = replies
             .iter()
             .map(|(id, value)| format!("node {id} has {value}"));

@@ -102,7 +102,7 @@ impl Nodes {
         while let Some(outcome) = calls.join_next().await {
             outcomes.push(outcome.ok().ok_or_else(Problem::stopped)?);
         }
-        collections::sort_by_key(&mut outcomes, |it| it.0);
+        collections::sort_by_key(&mut outcomes, |(node, _)| *node);
         let (mut by_node, mut missing) = (Vec::new(), Missing::default());
         for (node, outcome) in outcomes {
             match outcome {
@@ -116,14 +116,17 @@ impl Nodes {
 
 impl<T> Replies<T> {
     pub(crate) fn into_parts(self) -> (impl Iterator<Item = T>, Missing) {
-        (self.by_node.into_iter().map(|it| it.1), self.missing)
+        (
+            self.by_node.into_iter().map(|(_, reply)| reply),
+            self.missing,
+        )
     }
 }
 
 impl<T> Replies<Option<T>> {
     /// The object that one of the nodes has. It is `None` only if all of them answered.
     pub(crate) fn found(self, what: &str) -> Result<Option<T>, Problem> {
-        let found = self.by_node.into_iter().find_map(|it| it.1);
+        let found = self.by_node.into_iter().find_map(|(_, reply)| reply);
         if found.is_none() {
             self.missing
                 .check(&format!("the state of {what} is unknown"))?;

@@ -67,7 +67,8 @@ pub(crate) async fn end(state: &ApiState, token: &str) -> Result<(), Problem> {
     }
     let replies = sync(state, hash(token)).await?;
     let view = cluster::view(state).unwrap_or_default();
-    let knows = |node| Some(node) == view.own_id || replies.by_node.iter().any(|it| it.0 == node);
+    let knows =
+        |node| Some(node) == view.own_id || replies.by_node.iter().any(|(id, _)| *id == node);
     if 2 * view.voters().filter(|it| knows(it.id)).count() > view.voters().count() {
         return Ok(());
     }
@@ -109,7 +110,7 @@ async fn sync(state: &ApiState, token: TokenHash) -> Result<Replies<Option<Recor
     let replies = Nodes::Others
         .ask(state, SyncSession { token, record })
         .await?;
-    for record in replies.by_node.iter().filter_map(|it| it.1.as_ref()) {
+    for record in replies.by_node.iter().filter_map(|(_, copy)| copy.as_ref()) {
         table.merge(record, state.clock.now());
     }
     Ok(replies)

@@ -44,7 +44,7 @@ impl CounterHistory {
         reading: Option<(CounterOrigin, u64)>,
     ) -> Option<u64> {
         let key = (family.name, labels.clone());
-        if reading.is_none_or(|it| it.1 == 0) && !self.0.contains_key(&key) {
+        if reading.is_none_or(|(_, value)| value == 0) && !self.0.contains_key(&key) {
             return reading.map(|_| 0);
         }
         let series = self.0.entry(key).or_default();

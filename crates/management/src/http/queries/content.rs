@@ -63,30 +63,30 @@ pub(crate) fn properties(
     let encoded = added
         .and_then(|it| it.add_to_amqp(&encoded))
         .unwrap_or(encoded);
-    let it = Properties::decode(&encoded).unwrap_or_default().values();
+    let values = Properties::decode(&encoded).unwrap_or_default().values();
     let texts = [
-        ("content_type", it.content_type),
-        ("content_encoding", it.content_encoding),
-        ("correlation_id", it.correlation_id),
-        ("reply_to", it.reply_to),
-        ("expiration", it.expiration),
-        ("message_id", it.message_id),
-        ("type", it.message_type),
-        ("user_id", it.user_id),
-        ("app_id", it.app_id),
-        ("cluster_id", it.cluster_id),
+        ("content_type", values.content_type),
+        ("content_encoding", values.content_encoding),
+        ("correlation_id", values.correlation_id),
+        ("reply_to", values.reply_to),
+        ("expiration", values.expiration),
+        ("message_id", values.message_id),
+        ("type", values.message_type),
+        ("user_id", values.user_id),
+        ("app_id", values.app_id),
+        ("cluster_id", values.cluster_id),
     ];
     let texts = texts.map(|(name, text)| {
         let text = text.map(|text| json!(String::from_utf8_lossy(text.as_bytes())));
         (name, text)
     });
     let others = [
-        ("delivery_mode", it.delivery_mode.map(Value::from)),
-        ("priority", it.priority.map(Value::from)),
-        ("timestamp", it.timestamp.map(Value::from)),
+        ("delivery_mode", values.delivery_mode.map(Value::from)),
+        ("priority", values.priority.map(Value::from)),
+        ("timestamp", values.timestamp.map(Value::from)),
         (
             "headers",
-            it.headers.map(|it| arguments::decode(it.as_bytes())),
+            values.headers.map(|it| arguments::decode(it.as_bytes())),
         ),
     ];
     let all = texts.into_iter().chain(others);
@@ -115,24 +115,24 @@ fn amqp_properties(content: Content<'_>, id: MessageId, offset: WallOffset) -> O
 }
 
 /// Whether the message has a TTL of its own.
-pub(crate) fn has_expiration(it: &Peeked) -> bool {
-    let content = Content::new(it.form, it.content.as_deref().unwrap_or_default());
-    properties_and_headers(content, it)
+pub(crate) fn has_expiration(message: &Peeked) -> bool {
+    let content = Content::new(message.form, message.content.as_deref().unwrap_or_default());
+    properties_and_headers(content, message)
         .0
         .contains_key("expiration")
 }
 
 pub(crate) fn properties_and_headers(
     content: Content<'_>,
-    it: &Peeked,
+    message: &Peeked,
 ) -> (Map<String, Value>, Map<String, Value>) {
-    if it.form == Form::Fila {
+    if message.form == Form::Fila {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let headers = content.headers();
         let headers = headers.map(|(name, value)| (text(&name), text(&value).into()));
         return (Map::new(), headers.collect_tree());
     }
-    let mut properties = properties(content, it.id, it.wall_offset, None);
+    let mut properties = properties(content, message.id, message.wall_offset, None);
     match properties.remove("headers") {
         Some(Value::Object(headers)) => (properties, headers),
         Some(_) | None => (properties, Map::new()),

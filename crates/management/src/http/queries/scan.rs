@@ -166,9 +166,9 @@ impl<'a> QueueScan<'a> {
         } else {
             let mut vhosts = listing::vhosts(self.client).await?;
             vhosts.retain(|it| vhost.is_none_or(|id| id == it.id));
-            for it in vhosts {
-                let homes = listing::homes(self.client, it.id).await?.into_iter();
-                all.extend(homes.map(|(name, group)| QueueSample::named(group, it.id, name)));
+            for info in vhosts {
+                let homes = listing::homes(self.client, info.id).await?.into_iter();
+                all.extend(homes.map(|(name, group)| QueueSample::named(group, info.id, name)));
             }
         }
         all.retain(|it| self.unavailable.contains(&it.group));

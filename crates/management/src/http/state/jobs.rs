@@ -124,8 +124,8 @@ impl Jobs {
     fn table(&self, now: Millis) -> MutexGuard<'_, JobTable> {
         let mut table = self.table.lock();
         let mut ended = UsageByVhost::default();
-        for it in &table.entries {
-            ended.add(it.vhost, usize::from(!it.is_running()));
+        for entry in &table.entries {
+            ended.add(entry.vhost, usize::from(!entry.is_running()));
         }
         table.entries.retain(|it| {
             let Some(ended_at_ms) = it.status.borrow().ended_at_ms else {

@@ -30,7 +30,9 @@ impl Names {
     fn new(view: &ClusterView) -> Self {
         let mut owners = BTreeMap::new();
         for node in &view.nodes {
-            for address in (node.info.listeners.iter()).filter_map(|it| it.1.parse().ok()) {
+            for address in
+                (node.info.listeners.iter()).filter_map(|(_, address)| address.parse().ok())
+            {
                 let owner = owners.entry(address).or_insert(Some(node.id));
                 owner.take_if(|it| *it != node.id);
             }
@@ -58,7 +60,9 @@ impl Names {
         {
             return (Nodes::One(node), addresses);
         }
-        let local = name.split_once(" -> ").and_then(|it| it.1.parse().ok());
+        let local = name
+            .split_once(" -> ")
+            .and_then(|(_, address)| address.parse().ok());
         let owner = local.and_then(|it: SocketAddr| *self.owners.get(&it)?);
         let owner = owner.filter(|_| self.is_shared);
         (owner.map_or(Nodes::All, Nodes::One), name)

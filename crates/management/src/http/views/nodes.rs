@@ -110,20 +110,20 @@ const PLUGINS: [&str; 4] = [
     "rabbitmq_prometheus",
 ];
 
-pub(crate) fn listener(state: &ApiState, it: &Listener) -> overview::Listener {
+pub(crate) fn listener(state: &ApiState, listener: &Listener) -> overview::Listener {
     overview::Listener {
         node: cluster::own_name(state),
-        protocol: it.protocol(),
-        ip_address: it.addr.ip().to_string(),
-        port: it.addr.port(),
+        protocol: listener.protocol(),
+        ip_address: listener.addr.ip().to_string(),
+        port: listener.addr.port(),
     }
 }
 
-pub(crate) fn context(state: &ApiState, it: &Listener) -> Option<Context> {
-    it.name.starts_with("http").then(|| Context {
+pub(crate) fn context(state: &ApiState, listener: &Listener) -> Option<Context> {
+    listener.name.starts_with("http").then(|| Context {
         node: cluster::own_name(state),
         description: "Tanda Management".to_owned(),
         path: "/".to_owned(),
-        port: it.addr.port().to_string(),
+        port: listener.addr.port().to_string(),
     })
 }

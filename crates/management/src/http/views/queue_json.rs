@@ -165,8 +165,8 @@ impl QueueRow<'_> {
                 .map(|it| (it.id, it.is_reachable))
                 .collect(),
         };
-        let listed = all.into_iter().filter(|it| it.1 || !only_up);
-        Some(listed.map(|it| cluster::name(Some(it.0))).collect())
+        let listed = all.into_iter().filter(|(_, is_up)| *is_up || !only_up);
+        Some(listed.map(|(node, _)| cluster::name(Some(node))).collect())
     }
 
     const fn state(&self) -> &'static str {

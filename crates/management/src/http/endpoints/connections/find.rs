@@ -35,9 +35,14 @@ pub(super) async fn find(
     let (nodes, addresses) = Names::of(state).resolve(name);
     selection.addresses = Some(addresses.to_owned());
     let Replies { by_node, missing } = nodes.ask(state, FindConnection(selection.clone())).await?;
-    let matches = by_node.into_iter().filter_map(|it| Some((it.0, it.1?)));
+    let matches = by_node
+        .into_iter()
+        .filter_map(|(node, found)| Some((node, found?)));
     let mut matches: Vec<_> = matches.collect();
-    let names: Vec<_> = matches.iter().map(|it| &*it.1.connection.name).collect();
+    let names: Vec<_> = matches
+        .iter()
+        .map(|(_, found)| &*found.connection.name)
+        .collect();
     if names.len() > 1 {
         return Err(Problem::new(
             StatusCode::CONFLICT,

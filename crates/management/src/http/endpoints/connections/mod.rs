@@ -27,21 +27,19 @@ use self::{
     find::find,
     list::{ListKind, Listed},
 };
-use crate::{
-    http::{
-        auth::AuthContext,
-        peers::Nodes,
-        protocol::{
-            Parameter,
-            body::Json,
-            pagination::{Columns, LIST_OPTIONS, Query},
-            problem::{Problem, no_vhost},
-        },
-        route_table::Routes,
-        state::{Api, ApiState},
-        views::connection_selection::{Access, Selection},
+use crate::http::{
+    auth::AuthContext,
+    peers::Nodes,
+    protocol::{
+        Parameter,
+        body::Json,
+        pagination::{Columns, LIST_OPTIONS, Query},
+        problem::{Problem, no_vhost},
     },
-    listing,
+    queries::vhosts,
+    route_table::Routes,
+    state::{Api, ApiState},
+    views::connection_selection::{Access, Selection},
 };
 
 const COLUMNS: &[Parameter] = &[("columns", "The fields to return, separated by commas")];
@@ -124,10 +122,9 @@ async fn visible_in(
 
 /// A virtual host that the principal may not see is not found.
 async fn find_vhost(state: &ApiState, auth: &AuthContext, name: &str) -> Result<VhostId, Problem> {
-    let all = listing::vhosts(&state.client).await?;
-    let found = all.into_iter().find(|it| it.name == name);
-    let visible = found.filter(|_| auth.principal.can_see_vhost(name));
-    Ok(visible.ok_or_else(|| no_vhost(name))?.id)
+    let found = vhosts::find(state, name).await?;
+    let is_visible = auth.principal.can_see_vhost(name);
+    is_visible.then_some(found.id).ok_or_else(|| no_vhost(name))
 }
 
 fn respond_with_item(query: &RawQuery, item: &impl Serialize) -> Result<Response, Problem> {

@@ -81,8 +81,8 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
 /// The alarms of the other nodes.
 fn of_peers(view: &ClusterView) -> impl Iterator<Item = Alert> {
     let alert = |resource: &str, what: &str, advice: &str| {
-        let short = outage::peer_alarms(view).filter(|it| it.1 == resource);
-        let nodes = outage::names(short.map(|it| it.0))?;
+        let short = outage::peer_alarms(view).filter(|(_, short)| *short == resource);
+        let nodes = outage::names(short.map(|(node, _)| node))?;
         Some(Alert {
             resource: resource.to_owned(),
             cause: format!("{what} is short on {nodes}. {}", effect(false)),

@@ -127,8 +127,8 @@ fn account(state: &ApiState, principal: &Principal) -> Account {
             .map(|all| {
                 let allowed = all
                     .iter()
-                    .filter(|it| !matches!(&*it.1.configure, "" | "^$"));
-                allowed.map(|it| it.0.to_string()).collect()
+                    .filter(|(_, granted)| !matches!(&*granted.configure, "" | "^$"));
+                allowed.map(|(vhost, _)| vhost.to_string()).collect()
             });
     Account {
         kind,

@@ -100,8 +100,7 @@ async fn open(
     if !state.client.supports(Feature::MessageRequests) {
         return Err(Problem::needs_finalize("an import of messages"));
     }
-    let (vhost, name) = (path.0.vhost, path.0.name);
-    let vhost_name = vhost.unwrap_or_else(|| auth.default_vhost().to_owned());
+    let (vhost_name, name) = path.0.resolve(auth);
     Ok(ReadableQueue {
         vhost: vhosts::id_of(state, &vhost_name).await?,
         vhost_name,

@@ -22,7 +22,7 @@ use tanda_model::{
 };
 
 use crate::http::{
-    auth::AuthContext,
+    auth::{AuthContext, scope},
     protocol::{EmptyAnswer, problem::Problem},
     queries::vhosts,
     route_table::Routes,
@@ -80,14 +80,7 @@ struct IdPath {
     id: String,
 }
 
-type QueuePath = Path<QueuePathSegments>;
-
-#[derive(Deserialize)]
-struct QueuePathSegments {
-    /// `None` = the virtual host that Fila serves.
-    vhost: Option<String>,
-    name: String,
-}
+type QueuePath = Path<scope::QueuePath>;
 
 /// A queue that the caller may consume from. It need not exist.
 #[derive(Clone, Debug)]
@@ -102,10 +95,10 @@ impl ReadableQueue {
     async fn open(
         state: &ApiState,
         auth: &AuthContext,
-        Path(QueuePathSegments { vhost, name }): QueuePath,
+        Path(path): QueuePath,
         action: &str,
     ) -> Result<Self, Problem> {
-        let vhost_name = vhost.unwrap_or_else(|| auth.default_vhost().to_owned());
+        let (vhost_name, name) = path.resolve(auth);
         auth.require_on_queue(Permission::Consume, &vhost_name, &name, action)?;
         let vhost = vhosts::id_of(state, &vhost_name).await?;
         Ok(Self {
@@ -125,10 +118,7 @@ impl ReadableQueue {
     }
 
     fn audit_name(&self) -> String {
-        match self.vhost_name.as_str() {
-            "/" => self.name.clone(),
-            vhost => format!("{vhost}/{}", self.name),
-        }
+        scope::audit_name(&self.vhost_name, &self.name)
     }
 
     fn problem(&self, error: BrowseError) -> Problem {

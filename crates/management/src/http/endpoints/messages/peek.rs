@@ -96,7 +96,7 @@ pub(super) async fn peek(
 
 impl Options {
     fn read(query: Vec<(String, String)>) -> Result<Self, Problem> {
-        let mut it = Self {
+        let mut options = Self {
             from: 0,
             limit: 20,
             payload_bytes: PAYLOAD_BYTES_DEFAULT,
@@ -105,22 +105,22 @@ impl Options {
         };
         for (name, value) in query {
             match name.as_str() {
-                "cursor" => it.from = cursor(&value)?,
-                "limit" => it.limit = number(&name, &value, 1..=1000)?,
-                "payload_bytes" => it.payload_bytes = payload_bytes(&value)?,
-                "encoding" => it.encoding = content::encoding(&value)?,
-                "state" => it.filter.state = Some(message::State::Other(value)),
-                "fairness_key" => it.filter.fairness_key = Some(value),
-                "header" => it.filter.header.push(value),
-                "contains" => it.filter.contains = Some(value),
-                "reason" => it.filter.reason = Some(value),
-                "dead_letters" => it.filter.dead_letters = filter::dead_letters(&value)?,
-                "origin" => it.filter.origin = Some(value),
-                "error" => it.filter.error = Some(value),
+                "cursor" => options.from = cursor(&value)?,
+                "limit" => options.limit = number(&name, &value, 1..=1000)?,
+                "payload_bytes" => options.payload_bytes = payload_bytes(&value)?,
+                "encoding" => options.encoding = content::encoding(&value)?,
+                "state" => options.filter.state = Some(message::State::Other(value)),
+                "fairness_key" => options.filter.fairness_key = Some(value),
+                "header" => options.filter.header.push(value),
+                "contains" => options.filter.contains = Some(value),
+                "reason" => options.filter.reason = Some(value),
+                "dead_letters" => options.filter.dead_letters = filter::dead_letters(&value)?,
+                "origin" => options.filter.origin = Some(value),
+                "error" => options.filter.error = Some(value),
                 _ => return Err(unknown_parameter(&name, PARAMETERS)),
             }
         }
-        Ok(it)
+        Ok(options)
     }
 }
 
@@ -151,35 +151,35 @@ fn number(name: &str, text: &str, range: RangeInclusive<usize>) -> Result<usize,
     })
 }
 
-pub(super) fn message(it: Peeked, encoding: &Encoding) -> Message {
-    let content = Content::new(it.form, it.content.as_deref().unwrap_or_default());
+pub(super) fn message(peeked: Peeked, encoding: &Encoding) -> Message {
+    let content = Content::new(peeked.form, peeked.content.as_deref().unwrap_or_default());
     let shown = content.payload().unwrap_or_default();
-    let truncated = (shown.len() as u64) < it.payload_bytes;
+    let truncated = (shown.len() as u64) < peeked.payload_bytes;
     let (payload, payload_encoding) = content::payload(shown, truncated, encoding);
-    let (properties, headers) = properties_and_headers(content, &it);
+    let (properties, headers) = properties_and_headers(content, &peeked);
     Message {
-        id: it.id.to_string(),
-        cursor: (it.position + 1).to_string(),
-        state: filter::api_state(it.state),
-        fairness_key: it.fairness_key,
-        weight: it.weight,
-        priority: it.priority,
-        attempts: it.failures,
-        redelivered: it.deliveries > u32::from(it.state == MessageState::Leased),
-        redrives: it.redrives,
-        enqueued_at_ms: it.wall_offset.to_wall(it.id.enqueued_at()).0,
-        due_at_ms: it.due_at.map(|at| it.wall_offset.to_wall(at).0),
-        persistent: !it.is_transient,
+        id: peeked.id.to_string(),
+        cursor: (peeked.position + 1).to_string(),
+        state: filter::api_state(peeked.state),
+        fairness_key: peeked.fairness_key,
+        weight: peeked.weight,
+        priority: peeked.priority,
+        attempts: peeked.failures,
+        redelivered: peeked.deliveries > u32::from(peeked.state == MessageState::Leased),
+        redrives: peeked.redrives,
+        enqueued_at_ms: peeked.wall_offset.to_wall(peeked.id.enqueued_at()).0,
+        due_at_ms: peeked.due_at.map(|at| peeked.wall_offset.to_wall(at).0),
+        persistent: !peeked.is_transient,
         exchange: content.exchange().to_owned(),
         routing_key: content.routing_key().to_owned(),
         properties,
         headers,
         payload,
         payload_encoding,
-        payload_bytes: it.payload_bytes,
+        payload_bytes: peeked.payload_bytes,
         truncated,
-        unreadable: it.content.is_none(),
-        dead_letter: it.dead_letter.map(|it| DeadLetter {
+        unreadable: peeked.content.is_none(),
+        dead_letter: peeked.dead_letter.map(|it| DeadLetter {
             reason: it.reason,
             error: it.error,
             queue: it.queue,

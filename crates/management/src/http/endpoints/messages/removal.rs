@@ -80,7 +80,11 @@ async fn start(
 fn check_selective(body: &Bytes, filter: &Filter) -> Result<(), Problem> {
     let body: Value = object(body)?;
     let fields = body.get("filter").and_then(Value::as_object);
-    if let Some((name, _)) = fields.into_iter().flatten().find(|it| it.1.is_null()) {
+    if let Some((name, _)) = fields
+        .into_iter()
+        .flatten()
+        .find(|(_, value)| value.is_null())
+    {
         return Err(bad(format!(
             "the filter's {name} is null; give it a value, or omit it"
         )));
@@ -150,7 +154,12 @@ fn audit_object(queue: &ReadableQueue, count: Option<u64>, filter: &Filter) -> S
     let (reason, error) = filter.reason_and_error();
     parts.extend(reason.map(|it| format!("reason {it}")));
     parts.extend(error.map(|_| "error text".to_owned()));
-    parts.extend(filter.headers.iter().map(|it| format!("header {}", it.0)));
+    parts.extend(
+        filter
+            .headers
+            .iter()
+            .map(|(name, _)| format!("header {name}")),
+    );
     parts.extend(
         filter
             .fairness_key

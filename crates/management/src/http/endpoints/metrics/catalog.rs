@@ -169,6 +169,6 @@ pub(super) fn has_family(name: &str) -> bool {
         || is_in(CONNECTIONS, name)
         || is_in(CHANNELS, name)
         || is_in(LOGINS, name)
-        || NODE.iter().any(|it| it.0 == name)
+        || NODE.iter().any(|(family, _)| *family == name)
         || [VHOST_STATUS, EXCHANGE_NAMES, EXCHANGE_BINDINGS].contains(&name)
 }

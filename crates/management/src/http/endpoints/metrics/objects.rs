@@ -121,8 +121,11 @@ impl ObjectScrape {
                 ..BindingFilter::default()
             };
             if let Some(slice) = client.ask(ReadBindings { filter, cursor }).await? {
-                for it in slice.items {
-                    *topology.bindings.entry((it.vhost, it.source)).or_default() += 1;
+                for binding in slice.items {
+                    *topology
+                        .bindings
+                        .entry((binding.vhost, binding.source))
+                        .or_default() += 1;
                 }
                 next = slice.next;
             }
@@ -193,7 +196,7 @@ impl ObjectScrape {
         let entries = self.state.registry.entries();
         let all = entries.iter().map(|it| (&it.name, it.status()));
         let all: Vec<_> = all
-            .filter(|it| self.includes(&it.1.session.vhost))
+            .filter(|(_, status)| self.includes(&status.session.vhost))
             .collect();
         // RabbitMQ uses the label `channel` for connections too.
         let labels = |vhost: &str, name| vec![("vhost", vhost.to_owned()), ("channel", name)];
@@ -224,7 +227,9 @@ impl Topology {
     fn families(&self, selection: &Selection) -> Families {
         let mut out = Families::default();
         let named = || {
-            let all = self.exchanges().filter(|it| !it.1.info.name.is_empty());
+            let all = self
+                .exchanges()
+                .filter(|(_, exchange)| !exchange.info.name.is_empty());
             all.map(|(mut labels, it)| {
                 labels.push(("type", it.info.kind.name().to_owned()));
                 (labels, it)

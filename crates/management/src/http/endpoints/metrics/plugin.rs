@@ -93,9 +93,11 @@ fn name_endpoint(families: &mut Families, endpoint: &str) {
 
 /// The selected metrics of the node, without their prefix.
 async fn node_families(state: &ApiState, selection: &Selection) -> Result<Families, Problem> {
-    let selected = catalog::NODE.into_iter().filter(|it| selection.names(it.0));
+    let selected = catalog::NODE
+        .into_iter()
+        .filter(|(family, _)| selection.names(family));
     let (names, mut out) = (
-        Vec::from_iter(selected.flat_map(|it| it.1)),
+        Vec::from_iter(selected.flat_map(|(_, metrics)| metrics)),
         Families::default(),
     );
     if names.is_empty() {

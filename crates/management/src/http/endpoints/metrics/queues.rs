@@ -174,8 +174,9 @@ impl TopQueues {
 
     /// Disregards the counters of each group whose leader has changed during the scrape.
     pub(super) fn check_leaders(&mut self, view: &ClusterView) {
-        for it in &mut self.listed {
-            it.source
+        for queue in &mut self.listed {
+            queue
+                .source
                 .take_if(|it| it.leader != view.leader_of(it.group));
         }
     }
@@ -222,15 +223,15 @@ impl TopQueues {
         let unnamed = || vec![("vhost", String::new()), ("queue", String::new())];
         for (name, help, value) in DEPTHS {
             let family = out.family(name, help);
-            for it in &self.listed {
-                family.add(it.labels(None), value(&it.sample.depths) as f64);
+            for queue in &self.listed {
+                family.add(queue.labels(None), value(&queue.sample.depths) as f64);
             }
             family.add(unnamed(), value(&self.omitted) as f64);
         }
         for ((name, help, value), omitted) in CONTROLS.into_iter().zip(self.omitted_controls) {
             let family = out.family(name, help);
-            for it in &self.listed {
-                family.add(it.labels(None), value(&it.controls) as f64);
+            for queue in &self.listed {
+                family.add(queue.labels(None), value(&queue.controls) as f64);
             }
             family.add(unnamed(), omitted as f64);
         }
@@ -256,25 +257,29 @@ impl TopQueues {
         ledgers::add_queues(out, history, &rows.collect::<Vec<_>>());
         for (name, help, value) in COUNTERS {
             let family = out.family(name, help);
-            for it in all() {
+            for queue in all() {
                 history.add(
                     family,
-                    it.labels(None),
-                    it.reading(value(it.sample.readings())),
+                    queue.labels(None),
+                    queue.reading(value(queue.sample.readings())),
                 );
             }
         }
         let help = "Messages that were cancelled, or removed by a filter";
         let family = out.family("tanda_queue_messages_cancelled_total", help);
-        for it in all() {
-            history.add(family, it.labels(None), it.reading(it.controls.cancelled));
+        for queue in all() {
+            history.add(
+                family,
+                queue.labels(None),
+                queue.reading(queue.controls.cancelled),
+            );
         }
         let help = "Messages moved to a dead-letter queue or exchange";
         let family = out.family("tanda_queue_messages_dead_lettered_total", help);
-        for it in all() {
-            for (reason, value) in it.sample.readings().dead_letters() {
-                let labels = it.labels(Some(("reason", reason.name())));
-                if let Some(total @ 1..) = history.total(family, &labels, it.reading(value)) {
+        for queue in all() {
+            for (reason, value) in queue.sample.readings().dead_letters() {
+                let labels = queue.labels(Some(("reason", reason.name())));
+                if let Some(total @ 1..) = history.total(family, &labels, queue.reading(value)) {
                     family.add(labels, total as f64);
                 }
             }
@@ -289,8 +294,8 @@ impl TopQueues {
         value: impl Fn(&QueueSample) -> f64,
     ) {
         let family = out.family(name, help);
-        for it in &self.listed {
-            family.add(it.labels(None), value(&it.sample));
+        for queue in &self.listed {
+            family.add(queue.labels(None), value(&queue.sample));
         }
     }
 

@@ -82,10 +82,10 @@ fn by_fraction(quotas: &[Quota]) -> Vec<(&Quota, &LimitUse)> {
     limits
 }
 
-fn fraction(it: &LimitUse) -> f64 {
-    match it.limit {
+fn fraction(quota: &LimitUse) -> f64 {
+    match quota.limit {
         None | Some(0) => 1.0,
-        Some(limit) => it.used.unwrap_or(0) as f64 / limit as f64,
+        Some(limit) => quota.used.unwrap_or(0) as f64 / limit as f64,
     }
 }
 

@@ -49,7 +49,9 @@ async fn show(state: Api, auth: AuthContext) -> Result<(Missing, Json<Overview>)
         visible_totals(&state, principal, vhosts).await?
     };
     let (totals, missing) = match principal.can_monitor() {
-        true => NodeTotals::sum(&state).await.map(|it| (Some(it.0), it.1))?,
+        true => NodeTotals::sum(&state)
+            .await
+            .map(|(totals, missing)| (Some(totals), missing))?,
         false => (None, Missing::default()),
     };
     let mut overview = Overview {

@@ -111,10 +111,10 @@ impl Policies {
         let (state, kind) = (&self.state, self.kind);
         let vhosts = tenants::visible_vhosts(state, &self.auth, vhost, "ListPolicies").await?;
         let mut all = Vec::new();
-        for it in vhosts.iter().filter(|it| self.can_read(&it.name)) {
-            let found = listing::policies(&mut state.client.clone(), it.id).await?;
+        for info in vhosts.iter().filter(|it| self.can_read(&it.name)) {
+            let found = listing::policies(&mut state.client.clone(), info.id).await?;
             let found = found.iter().filter(|one| one.kind == kind);
-            all.extend(found.map(|one| self.visible(&it.name, one)));
+            all.extend(found.map(|one| self.visible(&info.name, one)));
         }
         Ok(all)
     }

@@ -68,12 +68,14 @@ pub(crate) fn routes(routes: &mut Routes) {
 }
 
 /// `None` if nothing is paused or held.
-pub(super) fn summary_json(it: ControlSummary) -> Option<api::ControlSummary> {
-    (it.is_paused || it.paused_keys > 0 || it.held > 0).then_some(api::ControlSummary {
-        paused: it.is_paused,
-        paused_fairness_keys: it.paused_keys,
-        messages_held: it.held,
-    })
+pub(super) fn summary_json(summary: ControlSummary) -> Option<api::ControlSummary> {
+    (summary.is_paused || summary.paused_keys > 0 || summary.held > 0).then_some(
+        api::ControlSummary {
+            paused: summary.is_paused,
+            paused_fairness_keys: summary.paused_keys,
+            messages_held: summary.held,
+        },
+    )
 }
 
 async fn show(

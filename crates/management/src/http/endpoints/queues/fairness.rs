@@ -38,7 +38,10 @@ pub(super) fn add_deliveries(stats: &mut Stats, served: &Served, top: Option<usi
         }
     }
     let Some(top) = top else { return };
-    for (name, reading) in unlisted.into_iter().filter(|it| it.1.rate_milli > 0) {
+    for (name, reading) in unlisted
+        .into_iter()
+        .filter(|(_, reading)| reading.rate_milli > 0)
+    {
         let key = FairnessKey {
             key: name.to_owned(),
             ..FairnessKey::default()
@@ -59,6 +62,6 @@ pub(super) fn add_deliveries(stats: &mut Stats, served: &Served, top: Option<usi
 /// Keeps one key, if it has a backlog or recent deliveries.
 pub(super) fn select_key(stats: &mut Stats, mut served: Served, key: &str) {
     stats.fairness_keys.retain(|it| it.key == key);
-    served.keys.retain(|it| it.0 == key);
+    served.keys.retain(|(name, _)| name == key);
     add_deliveries(stats, &served, Some(usize::MAX));
 }

@@ -24,36 +24,30 @@ pub(super) async fn of(
     vhosts.retain(|it| it.id == vhost);
     let all: Vec<_> = queue_rows::with_queues(state, principal, vhosts, |rows| {
         rows.iter()
-            .map(|it| {
-                (
-                    it.sample.name.to_string(),
-                    it.is_unavailable,
-                    controls::summary_json(it.controls),
-                )
+            .map(|row| Summary {
+                name: row.sample.name.to_string(),
+                counts: None,
+                controls: controls::summary_json(row.controls),
+                unavailable: row.is_unavailable,
             })
             .collect()
     })
     .await?;
-    let mut queues = Vec::new();
-    for chunk in all.chunks(REQUESTS_MAX) {
+    let (mut queues, mut rest) = (Vec::new(), all.into_iter().peekable());
+    while rest.peek().is_some() {
         let mut requests = JoinSet::new();
-        for (name, unavailable, controls) in chunk.iter().cloned() {
+        for summary in rest.by_ref().take(REQUESTS_MAX) {
             let client = state.client.clone();
             requests.spawn(async move {
-                if unavailable {
-                    return Ok(Some(Summary {
-                        name,
-                        counts: None,
-                        controls,
-                        unavailable,
-                    }));
+                if summary.unavailable {
+                    return Ok(Some(summary));
                 }
+                let name = summary.name;
                 let found = client.ask(InspectQueue { vhost, name }).await?;
                 Ok::<_, ClientError>(found.ok().map(|it| Summary {
                     counts: Some(json::counts(&it.counts)),
                     name: it.name,
-                    controls,
-                    unavailable,
+                    ..summary
                 }))
             });
         }

@@ -13,7 +13,7 @@ use tanda_model::{
 
 use super::{samples::SampleRequest, settings};
 use crate::http::{
-    auth::AuthContext,
+    auth::{AuthContext, scope::audit_name},
     cluster,
     peers::Missing,
     principal::{self, Principal},
@@ -65,10 +65,7 @@ impl<'a> QueueRef<'a> {
         vhost: &str,
         name: &'a str,
     ) -> Result<Self, Problem> {
-        let audit_name = match vhost {
-            "/" => name.to_owned(),
-            vhost => format!("{vhost}/{name}"),
-        };
+        let audit_name = audit_name(vhost, name);
         let vhost = vhosts::id_of(state, vhost).await?;
         Ok(Self {
             state,

@@ -122,7 +122,7 @@ impl Inspection {
             holder: oldest.map(|it| inspector.holder(it.id, &it.status)),
             holds_scheduled_task,
             has_unsent_dead_letters: counts.dead_letters_waiting > 0,
-            throttle: details.buckets.first().map(|it| it.0.clone()),
+            throttle: details.buckets.first().map(|(name, _)| name.clone()),
             purpose: match trend.is_unattended() {
                 true => Some(inspector.purpose().await?),
                 false => None,
@@ -153,7 +153,8 @@ impl Inspector<'_> {
         let keys = self.controls.keys.iter().filter(|it| it.waiting > 0);
         let of_keys = keys.filter_map(|it| Some((it.pause?, Some(it))));
         let of_queue = self.controls.pause.map(|it| (it, None));
-        let (pause, key) = of_queue.or_else(|| of_keys.max_by_key(|it| it.0.elapsed_ms))?;
+        let (pause, key) =
+            of_queue.or_else(|| of_keys.max_by_key(|(pause, _)| pause.elapsed_ms))?;
         let now = self.deps.clock.wall_now();
         let names = AttentionSubject {
             fairness_key: key.map(|it| it.key.clone()),
@@ -215,9 +216,9 @@ impl Inspector<'_> {
             top: usize::MAX,
         };
         let served = self.deps.client.ask(request).await.ok()?.pop()?;
-        let own = served.keys.iter().find(|it| it.0 == key.key);
+        let own = served.keys.iter().find(|(name, _)| *name == key.key);
         let now = Deliveries {
-            of_tenant: own.map_or(0, |it| it.1.total),
+            of_tenant: own.map_or(0, |(_, reading)| reading.total),
             of_queue: served.all.total,
         };
         let (fairness_key, start) = (
@@ -348,8 +349,9 @@ impl Inspector<'_> {
             .as_ref()
             .filter(|_| details.dead_letter_queue.is_none());
         // The work that a delay queue forwards arrives as expired messages.
-        let cause = own.filter(|it| !was_consumed || it.1.reason != DeadLetterReason::Expired);
-        Some(match cause.and_then(|it| it.1.queue.clone()) {
+        let cause =
+            own.filter(|(_, cause)| !was_consumed || cause.reason != DeadLetterReason::Expired);
+        Some(match cause.and_then(|(_, cause)| cause.queue.clone()) {
             None => Purpose::of_name(&self.queue.name),
             source => Purpose::DeadLetters { source },
         })

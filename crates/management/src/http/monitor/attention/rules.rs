@@ -8,7 +8,7 @@ use tanda_model::Millis;
 use super::{
     condition::{Cause, Condition},
     inspection::{Inspection, Purpose},
-    trend::{Stall, Trend, backlog},
+    trend::{Failures, Stall, Trend, backlog},
 };
 
 /// A delivery that delays no other message may take this many thresholds.
@@ -141,8 +141,8 @@ impl Rules<'_> {
 
     /// A consumer that disconnects returns its messages once, which is not a period of failures.
     fn failures(&self) -> Option<Condition> {
-        let (first, last) = self.trend.failures?;
-        (first.until(last) >= self.threshold_ms).then(|| Cause::Retrying.since(first))
+        let Failures { first_at, last_at } = self.trend.failures?;
+        (first_at.until(last_at) >= self.threshold_ms).then(|| Cause::Retrying.since(first_at))
     }
 
     fn growth(&self) -> Option<Condition> {

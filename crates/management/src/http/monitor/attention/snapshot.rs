@@ -12,7 +12,11 @@ use super::condition::Condition;
 use crate::collections::CollectTree;
 
 /// A queue's virtual host and name.
-pub(crate) type QueueName = (VhostId, Arc<str>);
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct QueueName {
+    pub(crate) vhost: VhostId,
+    pub(crate) name: Arc<str>,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Snapshot {
@@ -52,9 +56,8 @@ impl Snapshot {
     }
 
     fn index_of(&self, queue: &QueueSample) -> Option<usize> {
-        self.indexes
-            .get(&(queue.vhost, Arc::clone(&queue.name)))
-            .copied()
+        let (vhost, name) = (queue.vhost, Arc::clone(&queue.name));
+        self.indexes.get(&QueueName { vhost, name }).copied()
     }
 
     pub(crate) fn summary(&self, entry: &Entry) -> AttentionSummary {

@@ -32,12 +32,24 @@ pub(super) struct Trend {
     pub(super) parked_since: Option<Millis>,
     /// Dead letters have been waiting for their target.
     pub(super) unsent_since: Option<Millis>,
-    /// The first and the last failure of a period with no more completions than failures.
-    pub(super) failures: Option<(Millis, Millis)>,
+    pub(super) failures: Option<Failures>,
     pub(super) growth: Growth,
     pub(super) inspection: Option<Arc<Inspection>>,
-    /// The number of inspections that have failed in a row, and the time of the last.
-    pub(super) failed_inspections: Option<(u32, Millis)>,
+    pub(super) failed_inspections: Option<FailedInspections>,
+}
+
+/// A period with no more completions than failures.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Failures {
+    pub(super) first_at: Millis,
+    pub(super) last_at: Millis,
+}
+
+/// Inspections that have failed in a row.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FailedInspections {
+    pub(super) count: u32,
+    pub(super) last_at: Millis,
 }
 
 /// Counters of the queue's leader.
@@ -121,14 +133,18 @@ impl Trend {
         }
         self.failures = match self.failures {
             _ if completed > failed => None,
-            period if failed > 0 => Some((period.map_or(now, |it| it.0), now)),
+            period if failed > 0 => Some(Failures {
+                first_at: period.map_or(now, |it| it.first_at),
+                last_at: now,
+            }),
             // A long backoff ends no listed period.
-            Some((first, last))
-                if sample.depths.delayed > 0 && first.until(last) >= threshold_ms =>
+            Some(period)
+                if sample.depths.delayed > 0
+                    && period.first_at.until(period.last_at) >= threshold_ms =>
             {
-                Some((first, last))
+                Some(period)
             }
-            period => period.filter(|it| it.1.until(now) <= 2 * threshold_ms),
+            period => period.filter(|it| it.last_at.until(now) <= 2 * threshold_ms),
         };
         self.growth
             .record(now, backlog(&sample.depths), threshold_ms);
@@ -139,10 +155,15 @@ impl Trend {
 
     /// `None` is a failed inspection.
     pub(super) fn on_inspected(&mut self, inspection: Option<Inspection>) {
-        let failures = self.failed_inspections.take().map_or(0, |it| it.0);
+        let failures = self.failed_inspections.take().map_or(0, |it| it.count);
         match inspection {
             Some(it) => self.inspection = Some(Arc::new(it)),
-            None => self.failed_inspections = Some((failures.saturating_add(1), self.seen_at)),
+            None => {
+                self.failed_inspections = Some(FailedInspections {
+                    count: failures.saturating_add(1),
+                    last_at: self.seen_at,
+                })
+            }
         }
     }
 

@@ -10,8 +10,13 @@ use tanda_model::{GroupId, Millis, manage::monitor::QueueSample};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    AttentionMonitor, Snapshot, condition::Cause, inspection::Inspection, offload, rules::Rules,
-    snapshot::Entry, trend::Trend,
+    AttentionMonitor, Snapshot,
+    condition::Cause,
+    inspection::Inspection,
+    offload,
+    rules::Rules,
+    snapshot::{Entry, QueueName},
+    trend::Trend,
 };
 use crate::{
     collections::CollectTree,
@@ -112,7 +117,7 @@ impl Updater {
 fn due_inspections(monitor: &AttentionMonitor, round_at: Millis) -> Vec<(QueueKey, Trend)> {
     let (trends, threshold_ms) = (monitor.trends.lock(), monitor.threshold_ms);
     let mut classes: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (key, trend) in trends.iter().filter(|it| it.1.seen_at >= round_at) {
+    for (key, trend) in trends.iter().filter(|(_, trend)| trend.seen_at >= round_at) {
         let (last, depths) = (trend.inspection.as_deref(), &trend.depths);
         let has_condition = last.is_some_and(Inspection::has_condition);
         let is_inert = trend.is_unattended() && depths.behind == 0 && !has_condition;
@@ -121,7 +126,7 @@ fn due_inspections(monitor: &AttentionMonitor, round_at: Millis) -> Vec<(QueueKe
             Some(last) if is_inert => last.at.after_ms(threshold_ms),
             Some(last) => last.at,
         };
-        let failed_at = trend.failed_inspections.map(|it| it.1);
+        let failed_at = trend.failed_inspections.map(|it| it.last_at);
         let due_at = failed_at.unwrap_or(due_at);
         let is_needed = has_condition || failed_at.is_some() || depths.messages > depths.delayed;
         if due_at <= trend.seen_at && is_needed {
@@ -155,7 +160,10 @@ fn fill(
         if let Some(since) = snapshot.missing_groups.get(&sample.group) {
             leaderless.insert(sample.group);
             snapshot.entries.push(Entry {
-                queue: (sample.vhost, sample.name),
+                queue: QueueName {
+                    vhost: sample.vhost,
+                    name: sample.name,
+                },
                 depths: sample.depths,
                 condition: Cause::Unavailable.since(*since),
             });
@@ -167,15 +175,18 @@ fn fill(
             trend.on_inspected(inspection);
         }
     }
-    for (QueueKey(vhost, _), trend) in trends.iter().filter(|it| !leaderless.contains(&it.1.group))
+    for (QueueKey(vhost, _), trend) in trends
+        .iter()
+        .filter(|(_, trend)| !leaderless.contains(&trend.group))
     {
-        let (rules, queue) = (
-            Rules {
-                trend,
-                threshold_ms,
-            },
-            (*vhost, Arc::clone(&trend.name)),
-        );
+        let rules = Rules {
+            trend,
+            threshold_ms,
+        };
+        let queue = QueueName {
+            vhost: *vhost,
+            name: Arc::clone(&trend.name),
+        };
         if let Some(condition) = rules.condition() {
             snapshot.entries.push(Entry {
                 queue,
@@ -184,7 +195,7 @@ fn fill(
             });
         } else if rules.is_undecided() {
             snapshot.undecided.push(queue);
-        } else if trend.failed_inspections.is_some_and(|it| it.0 > 1) {
+        } else if trend.failed_inspections.is_some_and(|it| it.count > 1) {
             // One failure may only mean that the queue was deleted after its sample.
             snapshot.uninspected.push(queue);
         }

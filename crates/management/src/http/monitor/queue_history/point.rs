@@ -22,17 +22,17 @@ pub(crate) struct Point {
 
 impl Point {
     pub(crate) fn of(sample: &QueueSample, leader: Option<NodeId>, at: Millis) -> Self {
-        let it = &sample.depths;
+        let depths = &sample.depths;
         Self {
             at_ms: at.0,
             lengths: [
-                it.messages,
-                it.ready,
-                it.unacked,
-                it.delayed,
-                it.throttled,
-                it.behind,
-                it.parked,
+                depths.messages,
+                depths.ready,
+                depths.unacked,
+                depths.delayed,
+                depths.throttled,
+                depths.behind,
+                depths.parked,
             ],
             counters: sample.readings().counters.map(|it| it.total),
             gaps: 0,
@@ -80,7 +80,11 @@ impl Point {
     pub(super) fn decode(mut base: Self, bytes: &mut &[u8]) -> Option<Self> {
         let mask: u32;
         (mask, *bytes) = postcard::take_from_bytes(bytes).ok()?;
-        for (_, field) in base.fields().enumerate().filter(|it| mask >> it.0 & 1 == 1) {
+        for (_, field) in base
+            .fields()
+            .enumerate()
+            .filter(|(bit, _)| mask >> bit & 1 == 1)
+        {
             let difference;
             (difference, *bytes) = postcard::take_from_bytes(bytes).ok()?;
             *field = field.wrapping_add_signed(difference);

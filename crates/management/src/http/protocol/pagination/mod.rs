@@ -154,12 +154,16 @@ impl Pages {
                 (Some(path), Some(item)) => key(item, path),
                 _ => SortKey::Missing,
             };
-            (key, index)
+            Keyed { key, index }
         });
         let order = |a: &Keyed<'_>, b: &Keyed<'_>| {
-            let items = all.get(a.1).zip(all.get(b.1));
+            let items = all.get(a.index).zip(all.get(b.index));
             let by_default = || items.map_or(Ordering::Equal, |(a, b)| default_order(a, b));
-            let order = a.0.compare(&b.0).then_with(by_default).then(a.1.cmp(&b.1));
+            let order = a
+                .key
+                .compare(&b.key)
+                .then_with(by_default)
+                .then(a.index.cmp(&b.index));
             if self.is_reversed {
                 order.reverse()
             } else {
@@ -211,8 +215,10 @@ impl Pages {
     }
 }
 
-/// An item's sort key and index.
-type Keyed<'a> = (SortKey<'a>, usize);
+struct Keyed<'a> {
+    key: SortKey<'a>,
+    index: usize,
+}
 
 fn sort_key<'a>(row: &'a impl Row, path: &str) -> SortKey<'a> {
     let key = row.sort_key(path);
@@ -235,5 +241,5 @@ fn sorted_range<'a>(
         keyed.drain(..start);
     }
     keyed.sort_unstable_by(order);
-    keyed.into_iter().map(|(_, index)| index).collect()
+    keyed.into_iter().map(|it| it.index).collect()
 }

@@ -104,7 +104,7 @@ impl Selection {
 
     fn new(snapshot: Arc<Snapshot>, principal: Principal, options: &Options) -> Self {
         let sees_all = sees_all_queues(&principal);
-        let is_selected = |(vhost, queue): &QueueName| {
+        let is_selected = |QueueName { vhost, name: queue }: &QueueName| {
             snapshot.vhosts.get(vhost).is_some_and(|vhost| {
                 options.vhost.as_ref().is_none_or(|it| it == vhost)
                     && options.queue.as_deref().is_none_or(|it| it == &**queue)
@@ -186,7 +186,10 @@ impl Selection {
     }
 
     fn item(&self, state: &ApiState, clients: &Clients, entry: &Entry) -> Option<AttentionItem> {
-        let (vhost, queue) = (self.snapshot.vhosts.get(&entry.queue.0)?, &*entry.queue.1);
+        let (vhost, queue) = (
+            self.snapshot.vhosts.get(&entry.queue.vhost)?,
+            &*entry.queue.name,
+        );
         let (principal, found) = (&self.principal, entry.condition.subject.as_deref());
         // Tenants, consumers and messages need the same permission as an explanation.
         let visible = found.filter(|_| principal.can_inspect(vhost, queue));

@@ -132,7 +132,7 @@ impl Sentences<'_> {
         let count = counted(self.held(), "dead letter");
         let source = self.subject.source_queue.as_deref();
         let source = source.map(|it| format!(", most recently from {}", quoted(it)));
-        let exact = exact_flag(&self.entry.queue.1);
+        let exact = exact_flag(&self.entry.queue.name);
         let groups = self.command("queue dead-letters", None, exact);
         (
             format!("The queue holds {count}{}.", source.unwrap_or_default()),
@@ -155,7 +155,10 @@ impl Sentences<'_> {
     }
 
     fn command(&self, verb: &str, argument: Option<&str>, flags: &str) -> String {
-        let arguments: Vec<_> = [&*self.entry.queue.1].into_iter().chain(argument).collect();
+        let arguments: Vec<_> = [&*self.entry.queue.name]
+            .into_iter()
+            .chain(argument)
+            .collect();
         self.commands.queue(verb, &arguments, flags)
     }
 

@@ -52,11 +52,11 @@ async fn show(
     state: Api,
     auth: AuthContext,
     path: QueuePath,
-    Path(it): Path<IdPath>,
+    Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
 ) -> Details {
     let queue = ReadableQueue::open(&state, &auth, path, "ShowMessage").await?;
-    let options = Options::read(it.id, &uri, options::SHOW)?;
+    let options = Options::read(id, &uri, options::SHOW)?;
     let mut request = MessageRequest::new(&state, auth, queue, options)?;
     match request.read().await? {
         Some(report) if report.message.is_some() => request.respond(report).await,
@@ -68,12 +68,12 @@ async fn cancel(
     state: Api,
     auth: AuthContext,
     path: QueuePath,
-    Path(it): Path<IdPath>,
+    Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
 ) -> Details {
     const ACTION: &str = "CancelMessage";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
-    let options = Options::read(it.id, &uri, options::CANCEL)?;
+    let options = Options::read(id, &uri, options::CANCEL)?;
     let force = options.force;
     let mut request = MessageRequest::new(&state, auth, queue, options)?;
     let mut report = request.change(ACTION, Action::Cancel { force }).await?;
@@ -85,12 +85,12 @@ async fn release(
     state: Api,
     auth: AuthContext,
     path: QueuePath,
-    Path(it): Path<IdPath>,
+    Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
 ) -> Details {
     const ACTION: &str = "ReleaseMessage";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
-    let options = Options::read(it.id, &uri, options::SHOW)?;
+    let options = Options::read(id, &uri, options::SHOW)?;
     let mut request = MessageRequest::new(&state, auth, queue, options)?;
     let mut report = request.change(ACTION, Action::Release).await?;
     // The release is durable, so a failed read must not fail the request.

@@ -39,9 +39,14 @@ impl Options {
     pub(super) fn read(id: String, uri: &Uri, known: &[Parameter]) -> Result<Self, Problem> {
         let query = Query::<Vec<(String, String)>>::try_from_uri(uri);
         let query = query.map_err(|error| bad(error.body_text()))?;
-        let value = |name: &str| query.iter().find(|it| it.0 == name).map(|it| &*it.1);
+        let value = |name: &str| {
+            query
+                .iter()
+                .find(|(key, _)| key == name)
+                .map(|(_, value)| &**value)
+        };
         for (name, text) in query.iter() {
-            if known.iter().all(|it| it.0 != name) {
+            if known.iter().all(|(key, _)| key != name) {
                 return Err(peek::unknown_parameter(name, known));
             }
             if value(name) != Some(text) {

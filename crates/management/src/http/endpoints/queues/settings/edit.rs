@@ -254,7 +254,7 @@ impl<'a> Edit<'a> {
     }
 
     fn authorize_changes(&self, changes: &Changes) -> Result<(), Problem> {
-        if changes.0.iter().any(|it| it.0.is_script()) {
+        if changes.0.iter().any(|(setting, _)| setting.is_script()) {
             self.authorize(|it| it.authorize_scripts(self.name))?;
         }
         let arguments = changes.values().to_table("x-");
