@@ -23,6 +23,6 @@ pub use self::{
     auth::guard::check_host,
     deps::{ApiDeps, Listener},
     endpoints::upgrade::{SessionEndpoint, SessionLogin, SessionUpgrade, UpgradedConnection},
-    protocol::{problem::Problem, without_port},
+    protocol::{Problem, without_port},
     server::{HttpService, UpgradeEndpoint},
 };

@@ -16,10 +16,8 @@ use axum::{
     response::Response,
 };
 
-use crate::http::{
-    protocol::{problem::Problem, without_port},
-    state::Api,
-};
+use crate::http::protocol::{Problem, without_port};
+use crate::http::state::Api;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 

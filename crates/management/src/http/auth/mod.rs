@@ -34,7 +34,7 @@ use self::guard::UnknownHost;
 pub(crate) use self::presented::{Presented, presented};
 use super::{
     principal::Principal,
-    protocol::{Peer, activity::Activity, cookie, paths, problem::Problem},
+    protocol::{Peer, Problem, activity::Activity, cookie, paths},
     state::{Api, ApiState},
 };
 

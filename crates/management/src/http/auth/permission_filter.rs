@@ -2,14 +2,8 @@
 
 use tanda_model::Permission;
 
-use crate::http::{
-    principal::Principal,
-    protocol::{
-        Parameter,
-        pagination::{Query, bad_query},
-        problem::Problem,
-    },
-};
+use crate::http::principal::Principal;
+use crate::http::protocol::{Parameter, Problem, Query, bad_query};
 
 #[derive(Clone, Copy)]
 pub(crate) struct PermissionFilter(Option<Permission>);

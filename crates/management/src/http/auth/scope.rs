@@ -15,12 +15,10 @@ use tanda_session::{
 };
 
 use super::AuthContext;
-use crate::http::{
-    principal::Principal,
-    protocol::{body::refused, problem::Problem},
-    queries::vhosts,
-    state::ApiState,
-};
+use crate::http::principal::Principal;
+use crate::http::protocol::{Problem, refused};
+use crate::http::queries::vhosts;
+use crate::http::state::ApiState;
 
 /// The default exchange's name in paths and permissions.
 const DEFAULT_EXCHANGE: &str = "amq.default";

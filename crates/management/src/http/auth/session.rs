@@ -7,19 +7,17 @@ use axum::{
 use data_encoding::BASE64URL_NOPAD;
 use tanda_runtime::{listen::ClientAddr, random};
 
-use crate::http::{
-    cluster,
-    peers::{Missing, sessions},
-    principal::{Principal, credential::SessionCredential},
-    protocol::{
-        cookie::{self, OverTls},
-        paths,
-        problem::Problem,
-    },
-    state::{
-        ApiState,
-        sessions::{LIFETIME_SECONDS, Login},
-    },
+use crate::http::cluster;
+use crate::http::peers::{Missing, sessions};
+use crate::http::principal::{Principal, credential::SessionCredential};
+use crate::http::protocol::{
+    Problem,
+    cookie::{self, OverTls},
+    paths,
+};
+use crate::http::state::{
+    ApiState,
+    sessions::{LIFETIME_SECONDS, Login},
 };
 
 /// Whether the request is answered without a login: it shows or ends a session.

@@ -4,11 +4,9 @@
 use tanda_runtime::users::tenant_of;
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::http::{
-    principal::{Principal, UserSource},
-    protocol::{activity::Activity, problem::Problem},
-    state::ApiState,
-};
+use crate::http::principal::{Principal, UserSource};
+use crate::http::protocol::{Problem, activity::Activity};
+use crate::http::state::ApiState;
 
 /// Waits until the request may run. Operators need no permit, nor does a broker's only tenant.
 pub(crate) async fn admit(

@@ -8,7 +8,7 @@ use tanda_api::health::Alert;
 use tanda_model::{ClusterView, NodeView, OwnState};
 
 use super::quorum;
-use crate::http::protocol::problem::Problem;
+use crate::http::protocol::Problem;
 
 pub(crate) const GROUP_ADVICE: &str =
     "start any missing node; `tanda cluster status --queues` lists the queues of each group";

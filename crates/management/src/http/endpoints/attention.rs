@@ -3,14 +3,12 @@
 use axum::extract::{Query, rejection::QueryRejection};
 use tanda_api::attention::Attention;
 
-use crate::http::{
-    auth::AuthContext,
-    protocol::{Answer, body::Json, pagination::bad_query},
-    queries::vhosts,
-    route_table::Routes,
-    state::Api,
-    views::attention::{Options, report},
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, bad_query};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
+use crate::http::views::attention::{Options, report};
 
 const LIMIT_MAX: usize = 1000;
 

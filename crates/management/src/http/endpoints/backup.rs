@@ -25,12 +25,12 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{
-    blocking,
-    http::{
-        auth::AuthContext, cluster, protocol::problem::Problem, route_table::Routes, state::Api,
-    },
-};
+use crate::blocking;
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::protocol::Problem;
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 /// Number of chunks, about 1 MiB each, read ahead of the client.
 const AHEAD: usize = 4;

@@ -4,18 +4,12 @@ use axum::{extract::Path, http::StatusCode};
 use serde_json::Value;
 use tanda_api::broker::{AuthAttempts, FeatureFlag};
 
-use crate::http::{
-    auth::AuthContext,
-    cluster,
-    protocol::{
-        Answer, EmptyAnswer,
-        body::{Json, bad},
-        problem::Problem,
-    },
-    route_table::Routes,
-    state::{Api, ApiState},
-    views::nodes,
-};
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::nodes;
 
 /// RabbitMQ's feature flags whose behaviour Tanda has. None of them can be disabled.
 const FEATURE_FLAGS: [(&str, &str); 7] = [

@@ -13,20 +13,14 @@ use tanda_api::{
 use tanda_model::{VhostInfo, admin::admin_call};
 use tokio::sync::Mutex;
 
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, Problem, bad};
+use crate::http::queries::vhosts;
+use crate::http::route_table::{Routes, dialect::Dialect};
+use crate::http::state::{Api, ApiState};
 use crate::{
     blocking,
     definitions::{self, Broker, Definitions, policy::preview::Proposal},
-    http::{
-        auth::AuthContext,
-        protocol::{
-            Answer,
-            body::{Json, bad},
-            problem::Problem,
-        },
-        queries::vhosts,
-        route_table::{Routes, dialect::Dialect},
-        state::{Api, ApiState},
-    },
 };
 
 const DOCUMENT_BYTES_MAX: usize = 32 << 20;

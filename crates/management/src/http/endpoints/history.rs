@@ -4,17 +4,13 @@ use serde::{Deserialize, Serialize};
 use tanda_api::overview::{self, Sample};
 use tanda_model::Millis;
 
-use crate::{
-    collections,
-    http::{
-        auth::AuthContext,
-        monitor::broker_history::INTERVAL_MS,
-        peers::{Call, Missing, Nodes},
-        protocol::{body::Json, problem::Problem},
-        route_table::Routes,
-        state::{Api, ApiState},
-    },
-};
+use crate::collections;
+use crate::http::auth::AuthContext;
+use crate::http::monitor::broker_history::INTERVAL_MS;
+use crate::http::peers::{Call, Missing, Nodes};
+use crate::http::protocol::{Json, Problem};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get("/api/tanda/history", "Show recent rates and depths", show);

@@ -18,18 +18,13 @@ use tanda_model::{
 use tanda_runtime::random;
 use tanda_session::secret::Secret;
 
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        Answer, EmptyAnswer,
-        body::{Json, bad, object, text},
-        pagination::{LIST_OPTIONS, Pages},
-        problem::{Problem, no_key},
-    },
-    queries::vhosts,
-    route_table::Routes,
-    state::Api,
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{
+    Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_key, object, text,
 };
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 const GRANTS_EXPECTED: &str = "grants must be a list of {kind, pattern}";
 

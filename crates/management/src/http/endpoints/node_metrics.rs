@@ -7,14 +7,12 @@ use tanda_model::WallOffset;
 use tanda_node::NodeStats;
 use tanda_runtime::{platform, shard::ShardStatus};
 
-use crate::http::{
-    auth::AuthContext,
-    cluster,
-    peers::{Call, Nodes},
-    protocol::{Answer, body::Json, pagination::Query, problem::Problem},
-    route_table::Routes,
-    state::{Api, ApiState},
-};
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::peers::{Call, Nodes};
+use crate::http::protocol::{Answer, Json, Problem, Query};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 pub(super) fn routes(routes: &mut Routes) {
     let route = routes.get("/api/tanda/node", "Show a node's internal metrics", show);

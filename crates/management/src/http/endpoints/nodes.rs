@@ -8,23 +8,14 @@ use tanda_api::{
 };
 use tanda_runtime::platform;
 
-use crate::{
-    collections::CollectTree,
-    http::{
-        auth::AuthContext,
-        cluster::{self, id_of},
-        peers::{Call, Missing, Nodes},
-        protocol::{
-            Answer,
-            body::Json,
-            pagination::{LIST_OPTIONS, Pages},
-            problem::Problem,
-        },
-        route_table::Routes,
-        state::{Api, ApiState},
-        views::nodes::{describe, peers, status_of},
-    },
-};
+use crate::collections::CollectTree;
+use crate::http::auth::AuthContext;
+use crate::http::cluster::{self, id_of};
+use crate::http::peers::{Call, Missing, Nodes};
+use crate::http::protocol::{Answer, Json, LIST_OPTIONS, Pages, Problem};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::nodes::{describe, peers, status_of};
 
 /// Parts of an Erlang node's memory that Tanda does not have. Clients require them.
 const ERLANG_PARTS: &str = "allocated_unused atom code connection_channels connection_other \

@@ -18,24 +18,16 @@ use tanda_model::{
 };
 use tanda_runtime::users::{Pattern, PatternOf};
 
-use crate::{
-    http::{
-        auth::AuthContext,
-        protocol::{
-            Answer, EmptyAnswer,
-            body::{Json, bad, object, put_status, text},
-            problem::Problem,
-        },
-        queries::vhosts,
-        route_table::{Route, Routes, dialect::Dialect},
-        state::{Api, ApiState},
-        tenants::{
-            permissions::change,
-            users::{find, users},
-        },
-    },
-    listing::{permissions_json, topics_json},
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, text};
+use crate::http::queries::vhosts;
+use crate::http::route_table::{Route, Routes, dialect::Dialect};
+use crate::http::state::{Api, ApiState};
+use crate::http::tenants::{
+    permissions::change,
+    users::{find, users},
 };
+use crate::listing::{permissions_json, topics_json};
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.group(Route::error_object, |routes| {

@@ -6,13 +6,11 @@ use axum::{
 };
 use tanda_model::admin::admin_call::UnsetConfig;
 
-use crate::http::{
-    auth::AuthContext,
-    protocol::{EmptyAnswer, pagination::Query, problem::Problem},
-    queries::vhosts,
-    route_table::Routes,
-    state::Api,
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{EmptyAnswer, Problem, Query};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes

@@ -4,15 +4,10 @@ use serde_json::Value;
 use tanda_api::queue::{CheckScripts, ScriptsChecked};
 use tanda_model::{Feature, VhostId, admin::admin_call};
 
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        Answer,
-        body::{Json, fields},
-    },
-    route_table::Routes,
-    state::Api,
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, fields};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes

@@ -8,18 +8,11 @@ use tanda_model::{
     KvRequest, Permission, RankingPart, RankingSpan, VhostId,
 };
 
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        Answer,
-        body::{Json, bad},
-        pagination::Query,
-        problem::{Problem, no_vhost},
-    },
-    queries::vhosts,
-    route_table::Routes,
-    state::{Api, ApiState},
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, Problem, Query, bad, no_vhost};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 const PAGE_SIZE: u8 = 50;
 const GLOB_BYTES_MAX: usize = 255;

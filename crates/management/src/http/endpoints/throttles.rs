@@ -8,22 +8,13 @@ use tanda_model::{
     admin::admin_call, manage::throttles::ListThrottles,
 };
 
-use crate::{
-    http::{
-        auth::AuthContext,
-        cluster,
-        protocol::{
-            Answer,
-            body::Json,
-            pagination::Query,
-            problem::{Problem, no_vhost},
-        },
-        route_table::Routes,
-        state::Api,
-        views::throttles,
-    },
-    listing,
-};
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::protocol::{Answer, Json, Problem, Query, no_vhost};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
+use crate::http::views::throttles;
+use crate::listing;
 
 const PAGE_SIZE: usize = 100;
 const BUCKETS_MAX: u32 = 100;

@@ -16,14 +16,12 @@ use tanda_runtime::{listen::ConnectionSlot, users::Authenticated};
 use tanda_session::Actor;
 use tokio::sync::watch;
 
-use crate::http::{
-    auth::{self, AuthContext},
-    principal::{Principal, UserSource},
-    protocol::{body::bad, cookie::OverTls, pagination::Query, problem::Problem},
-    queries::vhosts,
-    route_table::Routes,
-    state::{Api, ApiState},
-};
+use crate::http::auth::{self, AuthContext};
+use crate::http::principal::{Principal, UserSource};
+use crate::http::protocol::{Problem, Query, bad, cookie::OverTls};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 /// Serves the messaging protocols on upgraded connections.
 pub trait SessionEndpoint: fmt::Debug + Send + Sync {

@@ -20,25 +20,17 @@ use tanda_model::{
 use tanda_runtime::users::{Authenticator, password, tag_warning};
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
-use crate::{
-    collections::CollectTree,
-    definitions::limits,
-    http::{
-        auth::AuthContext,
-        protocol::{
-            Answer, EmptyAnswer,
-            body::{Json, bad, object, put_status, text},
-            pagination::{LIST_OPTIONS, Pages},
-            problem::{Problem, no_user},
-        },
-        route_table::Routes,
-        state::{Api, ApiState},
-        tenants::{
-            quotas,
-            users::{find, users},
-        },
-    },
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{
+    Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_user, object, put_status, text,
 };
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::tenants::{
+    quotas,
+    users::{find, users},
+};
+use crate::{collections::CollectTree, definitions::limits};
 
 /// Stands for an argon2id hash, which no RabbitMQ tool can use. An empty string would not do: a
 /// tool that writes back what it read would remove the password.

@@ -21,24 +21,18 @@ use tanda_model::{
     },
 };
 
-use crate::{
-    definitions::metadata::{self, MetadataChange},
-    http::{
-        auth::AuthContext,
-        cluster,
-        protocol::{
-            Answer, EmptyAnswer,
-            body::{Json, bad, object, put_status, refused},
-            pagination::{LIST_OPTIONS, Pages},
-            problem::{Problem, no_vhost},
-        },
-        queries::vhosts::find,
-        route_table::{Route, Routes},
-        state::{Api, ApiState},
-        tenants::permissions,
-        views::queue_rows,
-    },
+use crate::definitions::metadata::{self, MetadataChange};
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::protocol::{
+    Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_vhost, object, put_status,
+    refused,
 };
+use crate::http::queries::vhosts::find;
+use crate::http::route_table::{Route, Routes};
+use crate::http::state::{Api, ApiState};
+use crate::http::tenants::permissions;
+use crate::http::views::queue_rows;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.group(Route::error_object, |routes| {

@@ -14,10 +14,9 @@ use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until};
 
 use super::{Monitor, broker_history};
-use crate::{
-    blocking,
-    http::{cluster, queries::scan::QueueScan},
-};
+use crate::blocking;
+use crate::http::cluster;
+use crate::http::queries::scan::QueueScan;
 
 /// The interval grows by this much for every [`QUEUES_PER_STEP`], so the load stays constant.
 const INTERVAL_STEP_MS: u64 = 5000;

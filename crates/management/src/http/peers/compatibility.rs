@@ -9,7 +9,9 @@ use tanda_runtime::config::Compatibility;
 use tokio::time::sleep;
 
 use super::{Call, Nodes};
-use crate::http::{cluster, protocol::problem::Problem, state::ApiState};
+use crate::http::cluster;
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
 
 const INTERVAL: Duration = Duration::from_secs(3);
 

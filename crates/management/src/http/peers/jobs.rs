@@ -9,16 +9,12 @@ use tanda_runtime::random;
 use tokio::time::sleep;
 
 use super::{Call, Missing, Nodes};
-use crate::{
-    collections,
-    http::{
-        protocol::problem::Problem,
-        state::{
-            ApiState,
-            job_kind::JobKind,
-            jobs::{JobEntry, check_conflict},
-        },
-    },
+use crate::collections;
+use crate::http::protocol::Problem;
+use crate::http::state::{
+    ApiState,
+    job_kind::JobKind,
+    jobs::{JobEntry, check_conflict},
 };
 
 const ATTEMPTS_MAX: u32 = 4;

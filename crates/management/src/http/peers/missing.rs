@@ -10,10 +10,10 @@ use tanda_api::partial::{HEADER, MissingNode, MissingReason};
 use tanda_model::NodeId;
 use tanda_runtime::cluster::rpc::{CallError, Rpc};
 
-use crate::{
-    collections,
-    http::{cluster, protocol::problem::Problem, state::ApiState},
-};
+use crate::collections;
+use crate::http::cluster;
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
 
 /// Proxies limit the size of a response's head.
 const HEADER_CHARS_MAX: usize = 2048;

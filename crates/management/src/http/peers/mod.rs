@@ -17,7 +17,7 @@ use tanda_runtime::cluster::rpc::{CallError, Request, Rpc};
 use tokio::task::JoinSet;
 
 pub(crate) use self::missing::Missing;
-use super::{cluster, protocol::problem::Problem, state::ApiState};
+use super::{cluster, protocol::Problem, state::ApiState};
 use crate::{blocking, collections};
 
 /// A longer reply is decoded on another thread, where it delays no connection's task.

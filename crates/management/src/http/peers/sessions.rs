@@ -11,17 +11,13 @@ use sha2::{Digest, Sha256};
 use tokio::{task::yield_now, time::sleep};
 
 use super::{Call, Missing, Nodes, Replies};
-use crate::{
-    collections::CollectTree,
-    http::{
-        cluster,
-        principal::credential::SessionCredential,
-        protocol::problem::Problem,
-        state::{
-            ApiState,
-            sessions::{Login, Record, Sessions, TokenHash},
-        },
-    },
+use crate::collections::CollectTree;
+use crate::http::cluster;
+use crate::http::principal::credential::SessionCredential;
+use crate::http::protocol::Problem;
+use crate::http::state::{
+    ApiState,
+    sessions::{Login, Record, Sessions, TokenHash},
 };
 
 const PEER_CHECK_INTERVAL: Duration = Duration::from_millis(250);

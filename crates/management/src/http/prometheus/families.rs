@@ -9,7 +9,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use crate::http::protocol::problem::Problem;
+use crate::http::protocol::Problem;
 
 pub(crate) type Labels = Vec<(&'static str, String)>;
 

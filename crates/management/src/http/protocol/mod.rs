@@ -1,15 +1,20 @@
 //! The parts of requests and responses that need no broker: bodies, errors, pages and cookies.
 
 pub(crate) mod activity;
-pub(crate) mod body;
+mod body;
 pub(crate) mod cookie;
-pub(crate) mod pagination;
+mod pagination;
 pub(crate) mod paths;
-pub(crate) mod problem;
+mod problem;
 
 use tanda_runtime::listen::ClientAddr;
 
-use self::problem::Problem;
+pub use self::problem::Problem;
+pub(crate) use self::{
+    body::{Json, bad, fields, no_query, object, put_status, refused, text, timestamp},
+    pagination::{Columns, LIST_OPTIONS, Pages, Part, Query, Row, SortKey, Spread, bad_query},
+    problem::{convert_rejection, no_key, no_user, no_vhost},
+};
 
 /// The client's address.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +36,7 @@ pub fn without_port(host: &str) -> &str {
 }
 
 /// A response with a JSON body.
-pub(crate) type Answer<T> = Result<body::Json<T>, Problem>;
+pub(crate) type Answer<T> = Result<Json<T>, Problem>;
 
 /// A response without a body.
 pub(crate) type EmptyAnswer = Result<axum::http::StatusCode, Problem>;

@@ -10,11 +10,8 @@ use tanda_wire::{
     mapping::{FilaMessage, FireMessage, write_amqp_properties},
 };
 
-use crate::{
-    arguments,
-    collections::CollectTree,
-    http::protocol::{body::bad, problem::Problem},
-};
+use crate::http::protocol::{Problem, bad};
+use crate::{arguments, collections::CollectTree};
 
 /// Converted properties that exceed this are omitted.
 const PROPERTIES_BYTES_MAX: usize = 16 << 20;

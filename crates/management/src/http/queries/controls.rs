@@ -6,7 +6,8 @@ use tanda_model::{
     manage::controls::{ControlReport, PauseReport, ShowControls},
 };
 
-use crate::http::{deps::ApiDeps, protocol::problem::Problem};
+use crate::http::deps::ApiDeps;
+use crate::http::protocol::Problem;
 
 /// Empty at cluster version 1, whose leaders may not know the request.
 pub(crate) async fn report(

@@ -5,7 +5,7 @@ pub(crate) mod controls;
 pub(crate) mod scan;
 pub(crate) mod vhosts;
 
-use super::{cluster::DEFAULT_NAME, deps::ApiDeps, protocol::problem::Problem};
+use super::{cluster::DEFAULT_NAME, deps::ApiDeps, protocol::Problem};
 use crate::definitions::global::{self, CLUSTER_NAME};
 
 /// The name that an administrator has set, or the default.

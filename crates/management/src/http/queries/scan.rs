@@ -19,7 +19,8 @@ use tanda_model::{
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::time::timeout;
 
-use crate::{collections::CollectTree, http::cluster::quorum, listing};
+use crate::http::cluster::quorum;
+use crate::{collections::CollectTree, listing};
 
 /// Longer than the election after a leader has failed, and well within a scrape's 10 seconds.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(3);

@@ -3,13 +3,9 @@
 use axum::http::StatusCode;
 use tanda_model::{Feature, VhostId, VhostInfo, admin::admin_call};
 
-use crate::{
-    http::{
-        deps::ApiDeps,
-        protocol::problem::{Problem, no_vhost},
-    },
-    listing,
-};
+use crate::http::deps::ApiDeps;
+use crate::http::protocol::{Problem, no_vhost};
+use crate::listing;
 
 /// The virtual host of that name. The caller must have checked the client's access to it.
 pub(crate) async fn find(deps: &ApiDeps, name: &str) -> Result<VhostInfo, Problem> {

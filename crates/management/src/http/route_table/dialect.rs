@@ -13,11 +13,7 @@ use serde_json::json;
 use tanda_api::NATIVE_HEADER;
 
 use super::{RouteSet, is_rabbitmq_path};
-use crate::http::protocol::{
-    body::Json,
-    cookie,
-    problem::{Problem, convert_rejection},
-};
+use crate::http::protocol::{Json, Problem, convert_rejection, cookie};
 
 /// The routes on which RabbitMQ answers 400 if the user or virtual host does not exist.
 const BAD_IF_MISSING: [(&str, &str); 4] = [

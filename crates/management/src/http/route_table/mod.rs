@@ -17,7 +17,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use super::{
     peers::Missing,
-    protocol::{Parameter, body::Json, problem::Problem},
+    protocol::{Json, Parameter, Problem},
     state::{Api, ApiState},
 };
 

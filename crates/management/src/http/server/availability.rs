@@ -11,15 +11,13 @@ use axum::{
 use tanda_model::{ClusterView, OwnState};
 use tokio::time::timeout;
 
-use crate::http::{
-    cluster::{
-        outage::{GROUP_ADVICE, Outage},
-        quorum,
-    },
-    endpoints::cluster::changes,
-    protocol::{paths, problem::Problem},
-    state::Api,
+use crate::http::cluster::{
+    outage::{GROUP_ADVICE, Outage},
+    quorum,
 };
+use crate::http::endpoints::cluster::changes;
+use crate::http::protocol::{Problem, paths};
+use crate::http::state::Api;
 
 /// How long a request waits for its node to become current; longer than an election.
 const CURRENT_TIMEOUT: Duration = Duration::from_secs(3);

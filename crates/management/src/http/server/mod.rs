@@ -38,10 +38,9 @@ use super::{
     deps::ApiDeps,
     endpoints::upgrade::{SessionEndpoint, SessionUpgrade, UpgradedConnection},
     protocol::{
-        Peer,
+        Peer, Problem,
         activity::{Activity, RequestBody, ResponseBody},
         cookie::OverTls,
-        problem::Problem,
     },
     state::ApiState,
 };

@@ -6,20 +6,18 @@ use bytes::Bytes;
 use tanda_runtime::cluster::rpc::Request;
 use tokio::task::JoinSet;
 
-use crate::{
-    blocking,
-    http::{
-        endpoints::{connections, history, node_metrics, nodes, overview::node_totals, queues},
-        peers::{
-            Call,
-            compatibility::{self, ReadCompatibility},
-            jobs, sessions,
-        },
-        protocol::problem::Problem,
-        state::ApiState,
-        views::clients,
-    },
+use crate::blocking;
+use crate::http::endpoints::{
+    connections, history, node_metrics, nodes, overview::node_totals, queues,
 };
+use crate::http::peers::{
+    Call,
+    compatibility::{self, ReadCompatibility},
+    jobs, sessions,
+};
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
+use crate::http::views::clients;
 
 /// Runs until it is dropped. Returns at once on a single node.
 pub(crate) async fn serve_peers(state: Arc<ApiState>) {

@@ -10,13 +10,11 @@ use axum::{
 };
 
 use super::availability;
-use crate::http::{
-    auth::{authenticate, guard::guard},
-    endpoints::{self, health::probe, login::oauth, ui},
-    protocol::problem::Problem,
-    route_table::dialect::{self, DialectRules},
-    state::ApiState,
-};
+use crate::http::auth::{authenticate, guard::guard};
+use crate::http::endpoints::{self, health::probe, login::oauth, ui};
+use crate::http::protocol::Problem;
+use crate::http::route_table::dialect::{self, DialectRules};
+use crate::http::state::ApiState;
 
 pub(super) fn router(state: Arc<ApiState>) -> Router {
     let routes = endpoints::routes();

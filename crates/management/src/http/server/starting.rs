@@ -7,11 +7,9 @@ use tanda_api::identity;
 use tanda_model::OwnState;
 use tokio::time::timeout;
 
-use crate::http::{
-    endpoints::health::probe,
-    protocol::{paths, problem::Problem},
-    state::ApiState,
-};
+use crate::http::endpoints::health::probe;
+use crate::http::protocol::{Problem, paths};
+use crate::http::state::ApiState;
 
 /// How long a request waits for startup. A node that has state needs less, even without a quorum.
 const HOLD: Duration = Duration::from_secs(5);

@@ -9,7 +9,8 @@ use tanda_model::{Millis, NodeId, UsageByVhost, VhostId};
 use tokio::sync::{Notify, watch};
 
 use super::job_kind::JobKind;
-use crate::http::{cluster, protocol::problem::Problem};
+use crate::http::cluster;
+use crate::http::protocol::Problem;
 
 const RUNNING_MAX: usize = 16;
 /// Lower than the total, so that one tenant cannot use it up.

@@ -15,8 +15,7 @@ use self::{
     sessions::Sessions,
 };
 use super::{
-    deps::ApiDeps, monitor::Monitor, prometheus::counter_history::CounterHistory,
-    protocol::problem::Problem,
+    deps::ApiDeps, monitor::Monitor, prometheus::counter_history::CounterHistory, protocol::Problem,
 };
 
 /// The API's own state. It dereferences to the dependencies.

@@ -7,9 +7,7 @@ pub(crate) mod users;
 use axum::extract::Path;
 use tanda_model::VhostInfo;
 
-use super::{
-    auth::AuthContext, protocol::problem::Problem, queries::vhosts::find, state::ApiState,
-};
+use super::{auth::AuthContext, protocol::Problem, queries::vhosts::find, state::ApiState};
 use crate::listing;
 
 /// The virtual host that the path names, or all that the client may see. A client without access

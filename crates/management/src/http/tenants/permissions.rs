@@ -4,14 +4,9 @@ use tanda_model::{
     AdminCall, NewVhostPermissions, PermissionError, VhostPermissions, admin::admin_call,
 };
 
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        body::bad,
-        problem::{Problem, no_user, no_vhost},
-    },
-    state::ApiState,
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Problem, bad, no_user, no_vhost};
+use crate::http::state::ApiState;
 
 /// Gives a user every permission in a virtual host.
 pub(crate) async fn grant_all(

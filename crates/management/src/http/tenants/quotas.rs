@@ -6,18 +6,11 @@ use tanda_model::{
     manage::quotas::{ChangeQuota, ListQuotas, QuotaStatus},
 };
 
-use crate::{
-    definitions::limits::Changes,
-    http::{
-        auth::AuthContext,
-        protocol::{
-            body::refused,
-            problem::{Problem, no_key, no_user, no_vhost},
-        },
-        queries::vhosts,
-        state::ApiState,
-    },
-};
+use crate::definitions::limits::Changes;
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Problem, no_key, no_user, no_vhost, refused};
+use crate::http::queries::vhosts;
+use crate::http::state::ApiState;
 
 /// Changes a quota and returns it as it was. Only an administrator may, so that no tenant can raise
 /// its own.

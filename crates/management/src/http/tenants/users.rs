@@ -4,11 +4,9 @@ use std::sync::Arc;
 
 use tanda_model::User;
 
-use crate::http::{
-    auth::AuthContext,
-    protocol::problem::{Problem, no_user},
-    state::ApiState,
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Problem, no_user};
+use crate::http::state::ApiState;
 
 /// All users, if the caller may list them.
 pub(crate) fn users(state: &ApiState, auth: &AuthContext) -> Result<Vec<Arc<User>>, Problem> {

@@ -14,16 +14,11 @@ use super::{
     connection_names::Names,
     connection_selection::{Access, Owner},
 };
-use crate::{
-    arguments, blocking,
-    collections::CollectTree,
-    http::{
-        peers::{Call, Missing, Nodes},
-        principal::Principal,
-        protocol::problem::Problem,
-        state::ApiState,
-    },
-};
+use crate::http::peers::{Call, Missing, Nodes};
+use crate::http::principal::Principal;
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
+use crate::{arguments, blocking, collections::CollectTree};
 
 /// So many IDs fit into one request. For more, the nodes describe all their connections.
 const IDS_MAX: usize = 2048;

@@ -8,7 +8,9 @@ use std::{borrow::Cow, collections::BTreeMap, net::SocketAddr};
 use tanda_model::{ClusterView, NodeId};
 use tanda_runtime::cluster::rpc::Rpc;
 
-use crate::http::{cluster, peers::Nodes, state::ApiState};
+use crate::http::cluster;
+use crate::http::peers::Nodes;
+use crate::http::state::ApiState;
 
 const SEPARATOR: &str = " on ";
 

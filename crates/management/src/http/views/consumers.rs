@@ -15,18 +15,10 @@ use super::{
     clients::{Client, Clients},
     connection_names::channel_name,
 };
-use crate::{
-    collections::CollectTree,
-    http::{
-        peers::Missing,
-        protocol::{
-            pagination::{Row, SortKey},
-            problem::Problem,
-        },
-        state::ApiState,
-    },
-    listing,
-};
+use crate::http::peers::Missing;
+use crate::http::protocol::{Problem, Row, SortKey};
+use crate::http::state::ApiState;
+use crate::{collections::CollectTree, listing};
 
 /// A queue's first `max` consumers. The caller checks that the principal may see the queue.
 pub(crate) async fn of_queue(

@@ -8,10 +8,11 @@ use tanda_api::{
 use tanda_model::NodeView;
 use tanda_runtime::{open_files, platform, shard::ShardStatus};
 
-use crate::{
-    blocking,
-    http::{cluster, deps::Listener, protocol::problem::Problem, state::ApiState},
-};
+use crate::blocking;
+use crate::http::cluster;
+use crate::http::deps::Listener;
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
 
 pub(crate) async fn status_of(state: &ApiState, name: &str) -> Result<ShardStatus, Problem> {
     if name != cluster::own_name(state) {

@@ -12,18 +12,10 @@ use tanda_model::{
 };
 
 use super::queue_rows::QueueRow;
-use crate::{
-    arguments,
-    http::{
-        cluster,
-        protocol::{
-            body::timestamp,
-            pagination::{Row, SortKey},
-        },
-        queries::scan,
-    },
-    settings::json::hide_scripts,
-};
+use crate::http::cluster;
+use crate::http::protocol::{Row, SortKey, timestamp};
+use crate::http::queries::scan;
+use crate::{arguments, settings::json::hide_scripts};
 
 /// A queue is idle once all its rates have fallen to 0.
 const IDLE_MS: u64 = 10_000;

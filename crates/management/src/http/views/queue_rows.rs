@@ -11,17 +11,12 @@ use tanda_model::{
 };
 use tokio::time::timeout;
 
-use crate::{
-    blocking,
-    collections::CollectTree,
-    http::{
-        monitor::attention::Snapshot,
-        principal::{Principal, sees_all_queues},
-        protocol::problem::Problem,
-        queries::scan::QueueScan,
-        state::ApiState,
-    },
-};
+use crate::http::monitor::attention::Snapshot;
+use crate::http::principal::{Principal, sees_all_queues};
+use crate::http::protocol::Problem;
+use crate::http::queries::scan::QueueScan;
+use crate::http::state::ApiState;
+use crate::{blocking, collections::CollectTree};
 
 const WAIT_MAX: Duration = Duration::from_secs(10);
 

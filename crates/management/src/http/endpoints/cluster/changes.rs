@@ -12,13 +12,11 @@ use tanda_model::{
 use tanda_runtime::{client::ClientError, cluster::is_removed};
 use tokio::time::timeout;
 
-use crate::http::{
-    auth::AuthContext,
-    cluster,
-    protocol::{EmptyAnswer, body::bad, paths::CLUSTER, problem::Problem},
-    route_table::Routes,
-    state::{Api, ApiState},
-};
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::protocol::{EmptyAnswer, Problem, bad, paths::CLUSTER};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 /// How long a response waits for this node's view to show the change.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(1);

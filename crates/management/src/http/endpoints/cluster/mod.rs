@@ -10,16 +10,12 @@ use tanda_api::{
 };
 use tanda_model::{ClusterView, GroupView, Membership, NodeRole, NodeView, OwnState, ReplicaView};
 
-use crate::{
-    collections::{self, CollectTree},
-    http::{
-        auth::AuthContext,
-        cluster::{name, outage::Outage, view},
-        protocol::{Answer, body::Json, paths},
-        route_table::Routes,
-        state::Api,
-    },
-};
+use crate::collections::{self, CollectTree};
+use crate::http::auth::AuthContext;
+use crate::http::cluster::{name, outage::Outage, view};
+use crate::http::protocol::{Answer, Json, paths};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get(paths::CLUSTER, "Show the cluster's members", show);

@@ -11,17 +11,13 @@ use tanda_model::{
 use tokio::time::sleep;
 
 use super::changes;
-use crate::{
-    http::{
-        auth::AuthContext,
-        cluster::{self, quorum},
-        principal::sees_all_queues,
-        protocol::{Answer, EmptyAnswer, body::Json, paths::CLUSTER, problem::Problem},
-        route_table::Routes,
-        state::{Api, ApiState},
-    },
-    listing,
-};
+use crate::http::auth::AuthContext;
+use crate::http::cluster::{self, quorum};
+use crate::http::principal::sees_all_queues;
+use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, paths::CLUSTER};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::listing;
 
 const MOVE_POLL: Duration = Duration::from_millis(200);
 /// The number of polls after which the outcome of a move stays unknown.

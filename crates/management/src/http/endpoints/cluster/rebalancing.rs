@@ -7,16 +7,10 @@ use tanda_api::{
 };
 use tanda_model::{AdminCall, AdminReply, AdminRequest, ClusterStatus, Rebalancing};
 
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        Answer, EmptyAnswer,
-        body::{Json, bad, object},
-        paths::CLUSTER,
-    },
-    route_table::Routes,
-    state::Api,
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, EmptyAnswer, Json, bad, object, paths::CLUSTER};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 pub(super) fn routes(routes: &mut Routes) {
     let path = format!("{CLUSTER}/rebalancing");

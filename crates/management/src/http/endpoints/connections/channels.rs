@@ -24,21 +24,16 @@ use super::{
     row::ConnectionRow,
     visible_in,
 };
-use crate::http::{
-    auth::AuthContext,
-    peers::{Call, Nodes},
-    protocol::{
-        pagination::{LIST_OPTIONS, Row, SortKey},
-        problem::Problem,
-    },
-    route_table::Routes,
-    state::{Api, ApiState},
-    views::{
-        clients::Client,
-        connection_names::{Names, channel_name},
-        connection_selection::Selection,
-        consumers::ConsumerRow,
-    },
+use crate::http::auth::AuthContext;
+use crate::http::peers::{Call, Nodes};
+use crate::http::protocol::{LIST_OPTIONS, Problem, Row, SortKey};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::{
+    clients::Client,
+    connection_names::{Names, channel_name},
+    connection_selection::Selection,
+    consumers::ConsumerRow,
 };
 
 pub(super) fn routes(routes: &mut Routes) {

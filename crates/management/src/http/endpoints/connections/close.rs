@@ -8,13 +8,11 @@ use serde::{Deserialize, Serialize};
 use tanda_text::counted;
 
 use super::find::find;
-use crate::http::{
-    auth::AuthContext,
-    peers::{Call, Nodes},
-    protocol::{EmptyAnswer, pagination::Query, problem::Problem},
-    state::{Api, ApiState},
-    views::connection_selection::{Access, Selection},
-};
+use crate::http::auth::AuthContext;
+use crate::http::peers::{Call, Nodes};
+use crate::http::protocol::{EmptyAnswer, Problem, Query};
+use crate::http::state::{Api, ApiState};
+use crate::http::views::connection_selection::{Access, Selection};
 
 /// RabbitMQ's text, which the test suites of its clients expect.
 const REASON_DEFAULT: &str = "Closed via management plugin";

@@ -21,24 +21,16 @@ use super::{
     find_vhost,
     list::{Listed, merge},
 };
-use crate::{
-    blocking,
-    http::{
-        auth::AuthContext,
-        cluster::{self, quorum},
-        peers::Missing,
-        protocol::{
-            body::Json,
-            pagination::{LIST_OPTIONS, Pages, Part, Query, Spread, bad_query},
-            problem::Problem,
-        },
-        route_table::Routes,
-        state::{Api, ApiState},
-        views::{
-            connection_selection::Access,
-            consumers::{of_queue, with_clients},
-        },
-    },
+use crate::blocking;
+use crate::http::auth::AuthContext;
+use crate::http::cluster::{self, quorum};
+use crate::http::peers::Missing;
+use crate::http::protocol::{Json, LIST_OPTIONS, Pages, Part, Problem, Query, Spread, bad_query};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::{
+    connection_selection::Access,
+    consumers::{of_queue, with_clients},
 };
 
 /// Consumers of a queue that are returned by default.

@@ -6,15 +6,13 @@ use tanda_api::connection::Connection;
 use tanda_model::ConnId;
 
 use super::{row::ConnectionRow, visible};
-use crate::http::{
-    auth::AuthContext,
-    peers::{Call, Nodes, Replies},
-    protocol::{pagination::Row, problem::Problem},
-    state::ApiState,
-    views::{
-        connection_names::Names,
-        connection_selection::{Owner, Selection},
-    },
+use crate::http::auth::AuthContext;
+use crate::http::peers::{Call, Nodes, Replies};
+use crate::http::protocol::{Problem, Row};
+use crate::http::state::ApiState;
+use crate::http::views::{
+    connection_names::Names,
+    connection_selection::{Owner, Selection},
 };
 
 pub(super) struct Found {

@@ -13,20 +13,13 @@ use super::{
     channels::{ChannelRow, channels_of},
     row::ConnectionRow,
 };
-use crate::{
-    blocking,
-    http::{
-        cluster,
-        peers::{Call, Missing, Nodes},
-        principal::Principal,
-        protocol::{
-            pagination::{Pages, Part, Spread},
-            problem::Problem,
-        },
-        state::ApiState,
-        views::{connection_names::Names, connection_selection::Selection},
-    },
-};
+use crate::blocking;
+use crate::http::cluster;
+use crate::http::peers::{Call, Missing, Nodes};
+use crate::http::principal::Principal;
+use crate::http::protocol::{Pages, Part, Problem, Spread};
+use crate::http::state::ApiState;
+use crate::http::views::{connection_names::Names, connection_selection::Selection};
 
 pub(super) type Listed = Result<(Missing, Response), Problem>;
 

@@ -6,14 +6,12 @@ use tanda_api::connection::ConnectionLosses;
 use tanda_model::{ConnId, Feature};
 
 use super::find::find;
-use crate::http::{
-    auth::AuthContext,
-    protocol::{Answer, body::Json, pagination::bad_query, problem::Problem},
-    queries::scan::QueueScan,
-    route_table::Routes,
-    state::Api,
-    views::{clients::Clients, connection_selection::Owner},
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, Problem, bad_query};
+use crate::http::queries::scan::QueueScan;
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
+use crate::http::views::{clients::Clients, connection_selection::Owner};
 
 pub(super) fn routes(routes: &mut Routes) {
     let summary = "Count the messages that closing connections would delete";

@@ -27,20 +27,13 @@ use self::{
     find::find,
     list::{ListKind, Listed},
 };
-use crate::http::{
-    auth::AuthContext,
-    peers::Nodes,
-    protocol::{
-        Parameter,
-        body::Json,
-        pagination::{Columns, LIST_OPTIONS, Query},
-        problem::{Problem, no_vhost},
-    },
-    queries::vhosts,
-    route_table::Routes,
-    state::{Api, ApiState},
-    views::connection_selection::{Access, Selection},
-};
+use crate::http::auth::AuthContext;
+use crate::http::peers::Nodes;
+use crate::http::protocol::{Columns, Json, LIST_OPTIONS, Parameter, Problem, Query, no_vhost};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::connection_selection::{Access, Selection};
 
 const COLUMNS: &[Parameter] = &[("columns", "The fields to return, separated by commas")];
 const REASON: &[Parameter] = &[(

@@ -14,13 +14,9 @@ use tanda_runtime::{
 };
 use tokio_rustls::rustls::ProtocolVersion;
 
-use crate::{
-    arguments,
-    http::{
-        protocol::pagination::{Row, SortKey},
-        views::{clients::client_name, connection_names::Names},
-    },
-};
+use crate::arguments;
+use crate::http::protocol::{Row, SortKey};
+use crate::http::views::{clients::client_name, connection_names::Names};
 
 #[derive(Debug)]
 pub(super) struct ConnectionRow<'a> {

@@ -4,14 +4,9 @@ use tanda_api::health::Alert;
 use tanda_model::{ClusterView, Restriction};
 use tanda_runtime::shard::ShardStatus;
 
-use crate::{
-    collections,
-    explain::memory,
-    http::{
-        cluster::outage,
-        principal::{Principal, can_see_restriction},
-    },
-};
+use crate::http::cluster::outage;
+use crate::http::principal::{Principal, can_see_restriction};
+use crate::{collections, explain::memory};
 
 /// The alerts of the broker as a whole, the most severe first. The texts name no queue.
 pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert> {

@@ -9,22 +9,14 @@ use axum::{
 use tanda_api::health::{Alarm, Check, CheckDetails, ExpiringCertificate, Status};
 
 use super::alerts;
-use crate::{
-    http::{
-        auth::AuthContext,
-        cluster::{self, outage::peer_alarms, quorum},
-        protocol::{
-            body::{Json, timestamp},
-            pagination::bad_query,
-            problem::Problem,
-        },
-        route_table::{Route, Routes},
-        state::{Api, ApiState},
-        tenants,
-        views::nodes::{self, listener},
-    },
-    listing,
-};
+use crate::http::auth::AuthContext;
+use crate::http::cluster::{self, outage::peer_alarms, quorum};
+use crate::http::protocol::{Json, Problem, bad_query, timestamp};
+use crate::http::route_table::{Route, Routes};
+use crate::http::state::{Api, ApiState};
+use crate::http::tenants;
+use crate::http::views::nodes::{self, listener};
+use crate::listing;
 
 type Checked = Result<Response, Problem>;
 

@@ -10,15 +10,13 @@ use tanda_model::{Caller, ClusterView};
 use tanda_runtime::{alarms::Alarms, shard::ShardStatus, users::open_listeners_warning};
 use tanda_session::fila::Authentication;
 
-use crate::http::{
-    auth::{AuthContext, guard::UnknownHost, session},
-    cluster::{outage::Outage, quorum},
-    principal::Principal,
-    protocol::{Answer, Peer, body::Json, paths},
-    route_table::Routes,
-    state::{Api, ApiState},
-    views::attention,
-};
+use crate::http::auth::{AuthContext, guard::UnknownHost, session};
+use crate::http::cluster::{outage::Outage, quorum};
+use crate::http::principal::Principal;
+use crate::http::protocol::{Answer, Json, Peer, paths};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::attention;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get(paths::HEALTH, "Show the broker's health", health);

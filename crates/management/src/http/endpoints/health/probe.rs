@@ -4,10 +4,8 @@
 use axum::{Json, http::StatusCode};
 use tanda_api::identity::Identity;
 
-use crate::http::{
-    cluster::{self, outage::Outage, quorum},
-    state::{Api, ApiState},
-};
+use crate::http::cluster::{self, outage::Outage, quorum};
+use crate::http::state::{Api, ApiState};
 
 pub(crate) const PATH: &str = "/healthz";
 pub(crate) const STOP_PATH: &str = "/stopz";

@@ -11,21 +11,17 @@ use axum::{
 use tanda_api::session::{Access, Account, AccountKind, Session};
 use tanda_model::{Caller, Feature, Permission};
 
-use crate::http::{
-    auth::{AuthContext, session::begin},
-    peers::{Missing, sessions},
-    principal::{Principal, credential::SessionCredential},
-    protocol::{
-        Peer,
-        body::{Json, bad},
-        cookie::{self, OverTls},
-        paths,
-        problem::Problem,
-    },
-    queries::vhosts,
-    route_table::Routes,
-    state::{Api, ApiState},
+use crate::http::auth::{AuthContext, session::begin};
+use crate::http::peers::{Missing, sessions};
+use crate::http::principal::{Principal, credential::SessionCredential};
+use crate::http::protocol::{
+    Json, Peer, Problem, bad,
+    cookie::{self, OverTls},
+    paths,
 };
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get(paths::SESSION, "Show the caller's account, if any", show);

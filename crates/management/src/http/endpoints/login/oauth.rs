@@ -14,17 +14,13 @@ use tanda_session::{
     login::{Identity, Role},
 };
 
-use crate::http::{
-    auth::session,
-    principal::credential::SessionCredential,
-    protocol::{
-        Peer,
-        cookie::{self, OverTls},
-        pagination::Query,
-        problem::Problem,
-    },
-    state::{Api, ApiState},
+use crate::http::auth::session;
+use crate::http::principal::credential::SessionCredential;
+use crate::http::protocol::{
+    Peer, Problem, Query,
+    cookie::{self, OverTls},
 };
+use crate::http::state::{Api, ApiState};
 
 const LOGIN_PATH: &str = "/api/tanda/oauth/login";
 /// How long a user may take at the provider.

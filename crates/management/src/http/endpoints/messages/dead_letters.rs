@@ -13,17 +13,10 @@ use tanda_model::{
 };
 
 use super::{QueuePath, ReadableQueue, browse, filter, peek};
-use crate::{
-    blocking,
-    http::{
-        auth::AuthContext,
-        protocol::{
-            Answer, Parameter,
-            body::{Json, bad},
-        },
-        state::Api,
-    },
-};
+use crate::blocking;
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, Parameter, bad};
+use crate::http::state::Api;
 
 pub(super) const PARAMETERS: &[Parameter] = &[
     ("cursor", "The `next_cursor` of the last response"),

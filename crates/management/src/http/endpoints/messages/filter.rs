@@ -6,10 +6,8 @@ use tanda_model::{
     manage::browse::{self, MessageState},
 };
 
-use crate::http::{
-    protocol::{body::bad, problem::Problem},
-    state::ApiState,
-};
+use crate::http::protocol::{Problem, bad};
+use crate::http::state::ApiState;
 
 /// Each header costs a pass over a message's headers.
 const HEADERS_MAX: usize = 8;

@@ -22,15 +22,10 @@ use tanda_runtime::client::{ClientError, LocalConsumer};
 use tanda_session::AddedHeaders;
 
 use super::{QueuePath, ReadableQueue};
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        body::{Json, bad, object},
-        problem::Problem,
-    },
-    queries::content,
-    state::Api,
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Json, Problem, bad, object};
+use crate::http::queries::content;
+use crate::http::state::Api;
 
 /// A response ends with the message that reaches one of these limits.
 const MESSAGES_MAX: usize = 1_000;

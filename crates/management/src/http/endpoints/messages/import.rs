@@ -13,17 +13,11 @@ use tanda_model::{
 use tanda_session::amqp::ImportBatch;
 
 use super::{QueuePath, ReadableQueue};
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        Answer,
-        body::{Json, bad, no_query},
-        problem::Problem,
-    },
-    queries::vhosts,
-    route_table::Routes,
-    state::{Api, ApiState},
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, Problem, bad, no_query};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 const ACTION: &str = "ImportMessages";
 

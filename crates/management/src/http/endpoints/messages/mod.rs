@@ -21,13 +21,11 @@ use tanda_model::{
     admin::admin_call, manage::browse::BrowseError,
 };
 
-use crate::http::{
-    auth::{AuthContext, scope},
-    protocol::{EmptyAnswer, problem::Problem},
-    queries::vhosts,
-    route_table::Routes,
-    state::{Api, ApiState},
-};
+use crate::http::auth::{AuthContext, scope};
+use crate::http::protocol::{EmptyAnswer, Problem};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 pub(super) fn routes(routes: &mut Routes) {
     let queue = "/api/queues/{vhost}/{name}";

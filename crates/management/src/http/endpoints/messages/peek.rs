@@ -10,16 +10,10 @@ use tanda_model::{
 };
 
 use super::{QueuePath, ReadableQueue, browse, filter};
-use crate::http::{
-    auth::AuthContext,
-    protocol::{
-        Answer, Parameter,
-        body::{Json, bad},
-        problem::Problem,
-    },
-    queries::content::{self, properties_and_headers},
-    state::Api,
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, Parameter, Problem, bad};
+use crate::http::queries::content::{self, properties_and_headers};
+use crate::http::state::Api;
 
 pub(super) const PARAMETERS: &[Parameter] = &[
     (

@@ -20,17 +20,12 @@ use super::{
     QueuePath, ReadableQueue, filter,
     jobs::{self, Plan, Started, Steps, Window},
 };
-use crate::http::{
-    auth::AuthContext,
-    peers::Missing,
-    principal::Principal,
-    protocol::{
-        body::{Json, bad, no_query, object},
-        problem::Problem,
-    },
-    route_table::Routes,
-    state::{Api, ApiState, job_kind::JobKind},
-};
+use crate::http::auth::AuthContext;
+use crate::http::peers::Missing;
+use crate::http::principal::Principal;
+use crate::http::protocol::{Json, Problem, bad, no_query, object};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState, job_kind::JobKind};
 
 pub(super) fn routes(routes: &mut Routes, queue: &str) {
     let all = format!("{queue}/removals");

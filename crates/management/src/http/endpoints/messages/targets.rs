@@ -10,15 +10,11 @@ use tanda_model::{
 };
 
 use super::filter;
-use crate::{
-    dead_letter_route::RouteFinder,
-    http::{
-        auth::{AuthContext, scope::QueuePath},
-        protocol::{Answer, body::Json, problem::Problem},
-        queries::vhosts,
-        state::Api,
-    },
-};
+use crate::dead_letter_route::RouteFinder;
+use crate::http::auth::{AuthContext, scope::QueuePath};
+use crate::http::protocol::{Answer, Json, Problem};
+use crate::http::queries::vhosts;
+use crate::http::state::Api;
 
 pub(super) async fn list(
     state: Api,

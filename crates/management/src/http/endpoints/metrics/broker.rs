@@ -4,10 +4,8 @@ use tanda_api::node::Node;
 use tanda_model::manage::monitor::{BrokerReadings, Counter};
 use tanda_runtime::{registry::Totals, shard::ShardStatus};
 
-use crate::http::{
-    principal::{self, Principal},
-    prometheus::families::Families,
-};
+use crate::http::principal::{self, Principal};
+use crate::http::prometheus::families::Families;
 
 pub(super) fn identity(out: &mut Families, node: String, cluster: String) {
     let labels = vec![("rabbitmq_node", node), ("rabbitmq_cluster", cluster)];

@@ -25,21 +25,16 @@ use tanda_runtime::settings;
 use tokio::time::{Instant, timeout};
 
 use self::queues::TopQueues;
-use crate::{
-    blocking,
-    http::{
-        self,
-        auth::AuthContext,
-        prometheus::{counter_history::CounterHistory, families::Families},
-        protocol::problem::Problem,
-        queries,
-        route_table::Routes,
-        state::{Api, ApiState},
-        tenants,
-        views::{nodes, queue_rows},
-    },
-    listing,
-};
+use crate::http;
+use crate::http::auth::AuthContext;
+use crate::http::prometheus::{counter_history::CounterHistory, families::Families};
+use crate::http::protocol::Problem;
+use crate::http::queries;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::tenants;
+use crate::http::views::{nodes, queue_rows};
+use crate::{blocking, listing};
 
 /// How long a scrape waits for a leader that may just have failed.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);

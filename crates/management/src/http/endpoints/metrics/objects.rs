@@ -15,18 +15,13 @@ use tanda_runtime::client::ClientError;
 use tokio::time::timeout;
 
 use super::{LEADER_TIMEOUT, catalog, selection::Selection};
-use crate::{
-    blocking,
-    http::{
-        cluster,
-        principal::Principal,
-        prometheus::families::{Families, Labels},
-        protocol::problem::Problem,
-        state::ApiState,
-        views::queue_rows::{self, QueueRow},
-    },
-    listing,
-};
+use crate::http::cluster;
+use crate::http::principal::Principal;
+use crate::http::prometheus::families::{Families, Labels};
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
+use crate::http::views::queue_rows::{self, QueueRow};
+use crate::{blocking, listing};
 
 /// One scrape of `/metrics/per-object` or `/metrics/detailed`.
 #[derive(Clone)]

@@ -8,15 +8,13 @@ use super::{
     LEADER_TIMEOUT, broker, catalog, identity, is_serving, objects::ObjectScrape, respond,
     selection::Selection, standard_text,
 };
-use crate::http::{
-    auth::AuthContext,
-    cluster,
-    prometheus::families::Families,
-    protocol::{pagination::Query, problem::Problem},
-    route_table::Routes,
-    state::{Api, ApiState},
-    views::nodes,
-};
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::prometheus::families::Families;
+use crate::http::protocol::{Problem, Query};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::nodes;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get(

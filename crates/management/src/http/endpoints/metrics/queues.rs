@@ -12,13 +12,11 @@ use tanda_model::{
 use tanda_runtime::client::{ClientError, LocalClient};
 
 use super::ledgers::{self, LedgerRow};
-use crate::http::{
-    prometheus::{
-        counter_history::{CounterHistory, CounterOrigin},
-        families::{Families, Labels},
-    },
-    views::queue_rows::QueueRow,
+use crate::http::prometheus::{
+    counter_history::{CounterHistory, CounterOrigin},
+    families::{Families, Labels},
 };
+use crate::http::views::queue_rows::QueueRow;
 
 /// The queues that have series of their own.
 pub(super) struct TopQueues {

@@ -3,12 +3,10 @@
 use tanda_api::quota::{LimitUse, Quota};
 use tanda_model::Resource;
 
-use crate::{
-    collections,
-    http::prometheus::{
-        counter_history::{CounterHistory, CounterOrigin},
-        families::{Families, Labels},
-    },
+use crate::collections;
+use crate::http::prometheus::{
+    counter_history::{CounterHistory, CounterOrigin},
+    families::{Families, Labels},
 };
 
 /// Adds series for at most `limits_max` limits, those closest to their value first.

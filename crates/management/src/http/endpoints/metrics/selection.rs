@@ -3,10 +3,8 @@
 use std::{borrow::Borrow, collections::BTreeSet, sync::Arc};
 
 use super::catalog::{self, Metric};
-use crate::http::{
-    prometheus::families::{Families, Family, Labels},
-    protocol::pagination::Query,
-};
+use crate::http::prometheus::families::{Families, Family, Labels};
+use crate::http::protocol::Query;
 
 #[derive(Clone, Debug)]
 pub(super) enum Selection {

@@ -12,20 +12,16 @@ use tanda_model::{
 };
 
 use self::node_totals::NodeTotals;
-use crate::{
-    http::{
-        auth::AuthContext,
-        cluster,
-        peers::Missing,
-        principal::{self, Principal},
-        protocol::{body::Json, problem::Problem},
-        queries::{self, scan},
-        route_table::Routes,
-        state::{Api, ApiState},
-        views::{queue_json::message_stats, queue_rows},
-    },
-    listing,
-};
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::peers::Missing;
+use crate::http::principal::{self, Principal};
+use crate::http::protocol::{Json, Problem};
+use crate::http::queries::{self, scan};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::{queue_json::message_stats, queue_rows};
+use crate::listing;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes

@@ -3,12 +3,10 @@
 use serde::{Deserialize, Serialize};
 use tanda_api::overview::{Context, Listener};
 
-use crate::http::{
-    peers::{Call, Missing, Nodes},
-    protocol::problem::Problem,
-    state::ApiState,
-    views::nodes,
-};
+use crate::http::peers::{Call, Missing, Nodes};
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
+use crate::http::views::nodes;
 
 /// A counter and its rate.
 type Rated = (u64, f64);

@@ -9,14 +9,12 @@ use tanda_model::{
 use tanda_session::Permits;
 use tanda_wire::amqp::Table;
 
+use crate::http::auth::{AuthContext, scope::HttpIdentity};
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
 use crate::{
     blocking,
     definitions::policy::{preview, scope::Scope},
-    http::{
-        auth::{AuthContext, scope::HttpIdentity},
-        protocol::problem::Problem,
-        state::ApiState,
-    },
     listing, settings,
 };
 

@@ -21,22 +21,18 @@ use tanda_model::{
 };
 
 use self::authority::Authority;
+use crate::http::auth::AuthContext;
+use crate::http::principal;
+use crate::http::protocol::{
+    EmptyAnswer, Json, Problem, bad, no_vhost, object, put_status, refused,
+};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::tenants;
+use crate::http::views::queue_rows;
 use crate::{
     definitions::policy::{self, preview::Proposal, reach, store},
-    http::{
-        auth::AuthContext,
-        principal,
-        protocol::{
-            EmptyAnswer,
-            body::{Json, bad, object, put_status, refused},
-            problem::{Problem, no_vhost},
-        },
-        queries::vhosts,
-        route_table::Routes,
-        state::{Api, ApiState},
-        tenants,
-        views::queue_rows,
-    },
     listing,
     settings::json::hide_scripts,
 };

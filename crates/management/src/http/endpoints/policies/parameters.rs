@@ -19,25 +19,17 @@ use tanda_api::{
 use tanda_model::{PolicyKind, Resource, Subject, manage::policy::ClearParameter};
 
 use super::Policies;
-use crate::{
-    definitions::{
-        global::{self, CLUSTER_NAME},
-        limits::{self, Changes},
-        policy::{OPERATOR_COMPONENT, to_parameter},
-    },
-    http::{
-        auth::AuthContext,
-        protocol::{
-            Answer, EmptyAnswer,
-            body::{Json, bad, object, put_status, refused},
-            problem::Problem,
-        },
-        queries::cluster_name,
-        route_table::Routes,
-        state::{Api, ApiState},
-        tenants::quotas::change as change_limits,
-    },
+use crate::definitions::{
+    global::{self, CLUSTER_NAME},
+    limits::{self, Changes},
+    policy::{OPERATOR_COMPONENT, to_parameter},
 };
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, refused};
+use crate::http::queries::cluster_name;
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::tenants::quotas::change as change_limits;
 
 /// The component, virtual host and name.
 type ParameterPath = Path<(String, String, String)>;

@@ -17,27 +17,18 @@ use tanda_model::{
 };
 use tanda_session::login::Permission;
 
-use crate::{
-    http::{
-        auth::{
-            AuthContext,
-            scope::{QueuePath, Scope},
-        },
-        protocol::{
-            Answer,
-            body::{Json, bad, no_query, object, refused, text},
-            pagination::Query,
-            problem::Problem,
-        },
-        queries::{
-            controls::{describe_pause, report_with_key},
-            vhosts,
-        },
-        route_table::Routes,
-        state::{Api, ApiState},
-    },
-    settings,
+use crate::http::auth::{
+    AuthContext,
+    scope::{QueuePath, Scope},
 };
+use crate::http::protocol::{Answer, Json, Problem, Query, bad, no_query, object, refused, text};
+use crate::http::queries::{
+    controls::{describe_pause, report_with_key},
+    vhosts,
+};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::settings;
 
 pub(crate) fn routes(routes: &mut Routes) {
     let path = |verb| format!("/api/queues/{{vhost}}/{{name}}/{verb}");

@@ -8,16 +8,14 @@ use tanda_model::{
 };
 
 use super::json;
+use crate::http::peers::{Missing, Nodes, jobs::ListJobs};
+use crate::http::principal::Principal;
+use crate::http::protocol::Problem;
+use crate::http::queries::controls;
+use crate::http::state::{ApiState, job_kind::JobKind};
+use crate::http::views::clients::Clients;
 use crate::{
     explain::{self, Facts, Visibility},
-    http::{
-        peers::{Missing, Nodes, jobs::ListJobs},
-        principal::Principal,
-        protocol::problem::Problem,
-        queries::controls,
-        state::{ApiState, job_kind::JobKind},
-        views::clients::Clients,
-    },
     settings,
 };
 

@@ -5,7 +5,8 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use tanda_api::queue::{FairnessKey, Stats};
 use tanda_model::manage::monitor::Served;
 
-use crate::{collections::CollectTree, http::protocol::Parameter};
+use crate::collections::CollectTree;
+use crate::http::protocol::Parameter;
 
 pub(super) const PARAMETERS: &[Parameter] = &[
     (

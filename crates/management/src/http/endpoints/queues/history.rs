@@ -3,15 +3,13 @@
 use serde::{Deserialize, Serialize};
 use tanda_model::Millis;
 
-use crate::http::{
-    monitor::{
-        QueueKey,
-        queue_history::{RETENTION_MS, timeline::Timeline},
-    },
-    peers::{Call, Nodes},
-    protocol::problem::Problem,
-    state::ApiState,
+use crate::http::monitor::{
+    QueueKey,
+    queue_history::{RETENTION_MS, timeline::Timeline},
 };
+use crate::http::peers::{Call, Nodes};
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
 
 /// Asks a node for its history of one queue.
 #[derive(Debug, Serialize, Deserialize)]

@@ -7,7 +7,8 @@ use tanda_model::{
 use tanda_runtime::alarms::Alarms;
 
 use super::message_state::place;
-use crate::{http::views::throttles, queue_config};
+use crate::http::views::throttles;
+use crate::queue_config;
 
 pub(super) fn queues(queues: &[QueueSummary]) -> queue::List {
     let queue = |queue: &QueueSummary| queue::Summary {

@@ -9,21 +9,12 @@ use axum::{
 use tanda_api::{rabbit_queue::ListedQueue, topology::Listing};
 
 use super::samples::{SAMPLE_OPTIONS, SampleRequest};
-use crate::{
-    collections::CollectTree,
-    http::{
-        auth::{AuthContext, permission_filter::PermissionFilter},
-        protocol::{
-            Parameter,
-            pagination::{LIST_OPTIONS, Pages, Query},
-            problem::{Problem, no_vhost},
-        },
-        route_table::Routes,
-        state::Api,
-        views::queue_rows::{self, QueueRow},
-    },
-    listing,
-};
+use crate::http::auth::{AuthContext, permission_filter::PermissionFilter};
+use crate::http::protocol::{LIST_OPTIONS, Pages, Parameter, Problem, Query, no_vhost};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
+use crate::http::views::queue_rows::{self, QueueRow};
+use crate::{collections::CollectTree, listing};
 
 const FOLD: Parameter = (
     "fold_dead_letters",

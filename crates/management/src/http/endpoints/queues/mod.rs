@@ -34,22 +34,13 @@ use self::{
     queue_ref::QueueRef,
     samples::{SAMPLE_OPTIONS, SampleRequest},
 };
-use crate::{
-    blocking,
-    http::{
-        auth::AuthContext,
-        peers::Missing,
-        protocol::{
-            Answer,
-            body::{Json, bad, refused},
-            pagination::{Columns, Query},
-            problem::Problem,
-        },
-        queries::scan::QueueScan,
-        route_table::Routes,
-        state::Api,
-    },
-};
+use crate::blocking;
+use crate::http::auth::AuthContext;
+use crate::http::peers::Missing;
+use crate::http::protocol::{Answer, Columns, Json, Problem, Query, bad, refused};
+use crate::http::queries::scan::QueueScan;
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 /// A virtual host name and a queue name.
 type VhostAndQueue = (String, String);

@@ -6,10 +6,11 @@ use tanda_runtime::client::ClientError;
 use tokio::task::JoinSet;
 
 use super::{controls, json};
-use crate::{
-    http::{principal::Principal, protocol::problem::Problem, state::ApiState, views::queue_rows},
-    listing,
-};
+use crate::http::principal::Principal;
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
+use crate::http::views::queue_rows;
+use crate::listing;
 
 /// A small part of the requests that the API may have in flight.
 const REQUESTS_MAX: usize = 8;

@@ -12,16 +12,14 @@ use tanda_model::{
 };
 
 use super::{samples::SampleRequest, settings};
-use crate::http::{
-    auth::{AuthContext, scope::audit_name},
-    cluster,
-    peers::Missing,
-    principal::{self, Principal},
-    protocol::{pagination::Row, problem::Problem},
-    queries::{controls, scan::QueueScan, vhosts},
-    state::ApiState,
-    views::{consumers, queue_rows::QueueRow},
-};
+use crate::http::auth::{AuthContext, scope::audit_name};
+use crate::http::cluster;
+use crate::http::peers::Missing;
+use crate::http::principal::{self, Principal};
+use crate::http::protocol::{Problem, Row};
+use crate::http::queries::{controls, scan::QueueScan, vhosts};
+use crate::http::state::ApiState;
+use crate::http::views::{consumers, queue_rows::QueueRow};
 
 /// A queue that the caller may access.
 pub(super) struct QueueRef<'a> {

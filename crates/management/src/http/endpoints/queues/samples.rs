@@ -11,19 +11,13 @@ use tanda_model::{Millis, manage::monitor::Counter};
 use tanda_runtime::clock::Clock;
 
 use super::history::longest_timeline;
-use crate::http::{
-    monitor::{
-        QueueKey,
-        queue_history::{QueueHistory, point::Point, timeline::Timeline},
-    },
-    protocol::{
-        Parameter,
-        pagination::{Columns, Pages, Query, Row, SortKey, bad_query},
-        problem::Problem,
-    },
-    state::ApiState,
-    views::queue_rows::QueueRow,
+use crate::http::monitor::{
+    QueueKey,
+    queue_history::{QueueHistory, point::Point, timeline::Timeline},
 };
+use crate::http::protocol::{Columns, Pages, Parameter, Problem, Query, Row, SortKey, bad_query};
+use crate::http::state::ApiState;
+use crate::http::views::queue_rows::QueueRow;
 
 pub(crate) const SAMPLE_OPTIONS: &[Parameter] = &[
     (

@@ -8,17 +8,10 @@ use tanda_api::topology::{Binding, DestinationType};
 use tanda_model::manage::routing::{BindingCursor, BindingFilter, BindingRow, ReadBindings};
 
 use super::lists::{Vhosts, render};
-use crate::{
-    arguments,
-    http::{
-        auth::{AuthContext, scope::permission_name},
-        protocol::{
-            pagination::{Pages, Query, Row, SortKey},
-            problem::Problem,
-        },
-        state::ApiState,
-    },
-};
+use crate::arguments;
+use crate::http::auth::{AuthContext, scope::permission_name};
+use crate::http::protocol::{Pages, Problem, Query, Row, SortKey};
+use crate::http::state::ApiState;
 
 /// The bytes that are percent-encoded in a path segment and in a `properties_key`.
 pub(super) const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');

@@ -21,23 +21,14 @@ use super::{
     fields::{arguments, text_or_empty},
     lists::Vhosts,
 };
-use crate::{
-    arguments,
-    http::{
-        auth::{
-            AuthContext,
-            scope::{Scope, exchange_name},
-        },
-        protocol::{
-            Answer, EmptyAnswer,
-            body::{Json, object},
-            pagination::{LIST_OPTIONS, Row},
-            problem::Problem,
-        },
-        route_table::Routes,
-        state::{Api, ApiState},
-    },
+use crate::arguments;
+use crate::http::auth::{
+    AuthContext,
+    scope::{Scope, exchange_name},
 };
+use crate::http::protocol::{Answer, EmptyAnswer, Json, LIST_OPTIONS, Problem, Row, object};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in ["/api/bindings", "/api/bindings/{vhost}"] {

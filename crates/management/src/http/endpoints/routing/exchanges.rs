@@ -24,25 +24,18 @@ use super::{
     fields::{arguments, flag},
     lists::{Vhosts, render},
 };
-use crate::{
-    http::{
-        auth::{
-            AuthContext,
-            permission_filter::PermissionFilter,
-            scope::{Scope, declared, exchange_name, no_exchange, permission_name},
-        },
-        principal::Principal,
-        protocol::{
-            EmptyAnswer,
-            body::{Json, bad, object},
-            pagination::{Columns, LIST_OPTIONS, Pages, Query, Row, SortKey},
-            problem::Problem,
-        },
-        route_table::Routes,
-        state::{Api, ApiState},
-    },
-    listing,
+use crate::http::auth::{
+    AuthContext,
+    permission_filter::PermissionFilter,
+    scope::{Scope, declared, exchange_name, no_exchange, permission_name},
 };
+use crate::http::principal::Principal;
+use crate::http::protocol::{
+    Columns, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, Query, Row, SortKey, bad, object,
+};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::listing;
 
 type ExchangePath = Path<(String, String)>;
 

@@ -7,10 +7,8 @@ use tanda_api::{
     routing::{Flag, Table},
 };
 
-use crate::{
-    arguments,
-    http::protocol::{body::bad, problem::Problem},
-};
+use crate::arguments;
+use crate::http::protocol::{Problem, bad};
 
 /// An optional boolean, false by default.
 pub(super) fn flag(field: &Field<Flag>, key: &str) -> Result<bool, Problem> {

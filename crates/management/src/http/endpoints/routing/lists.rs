@@ -6,18 +6,10 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tanda_model::VhostId;
 
-use crate::{
-    blocking,
-    http::{
-        auth::AuthContext,
-        protocol::{
-            body::Json,
-            problem::{Problem, no_vhost},
-        },
-        state::ApiState,
-    },
-    listing,
-};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Json, Problem, no_vhost};
+use crate::http::state::ApiState;
+use crate::{blocking, listing};
 
 /// The virtual hosts that a list covers.
 pub(super) struct Vhosts {

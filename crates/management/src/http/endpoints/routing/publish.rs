@@ -12,22 +12,14 @@ use tanda_session::{amqp::MessageRefused, login::Permission};
 use tanda_wire::base64;
 
 use super::{fields::map, message::Message};
-use crate::{
-    blocking,
-    http::{
-        auth::{
-            AuthContext,
-            scope::{Scope, exchange_name, no_exchange},
-        },
-        protocol::{
-            Answer,
-            body::{Json, bad, object, text},
-            problem::Problem,
-        },
-        route_table::Routes,
-        state::Api,
-    },
+use crate::blocking;
+use crate::http::auth::{
+    AuthContext,
+    scope::{Scope, exchange_name, no_exchange},
 };
+use crate::http::protocol::{Answer, Json, Problem, bad, object, text};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 const REQUEST_BYTES_MAX: usize = 10 << 20;
 

@@ -6,18 +6,13 @@ use tanda_model::{DeclareQueue, admin::admin_call};
 use tanda_wire::amqp::Table;
 
 use super::fields::{arguments, flag};
-use crate::http::{
-    auth::{
-        AuthContext,
-        scope::{Scope, declared},
-    },
-    protocol::{
-        EmptyAnswer,
-        body::{bad, object},
-    },
-    route_table::Routes,
-    state::Api,
+use crate::http::auth::{
+    AuthContext,
+    scope::{Scope, declared},
 };
+use crate::http::protocol::{EmptyAnswer, bad, object};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes

@@ -13,15 +13,10 @@ use super::{
     message::Message,
     publish::publish_problem,
 };
-use crate::http::{
-    auth::{AuthContext, scope::exchange_name},
-    protocol::{
-        body::{bad, object},
-        problem::Problem,
-    },
-    route_table::Routes,
-    state::Api,
-};
+use crate::http::auth::{AuthContext, scope::exchange_name};
+use crate::http::protocol::{Problem, bad, object};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
 
 /// The most queues, and the most exchanges, in a response.
 const NAMES_MAX: usize = 1000;

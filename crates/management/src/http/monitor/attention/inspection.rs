@@ -24,15 +24,10 @@ use super::{
     rules::LONG_JOB_THRESHOLDS,
     trend::Trend,
 };
-use crate::{
-    explain::rules::is_held,
-    http::{
-        deps::ApiDeps,
-        monitor::{Monitor, QueueKey},
-        queries::{content, controls},
-    },
-    settings,
-};
+use crate::http::deps::ApiDeps;
+use crate::http::monitor::{Monitor, QueueKey};
+use crate::http::queries::{content, controls};
+use crate::{explain::rules::is_held, settings};
 
 /// A tenant whose jobs take less than this fraction of the threshold is not slow.
 const SLOW_JOB_DIVISOR: u64 = 60;

@@ -18,14 +18,9 @@ use super::{
     snapshot::{Entry, QueueName},
     trend::Trend,
 };
-use crate::{
-    collections::CollectTree,
-    http::{
-        monitor::{Monitor, QueueKey, sampler::Round},
-        queries::scan::QueueScan,
-    },
-    listing,
-};
+use crate::http::monitor::{Monitor, QueueKey, sampler::Round};
+use crate::http::queries::scan::QueueScan;
+use crate::{collections::CollectTree, listing};
 
 /// Inspections in one round, however many queues there are.
 const INSPECTIONS_MAX: usize = 200;

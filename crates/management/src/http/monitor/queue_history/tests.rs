@@ -5,12 +5,10 @@ use tanda_model::{
 use tanda_runtime::clock::Clock;
 
 use super::*;
-use crate::http::{
-    endpoints::queues::samples::SampleRequest,
-    principal::Principal,
-    protocol::pagination::{Pages, Query},
-    views::queue_rows::QueueRow,
-};
+use crate::http::endpoints::queues::samples::SampleRequest;
+use crate::http::principal::Principal;
+use crate::http::protocol::{Pages, Query};
+use crate::http::views::queue_rows::QueueRow;
 
 /// Feeds a history with rounds; the first is at 5 seconds.
 struct Rounds {

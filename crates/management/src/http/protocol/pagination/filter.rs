@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use fancy_regex::{Regex, RegexBuilder};
 
 use super::{Query, bad_query};
-use crate::http::protocol::problem::Problem;
+use crate::http::protocol::Problem;
 
 const EXPRESSION_CHARS_MAX: usize = 1024;
 /// Memory limit for a compiled expression.

@@ -9,7 +9,7 @@ use serde_json::{
 use tanda_api::topology::{Listing, Page};
 
 use super::{Filter, Pages, Row, SortKey, sort_key};
-use crate::http::protocol::problem::Problem;
+use crate::http::protocol::Problem;
 
 /// One node's part of a list.
 #[derive(Debug, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use axum::http::StatusCode;
 use percent_encoding::percent_decode_str;
 
-use crate::http::protocol::problem::Problem;
+use crate::http::protocol::Problem;
 
 #[derive(Debug, Default)]
 pub(crate) struct Query<'a> {

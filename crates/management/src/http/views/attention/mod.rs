@@ -13,22 +13,17 @@ use tokio::time::timeout;
 
 use self::sentences::Sentences;
 use super::clients::Clients;
-use crate::{
-    collections::CollectTree,
-    explain::text::Commands,
-    http::{
-        cluster::{self, quorum},
-        monitor::attention::{
-            Snapshot,
-            condition::State,
-            offload,
-            snapshot::{Entry, QueueName},
-        },
-        principal::{Principal, sees_all_queues},
-        protocol::problem::Problem,
-        state::ApiState,
-    },
+use crate::http::cluster::{self, quorum};
+use crate::http::monitor::attention::{
+    Snapshot,
+    condition::State,
+    offload,
+    snapshot::{Entry, QueueName},
 };
+use crate::http::principal::{Principal, sees_all_queues};
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
+use crate::{collections::CollectTree, explain::text::Commands};
 
 const LIMIT_DEFAULT: usize = 100;
 /// The list matters most when a node does not answer, so it does not wait long for names.

@@ -3,16 +3,14 @@
 use tanda_api::attention::AttentionSubject;
 use tanda_text::{counted, grouped};
 
-use crate::{
-    explain::{
-        rules::exact_flag,
-        text::{Commands, flag, quoted},
-    },
-    http::monitor::attention::{
-        condition::Cause,
-        snapshot::Entry,
-        trend::{backlog, unsent},
-    },
+use crate::explain::{
+    rules::exact_flag,
+    text::{Commands, flag, quoted},
+};
+use crate::http::monitor::attention::{
+    condition::Cause,
+    snapshot::Entry,
+    trend::{backlog, unsent},
 };
 
 pub(crate) struct Sentences<'a> {

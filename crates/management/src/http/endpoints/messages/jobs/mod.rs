@@ -13,20 +13,14 @@ use tanda_model::{MessageId, manage::browse::OpenRedrive};
 use self::runner::Runner;
 pub(super) use self::runner::{Steps, Window};
 use super::{IdPath, QueuePath, ReadableQueue, single};
-use crate::http::{
-    auth::AuthContext,
-    cluster,
-    peers::{
-        Missing, Nodes,
-        jobs::{self, Action, FindJob, ListJobs},
-    },
-    protocol::{
-        Answer,
-        body::{Json, bad, object},
-        problem::Problem,
-    },
-    state::{Api, ApiState, job_kind::JobKind, jobs::node_of},
+use crate::http::auth::AuthContext;
+use crate::http::cluster;
+use crate::http::peers::{
+    Missing, Nodes,
+    jobs::{self, Action, FindJob, ListJobs},
 };
+use crate::http::protocol::{Answer, Json, Problem, bad, object};
+use crate::http::state::{Api, ApiState, job_kind::JobKind, jobs::node_of};
 
 pub(super) type Started<T> = Result<(StatusCode, (Missing, Json<T>)), Problem>;
 

@@ -8,12 +8,10 @@ use tanda_model::{AdminCall, Permission, QueueId, manage::browse::BrowseError};
 use tanda_runtime::client::ClientError;
 use tokio::time::{Instant, sleep_until};
 
-use crate::http::{
-    endpoints::messages::ReadableQueue,
-    principal::Principal,
-    protocol::problem::Problem,
-    state::{ApiState, job_kind::JobKind, jobs::JobEntry},
-};
+use crate::http::endpoints::messages::ReadableQueue;
+use crate::http::principal::Principal;
+use crate::http::protocol::Problem;
+use crate::http::state::{ApiState, job_kind::JobKind, jobs::JobEntry};
 
 /// A job with a rate spreads each second's messages over this many steps.
 const STEPS_PER_SECOND: u32 = 10;

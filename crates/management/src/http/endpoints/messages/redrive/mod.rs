@@ -16,17 +16,12 @@ use super::{
     QueuePath, ReadableQueue, filter,
     jobs::{self, Plan, Started, Steps, Window},
 };
-use crate::http::{
-    auth::AuthContext,
-    peers::Missing,
-    principal::Principal,
-    protocol::{
-        body::{Json, bad, no_query},
-        problem::Problem,
-    },
-    route_table::Routes,
-    state::{Api, job_kind::JobKind},
-};
+use crate::http::auth::AuthContext;
+use crate::http::peers::Missing;
+use crate::http::principal::Principal;
+use crate::http::protocol::{Json, Problem, bad, no_query};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, job_kind::JobKind};
 
 /// Publishers can name any number of destinations.
 const CHECKED_DESTINATIONS_MAX: usize = 256;

@@ -11,11 +11,9 @@ use super::{
     options::Identifier,
     search::{self, Search},
 };
-use crate::http::{
-    endpoints::messages::{ReadableQueue, browse, filter},
-    protocol::problem::Problem,
-    state::ApiState,
-};
+use crate::http::endpoints::messages::{ReadableQueue, browse, filter};
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
 
 pub(super) struct Lookup<'a> {
     state: &'a ApiState,

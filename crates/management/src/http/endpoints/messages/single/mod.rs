@@ -21,17 +21,13 @@ use self::{
     options::{Identifier, Options},
 };
 use super::{IdPath, QueuePath, ReadableQueue, peek};
-use crate::{
-    collections::CollectTree,
-    http::{
-        auth::AuthContext,
-        peers::Missing,
-        protocol::{body::Json, problem::Problem},
-        route_table::Routes,
-        state::{Api, ApiState},
-        views::clients::Clients,
-    },
-};
+use crate::collections::CollectTree;
+use crate::http::auth::AuthContext;
+use crate::http::peers::Missing;
+use crate::http::protocol::{Json, Problem};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::clients::Clients;
 
 type Details = Result<(Missing, Json<MessageDetails>), Problem>;
 

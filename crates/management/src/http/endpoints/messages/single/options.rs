@@ -6,11 +6,9 @@ use axum::{extract::Query, http::Uri};
 use tanda_api::message::Encoding;
 use tanda_model::{MessageId, manage::messages::Action};
 
-use crate::http::{
-    endpoints::messages::peek,
-    protocol::{Parameter, body::bad, problem::Problem},
-    queries::content,
-};
+use crate::http::endpoints::messages::peek;
+use crate::http::protocol::{Parameter, Problem, bad};
+use crate::http::queries::content;
 
 const BY: Parameter = (
     "by",

@@ -10,11 +10,9 @@ use tanda_model::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use crate::http::{
-    endpoints::messages::{ReadableQueue, browse},
-    protocol::problem::Problem,
-    state::ApiState,
-};
+use crate::http::endpoints::messages::{ReadableQueue, browse};
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
 
 /// For all searches of one request. The CLI waits 15 s for a response.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(8);

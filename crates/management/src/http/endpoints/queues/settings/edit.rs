@@ -11,13 +11,11 @@ use tanda_model::{
 use tanda_session::{Permits, login::Permission};
 use tanda_wire::amqp::{Table, Value};
 
+use crate::http::auth::{AuthContext, scope::Scope};
+use crate::http::protocol::{Problem, bad};
+use crate::http::state::ApiState;
 use crate::{
     definitions::{Refusal, policy::preview},
-    http::{
-        auth::{AuthContext, scope::Scope},
-        protocol::{body::bad, problem::Problem},
-        state::ApiState,
-    },
     settings,
 };
 

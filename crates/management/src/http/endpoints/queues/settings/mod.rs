@@ -9,19 +9,11 @@ use tanda_api::settings::{SettingTable, Settings, SettingsDryRun};
 
 use self::edit::Edit;
 pub(crate) use self::view::delivery_limit;
-use crate::{
-    http::{
-        auth::{AuthContext, scope::QueuePath},
-        protocol::{
-            Answer,
-            body::{Json, bad, object},
-            problem::Problem,
-        },
-        route_table::Routes,
-        state::Api,
-    },
-    settings::json,
-};
+use crate::http::auth::{AuthContext, scope::QueuePath};
+use crate::http::protocol::{Answer, Json, Problem, bad, object};
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
+use crate::settings::json;
 
 pub(crate) fn routes(routes: &mut Routes) {
     routes.get(

@@ -14,14 +14,10 @@ use tanda_model::{
     },
 };
 
-use crate::{
-    http::{
-        protocol::{Answer, body::Json, problem::Problem},
-        queries::vhosts,
-        state::ApiState,
-    },
-    settings::{self, json},
-};
+use crate::http::protocol::{Answer, Json, Problem};
+use crate::http::queries::vhosts;
+use crate::http::state::ApiState;
+use crate::settings::{self, json};
 
 pub(super) fn table(defaults: &Defaults, presets: &Presets) -> SettingTable {
     let queues = QueueType::ALL.map(|it| {
