@@ -39,34 +39,34 @@ impl QueueKey {
 
 /// One pass over all queues. Times are those of this node's monotonic clock.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Round {
-    pub(crate) started_at: Millis,
-    pub(crate) previous_started_at: Millis,
+pub(super) struct Round {
+    pub(super) started_at: Millis,
+    pub(super) previous_started_at: Millis,
     /// The planned time between those two.
-    pub(crate) interval_ms: u64,
+    pub(super) interval_ms: u64,
     /// The groups whose slices have all arrived. A queue of another group is unknown, not deleted.
-    pub(crate) complete_groups: BTreeSet<GroupId>,
+    pub(super) complete_groups: BTreeSet<GroupId>,
     /// The queues so far.
-    pub(crate) queues: usize,
+    pub(super) queues: usize,
 }
 
 /// Up to about a thousand queues of one group. A round has each queue once, but a moving queue may
 /// be absent, or also be in a slice of its target group, with a part of its messages.
-pub(crate) struct SampledSlice {
+pub(super) struct SampledSlice {
     /// When the samples arrived.
-    pub(crate) at: Millis,
+    pub(super) at: Millis,
     /// Counters restart with each leader; `None` on a single node.
-    pub(crate) leader: Option<NodeId>,
-    pub(crate) queues: Vec<QueueSample>,
+    pub(super) leader: Option<NodeId>,
+    pub(super) queues: Vec<QueueSample>,
 }
 
 impl Round {
     /// Whether no sample of a queue is missing between the one of `seen_at` and the time `now`.
-    pub(crate) fn is_continuous(&self, seen_at: Millis, now: Millis) -> bool {
+    pub(super) fn is_continuous(&self, seen_at: Millis, now: Millis) -> bool {
         seen_at >= self.previous_started_at && seen_at.until(now) <= 3 * self.interval_ms
     }
 
-    pub(crate) fn next_interval_ms(&self, monitor: &Monitor) -> u64 {
+    pub(super) fn next_interval_ms(&self, monitor: &Monitor) -> u64 {
         // A condition needs a few samples within the threshold.
         let step_ms = INTERVAL_STEP_MS.min(monitor.attention.threshold_ms / 2);
         let now = monitor.deps.clock.now();
@@ -76,13 +76,13 @@ impl Round {
     }
 }
 
-pub(crate) struct Sampler {
+pub(super) struct Sampler {
     monitor: Arc<Monitor>,
     round: Round,
 }
 
 impl Sampler {
-    pub(crate) fn new(monitor: Arc<Monitor>) -> Self {
+    pub(super) fn new(monitor: Arc<Monitor>) -> Self {
         Self {
             monitor,
             round: Round::default(),
@@ -90,7 +90,7 @@ impl Sampler {
     }
 
     /// Never returns.
-    pub(crate) async fn run(mut self) {
+    pub(super) async fn run(mut self) {
         let (monitor, mut interval_ms) = (Arc::clone(&self.monitor), INTERVAL_STEP_MS);
         loop {
             self.round = Round {

@@ -25,8 +25,8 @@ use tanda_runtime::settings;
 use tokio::time::{Instant, timeout};
 
 use self::queues::TopQueues;
-use crate::http;
 use crate::http::auth::AuthContext;
+use crate::http::cluster::{own_name, view as cluster_view};
 use crate::http::prometheus::{counter_history::CounterHistory, families::Families};
 use crate::http::protocol::Problem;
 use crate::http::queries;
@@ -71,7 +71,7 @@ async fn standard_text(
         broker::connections(&mut families, &state.registry.totals());
     }
     broker::build(&mut families, state.behaviour.rabbitmq_version);
-    let view = http::cluster::view(state);
+    let view = cluster_view(state);
     // A single node has one engine, whose counters need no history.
     let history = view.as_ref().map(|_| match sees_broker {
         true => Arc::clone(&state.counter_history),
@@ -139,7 +139,7 @@ async fn member(
         return None;
     }
     let mut top = engine(families, history, state, auth).await.ok()?;
-    top.check_leaders(&*http::cluster::view(state)?);
+    top.check_leaders(&*cluster_view(state)?);
     Some(top)
 }
 
@@ -149,7 +149,7 @@ fn is_serving(view: &ClusterView) -> bool {
 
 async fn identity(families: &mut Families, state: &ApiState) -> Result<(), Problem> {
     let cluster = queries::cluster_name(state).await?;
-    broker::identity(families, http::cluster::own_name(state), cluster);
+    broker::identity(families, own_name(state), cluster);
     Ok(())
 }
 
