@@ -89,6 +89,7 @@ pub const LEADER: Order = Order {
         "classify",
         "throttle",
         "consumers",
+        "core",
         "watch",
         "routing",
         "delivery",

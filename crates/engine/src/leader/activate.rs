@@ -6,8 +6,8 @@ use tanda_model::{EngineConfig, Millis, RemainingGraces, ReplayError};
 use crate::leader::agenda::receipts::QueuePair;
 use crate::leader::attach::graces::Graces;
 use crate::leader::attach::timers::Grace;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::recovery::PageRecovery;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
@@ -15,18 +15,16 @@ use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::queue::pages::residency::Residency;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
-use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
+use crate::leader::store::guard::ChangesQueues;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entry, Slot};
-use crate::throttle::registry::Throttles;
 
 /// Starts to serve a queue.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Activator<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     policies: &'a mut Policies,
     scripts: &'a mut Scripts,
     grace: &'a mut Grace,
@@ -38,19 +36,16 @@ impl Activator<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Result<(), ReplayError> {
-        (self.store.quotas).add_queue(
-            self.store.state.queues.at_mut(index),
-            &self.store.state.topology,
-        );
+        self.core.accounting().on_started(index);
 
-        if self.store.placement(index).is_here() {
-            return self.schedule_queue(cx, index, self.store.config.start_ms);
+        if self.core.placement(index).is_here() {
+            return self.schedule_queue(cx, index, self.core.config().start_ms);
         }
-        self.reconfigurer().match_queue(cx, index);
-        if !self.store.placement(index).is_frozen() {
-            self.store.messages().discard_later(index);
+        let core = &mut *self.core.changing(index);
+        Reconfigurer::new(core, self.policies).match_queue(cx, index);
+        if !core.placement(index).is_frozen() {
+            core.messages().discard_later(index);
         }
-        self.store.touch(index);
         Ok(())
     }
 
@@ -61,75 +56,57 @@ impl Activator<'_> {
         index: QueueIndex,
         start_ms: u64,
     ) -> Result<(), ReplayError> {
-        self.reconfigurer().match_queue(cx, index);
+        Reconfigurer::new(self.core, self.policies).match_queue(cx, index);
         // A freeze may have interrupted an update, or outlasted a policy.
-        self.store.queue_mut(index).follow_durability();
-        self.store.queue_mut(index).body_lens = Lazy::default();
-        let pager = self.store.pager();
+        self.core.store.queue_mut(index).follow_durability();
+        self.core.store.queue_mut(index).body_lens = Lazy::default();
+        let pager = self.core.store.pager(index);
         PageRecovery { pager, index }.run(cx)?;
-        let (config, others) = (&self.store.config, self.store.queue_bytes);
+        let others = self.core.store.queue_bytes();
+        let QueueParts { queue, config, .. } = self.core.store.queue_parts(index);
         let is_hot = |bytes| config.is_hot(bytes, others + bytes);
         let serves_at = cx.now.after_ms(start_ms);
-        schedule_all(
-            self.store.state.queues.at_mut(index),
-            (cx.now, serves_at),
-            config,
-            is_hot,
-        );
-        let queue = self.store.state.queues.at_mut(index);
+        schedule_all(queue, (cx.now, serves_at), config, is_hot);
+        let QueueParts { queue, agenda, .. } = self.core.store.queue_parts(index);
         let target = queue.identity().id;
         for source in queue.transit.sources() {
-            self.store
-                .agenda
+            agenda
                 .receipts
                 .on_received(QueuePair { target, source }, cx.now);
         }
         // Messages that moved here, or that preceded an update, have no logged body length.
         if queue.limits().counts_bytes() && !queue.definition().is_legacy && queue.messages() > 0 {
-            self.store.agenda.measure_later(queue);
+            agenda.measure_later(queue);
         }
-        if self.store.config.is_replicated {
-            KeptThrottles::new(self.store, self.throttles, index).inherit(cx.now);
-            self.graces().await_clients(serves_at, index);
+        if self.core.store.config().is_replicated {
+            KeptThrottles::new(&mut self.core.store, &mut self.core.throttles, index)
+                .inherit(cx.now);
+            Graces::new(self.core, self.grace).await_clients(serves_at, index);
         }
-        self.script_jobs().set_scripts(index);
-        self.store.touch(index);
+        ScriptJobs::new(&mut self.core.changing(index), self.scripts).set_scripts(index);
         Ok(())
     }
 
     /// Starts to serve a queue that was frozen, and its dead-letter queue.
     pub(crate) fn thaw(&mut self, cx: &mut Cx<'_>, index: QueueIndex, graces: RemainingGraces) {
-        for index in self.store.lookup().with_dead_letters(index) {
-            self.store.queue_mut(index).consumers.awaited = None;
-            self.store.queue_mut(index).state.reset_for_schedule();
+        for index in self.core.lookup().with_dead_letters(index) {
+            self.core.queue_mut(index).consumers.awaited = None;
+            self.core.queue_mut(index).state.reset_for_schedule();
             if let Err(error) = self.schedule_queue(cx, index, 0) {
                 // The queue would appear empty. Startup refuses the same state.
                 return cx.journal.fail(error.problem);
             }
         }
-        self.graces().resume_graces(graces, cx.now);
+        Graces::new(self.core, self.grace).resume_graces(graces, cx.now);
     }
 
     /// Starts to serve an empty queue that the meta group has placed here.
     pub(crate) fn start_created(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        for index in self.store.lookup().with_dead_letters(index) {
-            self.reconfigurer().match_queue(cx, index);
-            self.store.touch(index);
+        for index in self.core.lookup().with_dead_letters(index) {
+            Reconfigurer::new(&mut self.core.changing(index), self.policies).match_queue(cx, index);
         }
-        self.script_jobs().set_scripts(index);
-        self.store.note_use(index, cx.now);
-    }
-
-    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
-        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
-    }
-
-    fn graces(&mut self) -> Graces<'_> {
-        Graces::new(self.store, self.consumers, self.throttles, self.grace)
-    }
-
-    fn script_jobs(&mut self) -> ScriptJobs<'_> {
-        ScriptJobs::new(self.store, self.scripts)
+        ScriptJobs::new(self.core, self.scripts).set_scripts(index);
+        self.core.note_use(index, cx.now);
     }
 }
 

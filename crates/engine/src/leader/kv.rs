@@ -15,6 +15,7 @@ use crate::leader::queue::Queue;
 use crate::leader::routing::RouteScratch;
 use crate::leader::routing::traffic::Traffic;
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::KeyspaceParts;
 use crate::leader::watch::Watches;
 use crate::state::queues::Queues;
 
@@ -37,27 +38,21 @@ pub(crate) struct Kv<'a> {
 impl Kv<'_> {
     /// Executes a key-value command. The reply is sent immediately or after a wait.
     pub(crate) fn on_kv(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, request: KvRequest) {
-        if self
-            .store
-            .state
-            .topology
-            .vhost_name(request.vhost)
-            .is_none()
-        {
+        if self.store.topology().vhost_name(request.vhost).is_none() {
             let not_found = Reply {
                 to: reply,
                 vhost: request.vhost,
-                after: self.store.catalog_lsn,
+                after: self.store.catalog_lsn(),
                 result: Err(KvError::VhostNotFound),
             };
             emit_replies(cx, [not_found]);
             return;
         }
-        let limit = self.store.pressure.on_keyspace(request.vhost);
-        let problem = limit.map(|limit| self.store.pressure.describe(limit));
+        let limit = self.store.pressure().on_keyspace(request.vhost);
+        let problem = limit.map(|limit| self.store.pressure().describe(limit));
         // The reply may reveal a queue or an exchange.
         let after = match request.op {
-            KvOp::Typed(_) => self.store.catalog_lsn,
+            KvOp::Typed(_) => self.store.catalog_lsn(),
             KvOp::Read { .. }
             | KvOp::Write { .. }
             | KvOp::GetMany { .. }
@@ -95,7 +90,7 @@ impl Kv<'_> {
 
     /// Cancels a blocked command and replies `Cancelled`. Returns false if there is none.
     pub(crate) fn cancel_kv_wait(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) -> bool {
-        let cancelled = self.store.state.keyspaces.cancel(reply);
+        let cancelled = self.store.keyspace_parts().keyspaces.cancel(reply);
         let was_waiting = cancelled.is_some();
         emit_replies(cx, cancelled);
         was_waiting
@@ -109,7 +104,7 @@ impl Kv<'_> {
         vhost: VhostId,
         undelivered: KvReply,
     ) {
-        if self.store.state.topology.vhost_name(vhost).is_some() {
+        if self.store.topology().vhost_name(vhost).is_some() {
             self.with_kv(cx, |kv, context| {
                 kv.undo(context, reply.conn, vhost, undelivered)
             });
@@ -120,7 +115,7 @@ impl Kv<'_> {
     pub(crate) fn fail_kv_waits(&mut self, cx: &mut Cx<'_>, vhost: VhostId) {
         let replies = self
             .store
-            .state
+            .keyspace_parts()
             .keyspaces
             .fail_waits(vhost, cx.journal.end());
         emit_replies(cx, replies);
@@ -137,25 +132,33 @@ impl Kv<'_> {
         cx: &mut Cx<'_>,
         operation: impl FnOnce(&mut Keyspaces, &mut Context<'_>) -> R,
     ) {
+        let may_add = !self.store.space().is_full;
+        let KeyspaceParts {
+            keyspaces,
+            queues,
+            topology,
+            config,
+            record,
+        } = self.store.keyspace_parts();
         let mut context = Context {
             now: cx.now,
-            wall_offset: self.store.config.wall_offset,
-            may_add: !self.store.space.is_full,
-            may_keep_chunks: self.store.config.supports(Feature::BlobChunks),
-            keys_max: self.store.config.limits.keys_max,
+            wall_offset: config.wall_offset,
+            may_add,
+            may_keep_chunks: config.supports(Feature::BlobChunks),
+            keys_max: config.limits.keys_max,
             objects: &NamedObjects {
-                queues: &self.store.state.queues,
-                topology: &self.store.state.topology,
+                queues,
+                topology,
                 watches: self.watches,
                 traffic: &self.routes.traffic,
             },
-            record: &mut self.store.record,
+            record,
             append: &mut |record| {
                 cx.journal.append(record);
                 cx.journal.end()
             },
         };
-        let replies = operation(&mut self.store.state.keyspaces, &mut context);
+        let replies = operation(keyspaces, &mut context);
         emit_replies(cx, replies);
     }
 }

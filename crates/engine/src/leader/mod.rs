@@ -12,6 +12,7 @@ mod classify;
 pub(crate) mod cleanup;
 mod consumers;
 mod context;
+mod core;
 mod dead_letter;
 mod deferred;
 mod delivery;

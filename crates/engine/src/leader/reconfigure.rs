@@ -8,20 +8,18 @@ use tanda_model::manage::policy::Reply;
 use tanda_model::settings::{HistoryMode, QueueSettings};
 use tanda_model::{Millis, ReplyTo};
 
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::policy::agenda::PolicyWalk;
 use crate::leader::policy::overlay::Overlay;
 use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
 use crate::leader::queue::policy::QueueThrottles;
 use crate::leader::queue::tenants::TenantGate;
-use crate::leader::store::QueueStore;
-use crate::leader::throttle::admit::ThrottleGate;
+use crate::leader::store::access::QueueParts;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::throttle::{namespace, queue_keys};
 use crate::record::queue::QueueRecord;
-use crate::throttle::registry::Throttles;
 
 /// The work of one slice. Skipping an object costs 1, and so does a simple pattern.
 const SLICE_WORK: usize = 4096;
@@ -33,11 +31,11 @@ const DRAINING_MAX: usize = 256;
 /// Gives each object the settings of the policies that match it.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Reconfigurer<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     policies: &'a mut Policies,
 }
+
+changes_queues!(Reconfigurer, core);
 
 impl Reconfigurer<'_> {
     /// Creates or updates a queue, with its dead-letter queue if it has one.
@@ -45,14 +43,14 @@ impl Reconfigurer<'_> {
         let before = [record.dead_letters, record.id].map(|id| {
             (
                 id,
-                self.store
+                self.core
                     .index_of(id)
-                    .map(|it| self.store.queue(it).settings().clone()),
+                    .map(|it| self.core.queue(it).settings().clone()),
             )
         });
-        let index = self.store.write_queue(cx, record);
+        let index = self.core.write_queue(cx, record);
         for (id, before) in before {
-            if let Some(index) = self.store.index_of(id) {
+            if let Some(index) = self.core.index_of(id) {
                 let matched = self.find_policies(index, &mut 0);
                 self.set_policies(cx, index, matched, before);
             }
@@ -70,9 +68,13 @@ impl Reconfigurer<'_> {
         matched: Option<Arc<Matched>>,
         before: Option<QueueSettings>,
     ) {
-        let queue = self.store.state.queues.at_mut(index);
-        let overlay =
-            matched.map(|it| Overlay::new(queue.definition(), it, &self.store.config.defaults));
+        let QueueParts {
+            queue,
+            config,
+            histories,
+            ..
+        } = self.core.queue_parts(index);
+        let overlay = matched.map(|it| Overlay::new(queue.definition(), it, &config.defaults));
         let was_fast = before.is_none() && queue.is_fast();
         let has_changed = before.is_some() || queue.policy.overlay.as_deref() != overlay.as_ref();
         if has_changed {
@@ -84,28 +86,26 @@ impl Reconfigurer<'_> {
                 it.history_since = cx.now;
             }
             if queue.settings().history == HistoryMode::Off {
-                self.store.histories.clear(queue.identity().id);
+                histories.clear(queue.identity().id);
             }
 
             if was_fast && !queue.is_fast() {
-                self.store.lease_log().commit_leases(cx, index);
+                self.core.lease_log().commit_leases(cx, index);
             }
             self.follow_settings(cx.now, index, &before);
         }
-        if self.store.placement(index).is_here() {
+        if self.core.placement(index).is_here() {
             self.set_throttles(cx.now, index);
-            let queue = self.store.state.queues.at_mut(index);
+            let QueueParts { queue, config, .. } = self.core.queue_parts(index);
             if has_changed || queue.tenants.is_none() {
-                TenantGate(queue).follow_changes(None, self.store.config.hasher());
+                TenantGate(queue).follow_changes(None, config.hasher());
             }
         }
     }
 
     fn follow_settings(&mut self, now: Millis, index: QueueIndex, before: &QueueSettings) {
-        let (queue, agenda) = (
-            self.store.state.queues.at_mut(index),
-            &mut self.store.agenda.policies,
-        );
+        let QueueParts { queue, agenda, .. } = self.core.queue_parts(index);
+        let agenda = &mut agenda.policies;
         let (id, was_listed) = (queue.identity().id, queue.policy.is_catching_up());
         queue.follow_settings(before, now);
         if queue.policy.is_catching_up() && !was_listed {
@@ -118,8 +118,8 @@ impl Reconfigurer<'_> {
         if queue.consumers.live().is_empty() && queue.consumers.cancelled().is_empty() {
             return;
         }
-        self.store.note_clients(index);
-        let mut flow = FlowControl::new(self.store, self.consumers);
+        self.core.note_clients(index);
+        let mut flow = self.core.flow();
         if before.consumer_timeout_ms != after.consumer_timeout_ms
             || before.default_consumer_timeout != after.default_consumer_timeout
         {
@@ -133,42 +133,43 @@ impl Reconfigurer<'_> {
     /// Call before a queue is deleted.
     pub(crate) fn withdraw_policy_throttles(&mut self, now: Millis, index: QueueIndex) {
         let old = self
-            .store
+            .core
             .queue_mut(index)
             .policy
             .throttled_by
             .take()
             .map(|it| it.declared);
-        self.gate()
+        self.core
+            .gate()
             .withdraw(now, index, old.as_deref().map_or(&[], Vec::as_slice));
     }
 
     /// Changes the ordering once no message has a key of the old one. The change is logged, because
     /// a replica cannot tell when that was.
     fn set_ordering(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.store.queue(index);
-        let wanted = queue.resolver(&self.store.config.defaults).ordering();
+        let queue = self.core.queue(index);
+        let wanted = queue.resolver(&self.core.config().defaults).ordering();
         let (differs, mut is_empty) = (wanted != queue.definition().ordering, true);
-        for index in self.store.lookup().with_dead_letters(index) {
-            let queue = self.store.queue_mut(index);
+        for index in self.core.lookup().with_dead_letters(index) {
+            let queue = self.core.queue_mut(index);
             queue.awaits_empty = differs;
             is_empty &= queue.messages() == 0;
         }
         if differs && is_empty {
-            let mut record = self.store.state.queues.record(index);
+            let mut record = self.core.queues().record(index);
             record.definition.ordering = wanted;
             // The older layout would turn a policy's ordering into the queue's own.
             record.definition.is_legacy &= !record.definition.is_paired;
-            self.put_queue(cx, record);
-            if let Some(partner) = self.store.dead_letters_of(index) {
-                self.store.touch(partner);
-            }
+            match self.core.dead_letters_of(index) {
+                Some(partner) => self.changing(partner).put_queue(cx, record),
+                None => self.put_queue(cx, record),
+            };
         }
     }
 
     /// Declares the queue's throttles as a subscriber that never leaves.
     fn set_throttles(&mut self, now: Millis, index: QueueIndex) {
-        let queue = self.store.queue(index);
+        let queue = self.core.store.queue(index);
         if !queue.lacks_throttles() {
             return;
         }
@@ -177,20 +178,21 @@ impl Reconfigurer<'_> {
         let (old, mut declared) = (queue.policy.configured_throttles().cloned(), new.clone());
         // The old declarations stay until the new ones exist, so that the buckets keep their
         // history. They go first only if they are in the way.
-        if namespace::check(self.store, self.throttles, index, specs).is_err() {
+        if namespace::check(&self.core.store, &self.core.throttles, index, specs).is_err() {
             self.withdraw_policy_throttles(now, index);
             let old = old.as_deref().map_or(&[][..], Vec::as_slice);
-            let resolved = queue_keys::resolve(self.store, self.throttles, index, specs, old);
+            let resolved =
+                queue_keys::resolve(&self.core.store, &self.core.throttles, index, specs, old);
             declared = Some(Arc::new(resolved));
         }
         let specs = declared.as_deref().map_or(&[][..], Vec::as_slice);
-        if namespace::check(self.store, self.throttles, index, specs).is_err() {
+        if namespace::check(&self.core.store, &self.core.throttles, index, specs).is_err() {
             self.policies.conflicts.insert(vhost);
             return;
         }
-        self.gate().declare(now, index, specs);
+        self.core.gate().declare(now, index, specs);
         self.withdraw_policy_throttles(now, index);
-        let policy = &mut self.store.queue_mut(index).policy;
+        let policy = &mut self.core.store.queue_mut(index).policy;
         policy.throttled_by = declared
             .zip(new)
             .map(|(declared, new)| Box::new(QueueThrottles::new(declared, new)));
@@ -198,38 +200,37 @@ impl Reconfigurer<'_> {
 
     /// Ends a step. Pending orderings apply here, before the next request can add a message.
     pub(crate) fn apply_pending_policies(&mut self, cx: &mut Cx<'_>) {
-        while let Some(id) = self.store.agenda.policies.emptied.pop_first() {
-            if let Some(index) = self.store.index_of(id) {
-                self.match_queue(cx, index);
-                self.store.touch(index);
+        while let Some(id) = self.core.agenda_mut().policies.emptied.pop_first() {
+            if let Some(index) = self.core.index_of(id) {
+                self.changing(index).match_queue(cx, index);
             }
         }
         self.retry_conflicts();
     }
 
-    /// Gives a queue the policies that match it, and returns the work. The caller touches it.
+    /// Gives a queue the policies that match it, and returns the work.
     pub(crate) fn match_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
-        if self.store.placement(index).is_frozen() {
+        if self.core.placement(index).is_frozen() {
             return 1;
         }
         // New settings may need an index of the lanes, or a record of the leases.
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let mut work = OBJECT_WORK + (queue.keys.len() + queue.leases.len()) / ITEMS_PER_WORK;
         let matched = self.find_policies(index, &mut work);
         self.set_policies(cx, index, matched, None);
-        if !self.store.queue(index).is_dead_letter() {
+        if !self.core.queue(index).is_dead_letter() {
             self.set_ordering(cx, index);
         }
         work
     }
 
     fn find_policies(&mut self, index: QueueIndex, work: &mut usize) -> Option<Arc<Matched>> {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let (identity, object) = (
             queue.identity(),
             Object::queue(queue.definition().queue_type, queue.is_dead_letter()),
         );
-        let vhost = self.store.state.topology.vhost_name(identity.vhost)?;
+        let vhost = self.core.topology().vhost_name(identity.vhost)?;
         self.policies
             .by_vhost
             .get_mut(&identity.vhost)?
@@ -239,9 +240,8 @@ impl Reconfigurer<'_> {
     /// At startup, matches all exchanges.
     pub(crate) fn match_exchanges(&mut self) {
         let mut from = ExchangeId(0);
-        while let Some((id, _)) = self.store.state.topology.exchange_from(from) {
-            self.policies
-                .match_exchange(&mut self.store.state.topology, id);
+        while let Some((id, _)) = self.core.topology().exchange_from(from) {
+            self.core.match_exchange(self.policies, id);
             from = ExchangeId(id.0.saturating_add(1));
             if from == id {
                 break;
@@ -251,11 +251,15 @@ impl Reconfigurer<'_> {
 
     /// Tries conflicting throttles again after a throttle lost its last subscriber.
     pub(crate) fn retry_conflicts(&mut self) {
-        if self.store.agenda.policies.walks.is_empty()
-            && core::mem::take(&mut self.throttles.has_freed_name)
+        if self.core.store.agenda().policies.walks.is_empty()
+            && core::mem::take(&mut self.core.throttles.has_freed_name)
         {
             for vhost in core::mem::take(&mut self.policies.conflicts) {
-                self.store.agenda.policies.start_walk(vhost, None);
+                self.core
+                    .store
+                    .agenda_mut()
+                    .policies
+                    .start_walk(vhost, None);
             }
         }
     }
@@ -263,50 +267,42 @@ impl Reconfigurer<'_> {
     /// Returns the reply to a change that now applies everywhere.
     #[must_use]
     pub(crate) fn walk_slice(&mut self, cx: &mut Cx<'_>) -> Option<(ReplyTo, Reply)> {
-        if self.throttles.draining.len() > DRAINING_MAX {
+        if self.core.throttles.draining.len() > DRAINING_MAX {
             return None;
         }
-        let mut walk = self.store.agenda.policies.walks.pop_front()?;
+        let mut walk = self.core.agenda_mut().policies.walks.pop_front()?;
         let mut work = 0;
         while work < SLICE_WORK {
             let Some(done) = self.walk_step(cx, &mut walk) else {
-                if self.store.agenda.policies.is_logging_leases_in(walk.vhost) {
+                if self.core.agenda().policies.is_logging_leases_in(walk.vhost) {
                     break;
                 }
                 return walk.reply;
             };
             work += done;
         }
-        self.store.agenda.policies.walks.push_back(walk);
+        self.core.agenda_mut().policies.walks.push_back(walk);
         None
     }
 
     /// Visits the next object and returns the work; `None` at the end.
     fn walk_step(&mut self, cx: &mut Cx<'_>, walk: &mut PolicyWalk) -> Option<usize> {
         if let Some(from) = walk.exchange {
-            let next = self.store.state.topology.exchange_from(from);
+            let next = self.core.topology().exchange_from(from);
             walk.exchange = next.and_then(|(id, _)| id.0.checked_add(1)).map(ExchangeId);
             let own = next.filter(|(_, vhost)| *vhost == walk.vhost);
-            return Some(own.map_or(1, |(id, _)| {
-                self.policies
-                    .match_exchange(&mut self.store.state.topology, id)
-            }));
+            return Some(own.map_or(1, |(id, _)| self.core.match_exchange(self.policies, id)));
         }
         let index = walk.queue;
-        if index >= self.store.state.queues.end() {
+        if index >= self.core.queues().end() {
             return None;
         }
         walk.queue += 1;
-        let queue = self.store.state.queues.get(index);
+        let queue = self.core.queues().get(index);
         if queue.is_none_or(|it| it.identity().vhost != walk.vhost) {
             return Some(1);
         }
-        let work = self.match_queue(cx, index);
-        self.store.touch(index);
+        let work = self.changing(index).match_queue(cx, index);
         Some(work)
-    }
-
-    fn gate(&mut self) -> ThrottleGate<'_> {
-        ThrottleGate::new(self.store, self.throttles)
     }
 }

@@ -2,15 +2,14 @@
 
 use tanda_model::ids::QueueIndex;
 
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::delivery::evict::Evictor;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::settle::Settlements;
 use crate::leader::settle::outcome::SettleScratch;
-use crate::leader::store::QueueStore;
-use crate::throttle::registry::Throttles;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 
 /// Steps of each kind per queue and pass.
 const TIMER_STEPS: usize = 1024;
@@ -23,24 +22,24 @@ const RECHECK_MS: u64 = 1_000;
 /// Runs what is due in a queue.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Timers<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     replies: &'a mut DeferredReplies,
     settle_scratch: &'a mut SettleScratch,
     is_preparing: &'a bool,
 }
+
+changes_queues!(Timers, core);
 
 impl Timers<'_> {
     /// Takes all due queues at once, so that one with leftover work waits for the next pass.
     pub(crate) fn take_due(&mut self, cx: &mut Cx<'_>) -> Vec<QueueIndex> {
         let mut due = Vec::new();
         while due.len() < TIMER_QUEUES
-            && let Some((at, index)) = self.store.agenda.timers.first().copied()
+            && let Some((at, index)) = self.core.agenda().timers.first().copied()
             && at <= cx.now
         {
-            self.store.agenda.timers.pop_first();
-            self.store.queue_mut(index).armed = tanda_model::Millis::NEVER;
+            self.core.agenda_mut().timers.pop_first();
+            self.core.queue_mut(index).armed = tanda_model::Millis::NEVER;
             due.push(index);
         }
         due
@@ -53,74 +52,68 @@ impl Timers<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Option<QueueIndex> {
-        if self.store.state.queues.get(index)?.consumers.is_closed() {
+        if self.core.queues().get(index)?.consumers.is_closed() {
             return Some(index);
         }
         // The dead-letter queue would be deleted too.
         let partner = self
-            .store
+            .core
             .dead_letters_of(index)
-            .map(|it| self.store.queue(it));
+            .map(|it| self.core.queue(it));
         let is_needed = partner.is_some_and(|it| it.messages() > 0 || it.consumers.has_any());
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         if queue.unused_until().is_some_and(|at| at <= cx.now) {
             if !*self.is_preparing && !is_needed {
                 return Some(index);
             }
             queue.used_at = cx.now.after_ms(if is_needed { RECHECK_MS } else { 0 });
         }
-        self.end_pauses(cx, index);
-        let instant = self.store.pager().release_due(cx, index, TIMER_STEPS);
-        let queue = self.store.queue_mut(index);
+        let this = &mut *self.changing(index);
+        this.end_pauses(cx, index);
+        let instant = this.core.pager(index).release_due(cx, index, TIMER_STEPS);
+        let queue = this.core.queue_mut(index);
         queue.end_stalls(cx.now);
         queue.parking.release_timed(cx.now, TIMER_STEPS);
         Waker::new(queue).end_holds(cx.now);
         if let Some(due) = instant {
-            self.store.agenda.note_instant(index, due);
+            this.core.agenda_mut().note_instant(index, due);
         }
-        self.settlements().expire_leases(cx, index, TIMER_STEPS);
-        Evictor::new(self.store, self.throttles).expire_due(cx, index, TIMER_STEPS);
-        self.store.messages().retry_dead_letters(index, cx.now);
-        self.store
+        Settlements::new(this.core, this.replies, this.settle_scratch).expire_leases(
+            cx,
+            index,
+            TIMER_STEPS,
+        );
+        Evictor::new(this.core).expire_due(cx, index, TIMER_STEPS);
+        this.core.messages().retry_dead_letters(index, cx.now);
+        this.core
             .queue_mut(index)
             .expire_dedup_keys(cx.now, TIMER_STEPS);
-        self.store.touch(index);
         None
     }
 
     /// Frees the tables of queues that have stayed empty.
     pub(crate) fn trim_emptied(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..TIMER_STEPS {
-            let Some(index) = self.store.agenda.emptied.pop_due(cx.now) else {
+            let Some(index) = self.core.agenda_mut().emptied.pop_due(cx.now) else {
                 break;
             };
-            if let Some(queue) = self.store.state.queues.get_mut(index) {
+            let core = &mut *self.core.changing(index);
+            if let Some(queue) = core.try_queue_mut(index) {
                 queue.awaits_trim = false;
-                self.store.touch(index);
             }
         }
     }
 
     fn end_pauses(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         for _ in 0..TIMER_STEPS {
-            let queue = self.store.queue(index);
+            let queue = self.core.queue(index);
             let first = queue.controls.as_ref().and_then(|it| it.ends.first());
             let Some((_, key)) = first.filter(|it| it.0 <= cx.now).cloned() else {
                 break;
             };
             let mut control = queue.control(key.as_deref());
             control.pause = None;
-            self.store.set_control(cx, index, key.as_deref(), control);
+            self.core.set_control(cx, index, key.as_deref(), control);
         }
-    }
-
-    fn settlements(&mut self) -> Settlements<'_> {
-        Settlements::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.replies,
-            self.settle_scratch,
-        )
     }
 }

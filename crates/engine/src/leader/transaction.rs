@@ -14,8 +14,8 @@ use tanda_model::{
 use tanda_routing::budget::COPY_STEPS;
 use tanda_routing::{LastRoute, WatchMatch};
 
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::departures::Departures;
 use crate::leader::dead_letter::sender::DeadLetterSender;
 use crate::leader::deferred::{DIVERTED, emit_reasons};
@@ -30,11 +30,9 @@ use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
-use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
 use crate::leader::watch::Watches;
 use crate::record::POSITIONS_MAX;
-use crate::throttle::registry::Throttles;
 
 /// The result of valid messages in a transaction that failed for another reason.
 const NOT_STORED: PublishResult = PublishResult::Stored(MessageId::NIL);
@@ -83,9 +81,7 @@ struct CheckProgress {
 
 /// Checks all items of a transaction, and then applies them in one atomic step.
 pub(crate) struct Transaction<'a> {
-    pub(crate) store: &'a mut QueueStore,
-    pub(crate) consumers: &'a mut Consumers,
-    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) core: &'a mut LeaderCore,
     pub(crate) inbound: &'a mut Inbound,
     pub(crate) routes: &'a mut RouteScratch,
     pub(crate) watches: &'a mut Watches,
@@ -99,8 +95,8 @@ impl Transaction<'_> {
         reply: ReplyTo,
         (publish, settle): (&PublishBatch, &SettleBatch),
     ) {
-        self.writer().finish_store(cx);
-        let mut room = self.store.atomic_budget();
+        Writer::new(self.core, self.inbound).finish_store(cx);
+        let mut room = self.core.atomic_budget();
         let checked = match room.take_settlements(settle.items.len()) {
             Ok(()) => self.check_publishes(cx, publish, &mut room),
             // Errors are reported as message results, even if there are no messages.
@@ -114,25 +110,25 @@ impl Transaction<'_> {
                 Ok(_) => NOT_STORED,
                 Err(error) => PublishResult::Refused(error),
             });
-            (published.collect(), settled, self.store.catalog_lsn)
+            (published.collect(), settled, self.core.catalog_lsn())
         } else {
-            let mut step = self.writer().begin_atomic(cx);
+            let mut step = Writer::new(self.core, self.inbound).begin_atomic(cx);
             let published = self.publish_checked(&mut step.cx(), publish, checked);
             // A message is settled only once every group has what the transaction publishes.
             let settled = match self.routes.diverted.is_empty() {
                 true => self.settle_checked(&mut step.cx(), settle, &mut room),
                 false => vec![Err(SettleError::Elsewhere); settle.items.len()],
             };
-            self.writer().commit_atomic(step);
-            self.store.metrics.on_publish(publish, &published);
+            Writer::new(self.core, self.inbound).commit_atomic(step);
+            self.core.metrics_mut().on_publish(publish, &published);
             (published, settled, cx.journal.end())
         };
         let after = if publish.confirm { after } else { Lsn::ZERO };
         let mut reasons = Reasons::default();
         for result in &published {
-            self.admitter().add_reason(&mut reasons, *result);
+            Admitter::new(self.core, self.inbound).add_reason(&mut reasons, *result);
         }
-        self.route_effects().emit_diverted(cx, reply);
+        RouteEffects::new(self.core, self.routes, self.watches).emit_diverted(cx, reply);
         emit_reasons(cx, reply, after, reasons);
         let event = Event::Queue(reply.token, QueueEvent::Committed(published, settled));
         cx.emit(reply.conn, after, event);
@@ -180,38 +176,35 @@ impl Transaction<'_> {
     ) -> Checked {
         let mut indexes = self.transaction_targets(item, batch, last, route)?;
         let all = indexes.len();
-        indexes.retain(|index| !self.route_effects().divert(batch, *at, *index));
+        indexes.retain(|index| {
+            !RouteEffects::new(self.core, self.routes, self.watches).divert(batch, *at, *index)
+        });
         let diverted = all - indexes.len();
-        self.admitter()
+        Admitter::new(self.core, self.inbound)
             .check_pressure(cx, batch, &indexes)
-            .inspect_err(|_| self.store.ledgers().on_refused(&indexes, 1))?;
+            .inspect_err(|_| self.core.ledgers().on_refused(&indexes, 1))?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());
         let new = Incoming::new(item, &batch.data);
-        room.take_message(&new, &self.store.state.queues, indexes.iter().copied())
-            .inspect_err(|_| self.store.ledgers().on_refused(&indexes, 1))?;
+        room.take_message(&new, self.core.queues(), indexes.iter().copied())
+            .inspect_err(|_| self.core.ledgers().on_refused(&indexes, 1))?;
         let targets = indexes.into_iter().map(|index| {
-            let target = self
-                .admitter()
+            let target = Admitter::new(self.core, self.inbound)
                 .target(cx, index, &new, planned)
-                .inspect_err(|_| self.store.ledgers().on_refused(&[index], 1))?;
+                .inspect_err(|_| self.core.ledgers().on_refused(&[index], 1))?;
             // A duplicate needs no room.
-            if self
-                .store
-                .remembered(cx, index, target.keys.dedup)
-                .is_some()
-            {
+            if self.core.remembered(cx, index, target.keys.dedup).is_some() {
                 return Ok(target);
             }
             // Count earlier messages of this transaction, which are not stored yet.
             let before = coming.entry(index).or_default();
-            let queue = self.store.queue(index);
+            let queue = self.core.queue(index);
             let rejects = queue.settings().overflow() == Some(Overflow::Reject);
             if (rejects && queue.limits().is_full_for(new.form, new.content, *before))
                 || queue.limits().is_full_of_dead_letters(&new, *before)
             {
-                self.store.ledgers().on_refused(&[index], 1);
+                self.core.ledgers().on_refused(&[index], 1);
                 return Err(PublishError::QueueFull);
             }
             *before += 1;
@@ -236,18 +229,18 @@ impl Transaction<'_> {
         let mut indexes = match item.target {
             PublishTarget::Refused(error) => return Err(error),
             PublishTarget::Route | PublishTarget::Topic => {
-                Router::new(&self.store.state, self.watches, self.routes)
+                Router::new(self.core.state(), self.watches, self.routes)
                     .find_route(batch, item, route);
                 route.queues()?.to_vec()
             }
-            PublishTarget::Name(name) => vec![last.admit(self.store, name, batch)?],
+            PublishTarget::Name(name) => vec![last.admit(self.core, name, batch)?],
             PublishTarget::Queues(routes) => {
                 let ids = routes_of(batch, routes).iter();
                 let found = ids.map(|id| {
                     if let Some(as_of) = batch.as_of {
-                        return self.store.lookup().placed(*id, as_of);
+                        return self.core.lookup().placed(*id, as_of);
                     }
-                    self.store.index_of(*id).ok_or(PublishError::QueueNotFound)
+                    self.core.index_of(*id).ok_or(PublishError::QueueNotFound)
                 });
                 found.collect::<Result<Vec<_>, _>>()?
             }
@@ -271,16 +264,18 @@ impl Transaction<'_> {
             };
             if let Some(exchange) = exchange {
                 let new = BatchItem { item, batch, at };
-                self.route_effects().count_publish(
+                RouteEffects::new(self.core, self.routes, self.watches).count_publish(
                     cx,
                     new,
                     exchange,
                     targets.len() + seen.len() + diverted,
                 );
             }
-            let placed = self
-                .writer()
-                .put_in_all(cx, &Incoming::new(item, &batch.data), targets);
+            let placed = Writer::new(self.core, self.inbound).put_in_all(
+                cx,
+                &Incoming::new(item, &batch.data),
+                targets,
+            );
             let stored = placed.stored.map(PublishResult::Stored);
             let duplicate = placed.duplicate.map(PublishResult::Duplicate);
             let result = stored.or(duplicate).unwrap_or(if diverted > 0 {
@@ -291,8 +286,7 @@ impl Transaction<'_> {
             if seen.is_empty() {
                 return result;
             }
-            let receivers = self
-                .route_effects()
+            let receivers = RouteEffects::new(self.core, self.routes, self.watches)
                 .notify_watches_of(cx, item, batch, &seen);
             watched(result, receivers)
         });
@@ -305,19 +299,19 @@ impl Transaction<'_> {
             if let Settlement::Refused(error) = item.settlement {
                 return Err(error);
             }
-            let index = self.store.lookup().settle_queue(item, batch);
-            let missing = self.store.lookup().missing_lease(index);
+            let index = self.core.lookup().settle_queue(item, batch);
+            let missing = self.core.lookup().missing_lease(index);
             let index = index
                 .filter(|_| missing != SettleError::Elsewhere)
                 .ok_or(missing)?;
-            let queue = self.store.queue(index);
+            let queue = self.core.queue(index);
             let lease = queue.leases.settled_by(&queue.entries, item);
             let is_new = seen.insert((index, item.id));
             match lease.filter(|_| is_new) {
                 Some(_) => Ok(Default::default()),
                 // A node of cluster version 1 would report the refusal as a success.
                 None if needs_lease(item)
-                    && self.store.config.supports(Feature::ExtendedSettlements) =>
+                    && self.core.config().supports(Feature::ExtendedSettlements) =>
                 {
                     Err(SettleError::Superseded)
                 }
@@ -336,7 +330,7 @@ impl Transaction<'_> {
         let mut results = Vec::with_capacity(batch.items.len());
         let mut scratch = SettleScratch::default();
         let items = batch.items.iter();
-        let items = items.map(|item| (self.store.lookup().settle_queue(item, batch), item));
+        let items = items.map(|item| (self.core.lookup().settle_queue(item, batch), item));
         let items: Vec<_> = items.collect();
         let runs = items.chunk_by(|a, b| a.0 == b.0);
         for run in runs.flat_map(|run| run.chunks(POSITIONS_MAX)) {
@@ -346,8 +340,8 @@ impl Transaction<'_> {
             };
             for (_, item) in run {
                 // `on_failure` is skipped, because its result would arrive after the commit.
-                let item = &RetryRules(self.store.queue(*index)).interpret(item);
-                results.push(self.outcomes().settle_one(
+                let item = &RetryRules(self.core.queue(*index)).interpret(item);
+                results.push(LeaseOutcomes::new(self.core).settle_one(
                     cx.now,
                     *index,
                     item,
@@ -355,48 +349,26 @@ impl Transaction<'_> {
                     &mut scratch,
                 ));
             }
-            self.outcomes().finish_settle(cx, *index, &mut scratch);
-            self.store.atomic.note_touched(*index);
-            let trims = self.store.queue(*index).settings().always_checks_overflow;
+            LeaseOutcomes::new(self.core).finish_settle(cx, *index, &mut scratch);
+            self.core.atomic_mut().note_touched(*index);
+            let trims = self.core.queue(*index).settings().always_checks_overflow;
             if core::mem::take(&mut scratch.any_requeued) && trims {
                 // Requeued messages count against the maximum length again.
-                self.store.atomic.note_stored(*index);
+                self.core.atomic_mut().note_stored(*index);
             }
-            self.dead_letters()
-                .send_dead_letters_in_transaction(cx, *index, room);
-            if let Some(dead_letters) = self.store.dead_letters_of(*index) {
-                self.store.atomic.note_touched(dead_letters);
+            DeadLetterSender {
+                core: self.core,
+                inbound: self.inbound,
+                routes: self.routes,
+                watches: self.watches,
+                departures: self.departures,
+            }
+            .send_dead_letters_in_transaction(cx, *index, room);
+            if let Some(dead_letters) = self.core.dead_letters_of(*index) {
+                self.core.atomic_mut().note_touched(dead_letters);
             }
         }
 
         results
-    }
-
-    fn writer(&mut self) -> Writer<'_> {
-        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
-    }
-
-    fn admitter(&mut self) -> Admitter<'_> {
-        Admitter::new(self.store, self.inbound)
-    }
-
-    fn route_effects(&mut self) -> RouteEffects<'_> {
-        RouteEffects::new(self.store, self.consumers, self.routes, self.watches)
-    }
-
-    fn outcomes(&mut self) -> LeaseOutcomes<'_> {
-        LeaseOutcomes::new(self.store, self.consumers)
-    }
-
-    fn dead_letters(&mut self) -> DeadLetterSender<'_> {
-        DeadLetterSender {
-            store: self.store,
-            consumers: self.consumers,
-            throttles: self.throttles,
-            inbound: self.inbound,
-            routes: self.routes,
-            watches: self.watches,
-            departures: self.departures,
-        }
     }
 }

@@ -118,7 +118,7 @@ impl ClosedQueues {
     /// The queues that the caller must delete before [`Self::end_slice`].
     pub(crate) fn begin_slice(&mut self, store: &QueueStore) -> Vec<QueueIndex> {
         let next = core::iter::from_fn(|| self.owners.get_mut(self.turns.front()?)?.pop(store));
-        next.take(slice_queues(&store.config)).collect()
+        next.take(slice_queues(store.config())).collect()
     }
 
     pub(crate) fn end_slice(&mut self, cx: &mut Cx<'_>, after: Lsn) {
@@ -169,7 +169,7 @@ impl ClosedQueues {
         let sources = found
             .into_iter()
             .flatten()
-            .map(|it| store.state.queues.dedup_owner(it));
+            .map(|it| store.queues().dedup_owner(it));
         sources
             .filter(|it| store.queue(*it).consumers.is_closed())
             .collect()
@@ -251,7 +251,7 @@ pub(crate) fn closed_exchanges(store: &QueueStore, request: &Request) -> Option<
     else {
         return None;
     };
-    let topology = &store.state.topology;
+    let topology = store.topology();
     let mut pending = vec![topology.find(spec.vhost, &spec.name)?.id()];
     let (mut exchanges, mut queues) = (BTreeSet::new(), BTreeSet::new());
     while let Some(id) = pending.pop() {

@@ -43,7 +43,7 @@ impl ControlAdmin<'_> {
         let missing =
             || TopologyError::new(TopologyCode::NotFound, format!("no queue '{}'", it.name));
         let index = self.0.find_in(it.vhost, &it.name).ok_or_else(missing)?;
-        if !self.0.config.supports(Feature::QueueControls) {
+        if !self.0.config().supports(Feature::QueueControls) {
             return Err(refused(format!(
                 "a pause or a key's limit {NEEDS_FINALIZE}"
             )));
@@ -79,7 +79,7 @@ impl ControlAdmin<'_> {
                     check_range(
                         "a weight",
                         weight.map(u64::from),
-                        self.0.config.limits.weight_max.into(),
+                        self.0.config().limits.weight_max.into(),
                     )?;
                     new.weight = weight;
                 }
@@ -115,8 +115,8 @@ impl ControlAdmin<'_> {
             )),
             _ => self
                 .0
-                .pressure
-                .check_topology(&self.0.state.topology, queue.identity().vhost),
+                .pressure()
+                .check_topology(self.0.topology(), queue.identity().vhost),
         }
     }
 }

@@ -10,23 +10,19 @@ use tanda_model::{
 };
 
 use super::validate::{check_name, check_spec, script_bytes, storable};
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
-use crate::leader::store::QueueStore;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
-use crate::throttle::registry::Throttles;
 
 /// Creates queues whose name must be free.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Creator<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     policies: &'a mut Policies,
     scripts: &'a mut Scripts,
     directory: &'a mut Directory,
@@ -34,8 +30,8 @@ pub(crate) struct Creator<'a> {
 
 impl Creator<'_> {
     pub(crate) fn on_create_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: QueueSpec) {
-        let new = check_spec(&spec, &self.store.config).map(|()| NewQueue {
-            definition: QueueDefinition::of_fila(&spec.resolve(&self.store.config.defaults)),
+        let new = check_spec(&spec, self.core.config()).map(|()| NewQueue {
+            definition: QueueDefinition::of_fila(&spec.resolve(&self.core.config().defaults)),
             vhost: spec.vhost,
             name: spec.name,
             creator: spec.creator,
@@ -52,7 +48,7 @@ impl Creator<'_> {
                 creator,
             },
             config,
-        ) = (it, &self.store.config);
+        ) = (it, self.core.config());
         let new = || {
             let definition =
                 config.with_presets(QueueDefinition::new(&values, &config.defaults)?)?;
@@ -79,11 +75,11 @@ impl Creator<'_> {
         let mut values = Values::default();
         values.set(Setting::OnEnqueue, on_enqueue.as_deref().map(Into::into));
         values.set(Setting::OnFailure, on_failure.as_deref().map(Into::into));
-        let error = match script_bytes(&values, &self.store.config) {
-            _ if !self.store.config.has_script_host => CheckScriptsError::Unsupported,
+        let error = match script_bytes(&values, self.core.config()) {
+            _ if !self.core.config().has_script_host => CheckScriptsError::Unsupported,
             Err(SettingError { problem, .. }) => CheckScriptsError::Refused { problem },
             Ok(_) => {
-                return self.script_jobs().check_scripts(
+                return ScriptJobs::new(self.core, self.scripts).check_scripts(
                     (QueueId(0), ""),
                     &values,
                     to,
@@ -100,11 +96,12 @@ impl Creator<'_> {
             return cx.answer(to, AdminReply::Created(Err(error)));
         }
         let index = self.add(cx, new, None);
-        let reply = AdminReply::Created(Ok(self.store.queue(index).identity().id.to_string()));
-        if let Some(reply) = self
-            .placements()
-            .hold_until_created(cx.now, (to, reply), Some(index))
-        {
+        let reply = AdminReply::Created(Ok(self.core.queue(index).identity().id.to_string()));
+        if let Some(reply) = Placements::new(self.core, self.directory).hold_until_created(
+            cx.now,
+            (to, reply),
+            Some(index),
+        ) {
             cx.answer(to, reply);
         }
     }
@@ -116,9 +113,9 @@ impl Creator<'_> {
         new: NewQueue,
         owner: Option<tanda_model::Origin>,
     ) -> QueueIndex {
-        let (id, mut definition) = (self.store.state.queues.next_id(), new.definition);
+        let (id, mut definition) = (self.core.queues().next_id(), new.definition);
         // The older layout would give the scripts the runtime configuration of `fila.vhost`.
-        if self.store.config.supports(Feature::AllSettings) && definition.reads_fila_config {
+        if self.core.config().supports(Feature::AllSettings) && definition.reads_fila_config {
             (definition.is_legacy, definition.reads_fila_config) = (false, false);
         }
         let home = definition
@@ -140,11 +137,11 @@ impl Creator<'_> {
             creator: new.creator.map(Arc::new),
             clients: clients.boxed(),
         };
-        let index = self.reconfigurer().put_queue(cx, record);
-        self.placements().on_queue_added(index);
-        self.script_jobs().set_scripts(index);
-        for index in self.store.lookup().with_dead_letters(index) {
-            self.store.note_use(index, cx.now);
+        let index = Reconfigurer::new(self.core, self.policies).put_queue(cx, record);
+        Placements::new(self.core, self.directory).on_queue_added(index);
+        ScriptJobs::new(self.core, self.scripts).set_scripts(index);
+        for index in self.core.lookup().with_dead_letters(index) {
+            self.core.note_use(index, cx.now);
         }
         index
     }
@@ -153,7 +150,7 @@ impl Creator<'_> {
         let checked = new.and_then(|new| {
             self.check_create(&new)?;
             Ok((
-                script_bytes(&new.definition.values, &self.store.config)?,
+                script_bytes(&new.definition.values, self.core.config())?,
                 new,
             ))
         });
@@ -162,7 +159,7 @@ impl Creator<'_> {
             Ok((None, new)) => self.finish(cx, to, new),
             Ok((Some(_), new)) => {
                 let (name, values) = (new.name.clone(), new.definition.values.clone());
-                self.script_jobs().check_scripts(
+                ScriptJobs::new(self.core, self.scripts).check_scripts(
                     (QueueId(0), &name),
                     &values,
                     to,
@@ -173,45 +170,30 @@ impl Creator<'_> {
     }
 
     fn check_create(&mut self, new: &NewQueue) -> Result<(), CreateQueueError> {
-        let vhost = self.store.state.topology.vhost_name(new.vhost);
-        let vhost = vhost.ok_or(CreateQueueError::VhostNotFound)?;
-        if self.store.space.is_full {
+        let vhost = self.core.topology().vhost_name(new.vhost);
+        let vhost = &vhost.cloned().ok_or(CreateQueueError::VhostNotFound)?;
+        if self.core.space().is_full {
             return Err(CreateQueueError::Storage);
         }
         let dead_letters_name = format!("{}{DEAD_LETTER_SUFFIX}", new.name);
-        let exists = |name: &str| self.store.find_in(new.vhost, name).is_some();
+        let exists = |name: &str| self.core.find_in(new.vhost, name).is_some();
         if exists(&new.name) || new.definition.is_paired && exists(&dead_letters_name) {
             return Err(CreateQueueError::AlreadyExists);
         }
-        let max = self.store.config.limits.queues_max;
-        let (limit, queues) = (
-            self.store.state.topology.shared_limit(max),
-            &self.store.state.queues,
-        );
+        let max = self.core.config().limits.queues_max;
+        let (limit, queues) = (self.core.topology().shared_limit(max), self.core.queues());
         if limit.check(queues.sources(), &new.vhost, 1).is_err() {
             return Err(CreateQueueError::TooManyQueues { max });
         }
         let allowed = self
-            .store
-            .pressure
-            .check_topology(&self.store.state.topology, new.vhost);
+            .core
+            .pressure()
+            .check_topology(self.core.topology(), new.vhost);
         allowed.map_err(|problem| CreateQueueError::LowMemory { problem })?;
         let checked = self
-            .store
-            .quotas
+            .core
+            .quotas_mut()
             .check_new_queue(vhost, new.creator.as_ref());
         checked.map_err(CreateQueueError::OverQuota)
-    }
-
-    fn script_jobs(&mut self) -> ScriptJobs<'_> {
-        ScriptJobs::new(self.store, self.scripts)
-    }
-
-    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
-        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
-    }
-
-    fn placements(&mut self) -> Placements<'_> {
-        Placements::new(self.store, self.directory)
     }
 }

@@ -13,18 +13,16 @@ use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 use super::create::Creator;
 use super::validate::{script_bytes, storable};
 use super::waiting::{Declaration, WaitingDeclarations};
-use crate::leader::consumers::Consumers;
 use crate::leader::context::{Cx, reply_after};
+use crate::leader::core::LeaderCore;
 use crate::leader::delivery::Scheduler;
 use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
 use crate::leader::queue::consumers::awaited::{CLOSED, DETACHED};
 use crate::leader::quota::REPLY_QUEUE;
 use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
-use crate::leader::store::QueueStore;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queues::UNNAMED;
-use crate::throttle::registry::Throttles;
 use data_encoding::BASE64URL_NOPAD;
 
 const NAME_BYTES_MAX: usize = 255;
@@ -36,9 +34,7 @@ const CRASH_DETECTION_MS: u64 = 2_500;
 
 /// Creates a declared queue, or checks that it matches the existing one.
 pub(crate) struct Declarer<'a> {
-    pub(crate) store: &'a mut QueueStore,
-    pub(crate) consumers: &'a mut Consumers,
-    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) core: &'a mut LeaderCore,
     pub(crate) policies: &'a mut Policies,
     pub(crate) names_generated: &'a mut u64,
     pub(crate) scripts: &'a mut Scripts,
@@ -75,10 +71,10 @@ impl Declarer<'_> {
             .map_while(Result::ok);
         if args.any(|it| Setting::from_argument(it.key.as_bytes()).is_some_and(Setting::is_script))
             && !it.passive
-            && self.store.find_in(it.vhost, &it.name).is_none()
+            && self.core.find_in(it.vhost, &it.name).is_none()
             && let Ok(new) = self.check_new(&it, it.name.clone())
         {
-            return ScriptJobs::new(self.store, self.scripts).check_scripts(
+            return ScriptJobs::new(self.core, self.scripts).check_scripts(
                 (QueueId(0), &new.name),
                 &new.definition.values,
                 to,
@@ -92,10 +88,11 @@ impl Declarer<'_> {
         if !it.spec.exclusive || it.spec.passive {
             return false;
         }
-        let index = self.store.find_in(it.spec.vhost, &it.spec.name);
-        let owner = index.and_then(|it| self.store.queue(it).consumers.owner());
+        let index = self.core.find_in(it.spec.vhost, &it.spec.name);
+        let owner = index.and_then(|it| self.core.store.queue(it).consumers.owner());
         let process = |conn| {
-            self.consumers
+            self.core
+                .consumers
                 .origin_of(conn)
                 .map(|it| (it.node, it.incarnation))
         };
@@ -112,7 +109,7 @@ impl Declarer<'_> {
                 break;
             };
             // Nothing would delete the queue of a connection that has ended.
-            if self.consumers.conn(it.to.conn).is_some() {
+            if self.core.consumers.conn(it.to.conn).is_some() {
                 self.attempt(cx, it);
             }
         }
@@ -124,8 +121,8 @@ impl Declarer<'_> {
         let index = declared.as_ref().ok().copied();
         let (after, result) = match declared {
             Ok(index) => {
-                self.store.metrics.on_declared();
-                let queue = self.store.queue(index);
+                self.core.metrics_mut().on_declared();
+                let queue = self.core.queue(index);
                 let declared = DeclaredQueue {
                     name: queue.identity().name.to_string(),
                     messages: queue.depth(),
@@ -134,9 +131,9 @@ impl Declarer<'_> {
                 };
                 (queue.last_lsn, Ok(declared))
             }
-            Err(error) => (self.store.catalog_lsn, Err(error)),
+            Err(error) => (self.core.catalog_lsn(), Err(error)),
         };
-        if let Some(reply) = self.placements().hold_until_created(
+        if let Some(reply) = Placements::new(self.core, self.directory).hold_until_created(
             cx.now,
             (to, AdminReply::QueueDeclared(result)),
             index,
@@ -153,15 +150,15 @@ impl Declarer<'_> {
     ) -> Result<QueueIndex, TopologyError> {
         let (vhost, name) = (declare.vhost, declare.name.as_str());
         if declare.passive {
-            let index = self.store.lookup().named_queue(conn, (vhost, name))?;
-            self.store.note_use(index, cx.now);
-            self.scheduler().catch_up(cx, index);
+            let index = self.core.lookup().named_queue(conn, (vhost, name))?;
+            self.core.note_use(index, cx.now);
+            Scheduler::new(self.core).catch_up(cx, index);
             return Ok(index);
         }
-        let existing = self.store.find_in(vhost, name);
+        let existing = self.core.find_in(vhost, name);
         // The default type does not contradict the type `fila`.
         let is_fila = existing
-            .is_some_and(|it| self.store.queue(it).definition().queue_type == QueueType::Fila);
+            .is_some_and(|it| self.core.queue(it).definition().queue_type == QueueType::Fila);
         let typed = self.with_default_type(declare).filter(|_| !is_fila);
         let declare = typed.as_ref().unwrap_or(declare);
         if name.is_empty() {
@@ -177,8 +174,8 @@ impl Declarer<'_> {
             return self.create_declared(cx, conn, declare, name.to_owned());
         };
         self.check_declared(index, conn, declare)?;
-        self.store.note_use(index, cx.now);
-        self.scheduler().catch_up(cx, index);
+        self.core.note_use(index, cx.now);
+        Scheduler::new(self.core).catch_up(cx, index);
         Ok(index)
     }
 
@@ -189,7 +186,7 @@ impl Declarer<'_> {
         if !declare.durable || declare.exclusive || declare.auto_delete {
             return None;
         }
-        let default = self.store.state.parameters.metadata(declare.vhost);
+        let default = self.core.state().parameters.metadata(declare.vhost);
         if default.default_queue_type != Some(QueueKind::Quorum) {
             return None;
         }
@@ -215,19 +212,19 @@ impl Declarer<'_> {
         conn: ConnId,
         declare: &DeclareQueue,
     ) -> Result<(), TopologyError> {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let owner = declare.exclusive.then_some(conn);
         if queue.consumers.owner() != owner {
-            return Err(self.store.lookup().locked(index));
+            return Err(self.core.lookup().locked(index));
         }
 
         let identity = &queue.identity();
-        let vhost = self.store.lookup().vhost_text(identity.vhost);
+        let vhost = self.core.lookup().vhost_text(identity.vhost);
         check_same(
             queue.definition(),
             declare,
             &queue_text(&identity.name, &vhost),
-            &self.store.config.defaults,
+            &self.core.config().defaults,
         )
     }
 
@@ -239,24 +236,21 @@ impl Declarer<'_> {
         name: String,
     ) -> Result<QueueIndex, TopologyError> {
         let new = self.check_new(declare, name)?;
-        let owner = self.consumers.origin_of(conn).filter(|_| declare.exclusive);
-        let index = Creator::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.policies,
-            self.scripts,
-            self.directory,
-        )
-        .add(cx, new, owner);
+        let owner = self
+            .core
+            .consumers
+            .origin_of(conn)
+            .filter(|_| declare.exclusive);
+        let index = Creator::new(self.core, self.policies, self.scripts, self.directory)
+            .add(cx, new, owner);
         if declare.exclusive {
-            let queue = self.store.queue_mut(index);
+            let queue = self.core.store.queue_mut(index);
             queue.consumers.set_owner(conn);
-            if let Some(conn) = self.consumers.conn_mut(conn) {
+            if let Some(conn) = self.core.consumers.conn_mut(conn) {
                 conn.owned.insert(queue.identity().id);
             }
         }
-        self.scheduler().catch_up(cx, index);
+        Scheduler::new(self.core).catch_up(cx, index);
         Ok(index)
     }
 
@@ -265,9 +259,9 @@ impl Declarer<'_> {
         declare: &DeclareQueue,
         name: String,
     ) -> Result<NewQueue, TopologyError> {
-        let vhost = self.store.lookup().vhost_text(declare.vhost);
+        let vhost = self.core.lookup().vhost_text(declare.vhost);
         let text = queue_text(&name, &vhost);
-        let config = &self.store.config;
+        let config = self.core.config();
         let stored = declare.with_stored_keys(&text, config.cluster_version)?;
         let definition = stored.definition(&text, &config.defaults)?;
         let given = Setting::ALL
@@ -281,32 +275,26 @@ impl Declarer<'_> {
         let partner = format!("{name}{DEAD_LETTER_SUFFIX}");
         if definition.is_paired
             && (partner.len() > NAME_BYTES_MAX
-                || self.store.find_in(declare.vhost, &partner).is_some())
+                || self.core.find_in(declare.vhost, &partner).is_some())
         {
             return Err(refused(format!(
                 "the name '{partner}' is taken or too long; give x-dead-letter-queue a queue's name"
             )));
         }
-        if self
-            .store
-            .state
-            .topology
-            .vhost_name(declare.vhost)
-            .is_none()
-        {
+        if self.core.topology().vhost_name(declare.vhost).is_none() {
             let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
         self.check_queue_capacity(declare.vhost, &text)?;
         let allowed = self
-            .store
-            .pressure
-            .check_topology(&self.store.state.topology, declare.vhost);
+            .core
+            .pressure()
+            .check_topology(self.core.topology(), declare.vhost);
         allowed.map_err(|problem| TopologyError::new(TopologyCode::Storage, problem))?;
         if !name.starts_with(REPLY_QUEUE) {
             let checked = self
-                .store
-                .quotas
+                .core
+                .quotas_mut()
                 .check_new_queue(&vhost, declare.creator.as_ref());
             checked.map_err(|error| refused(format!("cannot declare queue '{name}': {error}")))?;
         }
@@ -323,13 +311,13 @@ impl Declarer<'_> {
         vhost: VhostId,
         text: &QueueText<'_>,
     ) -> Result<(), TopologyError> {
-        if self.store.space.is_full {
-            let text = format!("cannot declare {text}: {}", self.store.space.shortage);
+        if self.core.space().is_full {
+            let text = format!("cannot declare {text}: {}", self.core.space().shortage);
             return Err(TopologyError::new(TopologyCode::Storage, text));
         }
-        let max = self.store.config.limits.queues_max;
-        let limit = self.store.state.topology.shared_limit(max);
-        let Err(reached) = limit.check(self.store.state.queues.sources(), &vhost, 1) else {
+        let max = self.core.config().limits.queues_max;
+        let limit = self.core.topology().shared_limit(max);
+        let Err(reached) = limit.check(self.core.queues().sources(), &vhost, 1) else {
             return Ok(());
         };
         let (QueueText { name, vhost }, reached) = (text, reached.describe("queue", max));
@@ -342,25 +330,17 @@ impl Declarer<'_> {
         loop {
             *self.names_generated += 1;
             let half = |which: u8| {
-                self.store
-                    .config
+                self.core
+                    .config()
                     .hasher()
                     .hash_one((*self.names_generated, now, which))
             };
             let number = (u128::from(half(0)) << 64) | u128::from(half(1));
             let name = format!("amq.gen-{}", BASE64URL_NOPAD.encode(&number.to_be_bytes()));
-            if self.store.find_in(vhost, &name).is_none() {
+            if self.core.find_in(vhost, &name).is_none() {
                 return name;
             }
         }
-    }
-
-    fn placements(&mut self) -> Placements<'_> {
-        Placements::new(self.store, self.directory)
-    }
-
-    fn scheduler(&mut self) -> Scheduler<'_> {
-        Scheduler::new(self.store, self.consumers, self.throttles)
     }
 }
 

@@ -5,22 +5,18 @@ use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_model::{Feature, PolicyKind, ReplyTo, TopologyError, VhostId};
 
 use crate::leader::catalog::Catalog;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::policy::Policies;
 use crate::leader::policy::set::PolicySet;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::routing::RouteScratch;
-use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::throttle::registry::Throttles;
 
 /// Stores policies and parameters.
 #[derive(derive_more::Constructor)]
 pub(crate) struct PolicyAdmin<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     routes: &'a mut RouteScratch,
     watches: &'a mut Watches,
     policies: &'a mut Policies,
@@ -44,16 +40,16 @@ impl PolicyAdmin<'_> {
                 return self.store_policies(cx, to, it.vhost, &it.entries, Reply::SetPolicies);
             }
             Request::ListPolicyEntries(it) => Reply::ListPolicyEntries(
-                self.store.state.parameters.policies_of(it.vhost).collect(),
+                self.core.state().parameters.policies_of(it.vhost).collect(),
             ),
             Request::ClearPolicy(it) => {
                 match self.clear_policy(cx, to, it.vhost, it.kind, &it.name) {
-                    true => return self.reconfigurer().walk_slice(cx),
+                    true => return Reconfigurer::new(self.core, self.policies).walk_slice(cx),
                     false => Reply::ClearPolicy(false),
                 }
             }
             Request::ListPolicies(ListPolicies { vhost, kind }) => {
-                let all = self.store.state.parameters.policies();
+                let all = self.core.state().parameters.policies();
                 let selected =
                     all.filter(|it| it.1.kind == kind && vhost.is_none_or(|id| id == it.0));
                 Reply::ListPolicies(selected.map(|(id, it)| (id, it.policy)).collect())
@@ -68,7 +64,7 @@ impl PolicyAdmin<'_> {
             Request::ListVhostMetadata(_) => {
                 let all = self.catalog().vhost_admin().list().into_iter();
                 let all = all.map(|vhost| {
-                    let metadata = self.store.state.parameters.metadata(vhost.id);
+                    let metadata = self.core.state().parameters.metadata(vhost.id);
                     (vhost, metadata)
                 });
                 Reply::ListVhostMetadata(all.collect())
@@ -100,7 +96,7 @@ impl PolicyAdmin<'_> {
         entries: &[PolicyEntry],
         reply: fn(Result<bool, TopologyError>) -> Reply,
     ) -> Option<(ReplyTo, Reply)> {
-        if !self.store.config.supports(Feature::AllSettings)
+        if !self.core.config().supports(Feature::AllSettings)
             && let Some(it) = entries.iter().find(|it| it.policy.needs_settings_version())
         {
             let problem = format!("its apply-to or one of its keys {NEEDS_FINALIZE}");
@@ -121,17 +117,17 @@ impl PolicyAdmin<'_> {
             Ok(it) => it,
             Err(error) => return Some((to, reply(Err(error)))),
         };
-        let mut step = self.store.atomic.begin(cx);
+        let mut step = self.core.atomic_mut().begin(cx);
         let is_new = self.catalog().execute(&mut step.cx(), decision);
-        self.store.atomic.end(step);
+        self.core.atomic_mut().end(step);
         for it in compiled {
             self.policies.change(vhost, |set| set.insert(it));
         }
-        self.store
-            .agenda
+        self.core
+            .agenda_mut()
             .policies
             .start_walk(vhost, Some((to, reply(Ok(is_new)))));
-        self.reconfigurer().walk_slice(cx)
+        Reconfigurer::new(self.core, self.policies).walk_slice(cx)
     }
 
     /// Deletes a policy. If it existed, this returns true and the walk sends the reply.
@@ -149,16 +145,12 @@ impl PolicyAdmin<'_> {
         if existed {
             self.policies.change(vhost, |set| set.remove(kind, name));
             let reply = Some((to, Reply::ClearPolicy(true)));
-            self.store.agenda.policies.start_walk(vhost, reply);
+            self.core.agenda_mut().policies.start_walk(vhost, reply);
         }
         existed
     }
 
-    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
-        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
-    }
-
     fn catalog(&mut self) -> Catalog<'_> {
-        Catalog::new(self.store, self.routes, self.watches, self.policies)
+        Catalog::new(self.core, self.routes, self.watches, self.policies)
     }
 }

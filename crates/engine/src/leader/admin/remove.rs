@@ -8,16 +8,13 @@ use tanda_model::{
 use tanda_routing::TopologyRecord;
 
 use crate::leader::cleanup::{DeletedQueue, DeletedQueues};
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::delivery::Scheduler;
 use crate::leader::enqueue::Inbound;
 use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
-use crate::leader::store::QueueStore;
 use crate::record::POSITIONS_MAX;
 use crate::record::catalog::CatalogRecord;
-use crate::throttle::registry::Throttles;
 
 /// Throttle buckets detached in one slice.
 const SLICE_BUCKETS: usize = 1024;
@@ -39,9 +36,7 @@ pub(crate) struct OnlyIf {
 /// Checks and logs deletions, and frees deleted queues.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Remover<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     deleted_queues: &'a mut DeletedQueues,
 }
@@ -53,12 +48,12 @@ impl Remover<'_> {
         conn: ConnId,
         (vhost, name): (VhostId, &str),
     ) -> Result<QueueIndex, DeleteQueueError> {
-        let found = self.store.find_in(vhost, name);
+        let found = self.core.find_in(vhost, name);
         let index = found.ok_or(DeleteQueueError::NotFound)?;
-        if self.store.queue(index).is_dead_letter() {
+        if self.core.queue(index).is_dead_letter() {
             return Err(DeleteQueueError::ReservedName);
         }
-        self.store
+        self.core
             .lookup()
             .check_owner(index, conn)
             .map_err(|_locked| DeleteQueueError::Exclusive)?;
@@ -74,22 +69,22 @@ impl Remover<'_> {
         (vhost, name): (VhostId, &str),
         only: OnlyIf,
     ) -> Result<Option<(QueueIndex, u64)>, TopologyError> {
-        let Some(index) = self.store.find_in(vhost, name) else {
+        let Some(index) = self.core.find_in(vhost, name) else {
             return Ok(None);
         };
-        self.store.lookup().check_owner(index, conn)?;
-        Scheduler::new(self.store, self.consumers, self.throttles).catch_up(cx, index);
-        let queue = self.store.queue(index);
+        self.core.lookup().check_owner(index, conn)?;
+        Scheduler::new(self.core).catch_up(cx, index);
+        let queue = self.core.queue(index);
         let precondition = TopologyCode::PreconditionFailed;
         if queue.is_dead_letter() {
-            let text = self.store.lookup().text_of(index);
+            let text = self.core.lookup().text_of(index);
             let text = format!(
                 "{text} holds the dead letters of another queue and exists as long as that queue"
             );
             return Err(TopologyError::new(precondition, text));
         }
         if only.unused && queue.consumers.has_any() {
-            let text = format!("{} in use", self.store.lookup().text_of(index));
+            let text = format!("{} in use", self.core.lookup().text_of(index));
             return Err(TopologyError::new(precondition, text));
         }
         // Letters in transit outlive their queue, but then no longer wait for a full target.
@@ -100,7 +95,7 @@ impl Remover<'_> {
         };
         let messages = queue.depth() + letters;
         if only.empty && messages > 0 {
-            let text = format!("{} not empty", self.store.lookup().text_of(index));
+            let text = format!("{} not empty", self.core.lookup().text_of(index));
             return Err(TopologyError::new(precondition, text));
         }
         Ok(Some((index, messages)))
@@ -113,9 +108,9 @@ impl Remover<'_> {
         index: QueueIndex,
         exchanges: Vec<ExchangeId>,
     ) -> (CatalogRecord, Lsn) {
-        let dead_letters = self.store.dead_letters_of(index);
-        let partner = dead_letters.map_or(QueueId(0), |it| self.store.queue(it).identity().id);
-        let queue = self.store.queue(index);
+        let dead_letters = self.core.dead_letters_of(index);
+        let partner = dead_letters.map_or(QueueId(0), |it| self.core.queue(it).identity().id);
+        let queue = self.core.queue(index);
         let (id, is_transient) = (queue.identity().id, queue.is_transient());
 
         let record = CatalogRecord::QueueDeleted {
@@ -123,21 +118,20 @@ impl Remover<'_> {
             dead_letters: partner,
             exchanges,
         };
-        let end = self.store.log(cx, &record);
+        let end = self.core.log(cx, &record);
         // A restart deletes a transient queue anyway, so the reply need not wait.
         let after = if is_transient { Lsn::ZERO } else { end };
-        self.store.catalog_lsn = self.store.catalog_lsn.max(after);
+        self.core.advance_catalog_lsn(after);
         (record, after)
     }
 
     /// Ends the subscriptions of a queue that is being deleted, and stops counting it.
     pub(crate) fn release(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        self.store.ledgers().on_queue_deleted(cx, index);
-        Subscriptions::new(self.store, self.consumers, self.throttles).end_subscriptions(cx, index);
+        self.core.ledgers().on_queue_deleted(cx, index);
+        self.core.subscriptions().end_subscriptions(cx, index);
         self.disown(index);
-        let queue = self.store.state.queues.at_mut(index);
-        self.store.quotas.remove_queue(queue);
-        self.store.histories.clear(queue.identity().id);
+        self.core.accounting().on_released(index);
+        let queue = self.core.queue(index);
         self.inbound
             .key_limits
             .on_queue_deleted(queue.identity().id);
@@ -145,10 +139,10 @@ impl Remover<'_> {
 
     /// Removes an exclusive queue from its connection's list.
     fn disown(&mut self, index: QueueIndex) {
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.store.queue_mut(index);
         let id = queue.identity().id;
         if let Some(owner) = queue.consumers.take_owner()
-            && let Some(conn) = self.consumers.conn_mut(owner)
+            && let Some(conn) = self.core.consumers.conn_mut(owner)
         {
             conn.owned.remove(&id);
         }
@@ -156,10 +150,7 @@ impl Remover<'_> {
 
     /// Takes the queues that a record has deleted, to free them in slices.
     pub(crate) fn retire_deleted(&mut self) {
-        for (index, queue) in self.store.state.queues.take_deleted() {
-            self.store.agenda.unschedule(index, &queue);
-            self.store.metrics.on_deleted();
-            self.store.pressure.usage.on_deleted(index, &queue);
+        for (index, queue) in self.core.accounting().take_deleted() {
             self.deleted_queues.add(index, queue);
         }
     }
@@ -169,14 +160,14 @@ impl Remover<'_> {
     /// Returns the transient queues, for the caller to delete.
     #[must_use]
     pub(crate) fn delete_transient_exchanges(&mut self, cx: &mut Cx<'_>) -> Vec<QueueIndex> {
-        let exchanges = self.store.state.topology.transient_exchanges();
+        let exchanges = self.core.topology().transient_exchanges();
         for exchanges in exchanges.chunks(POSITIONS_MAX) {
-            self.store.commit(
+            self.core.commit(
                 cx,
                 TopologyRecord::ExchangesDeleted(exchanges.to_vec()).into(),
             );
         }
-        let queues = self.store.state.queues.iter();
+        let queues = self.core.queues().iter();
         let transient = queues.filter(|(_, queue)| queue.is_transient());
         transient.map(|(index, _)| index).collect()
     }
@@ -190,13 +181,9 @@ impl Remover<'_> {
             self.deleted_queues.pending.push(deleted);
             return;
         }
-        self.store.queue_bytes = self
-            .store
-            .queue_bytes
-            .saturating_sub(deleted.queue.memory_counted);
-        self.store.leases.forget(&deleted.queue);
-        (self.store.agenda.paging).forget(deleted.queue.pageable_counted, deleted.index);
-        self.store.state.queues.free_index(deleted.index);
+        self.core
+            .accounting()
+            .on_freed(deleted.index, &deleted.queue);
         self.deleted_queues.garbage.push(deleted);
     }
 
@@ -208,7 +195,7 @@ impl Remover<'_> {
         let free_page = |slot| cx.journal.free_page(slot);
         deleted.queue.state.release(
             &mut deleted.cursor,
-            &mut self.store.storage.segments,
+            &mut self.core.storage_mut().segments,
             free_page,
         )
     }
@@ -217,7 +204,9 @@ impl Remover<'_> {
         let mut buckets = Vec::new();
         let throttled = &mut deleted.queue.throttled;
         let done = throttled.forget_some(SLICE_BUCKETS, &mut buckets);
-        self.throttles.forget_waiters(now, deleted.index, &buckets);
+        self.core
+            .throttles
+            .forget_waiters(now, deleted.index, &buckets);
         done
     }
 }

@@ -7,16 +7,15 @@ use tanda_model::settings::{Changes, QueueDefinition, Resolver, Setting, Setting
 use tanda_model::{AdminReply, GroupId, QueueChanges, QueueId, ReplyTo, UpdateQueueError, VhostId};
 
 use super::validate::{check_changes, script_bytes, storable};
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::groups::catalog_sync::reports::SettingsReports;
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::updates::Admission;
 use crate::leader::script::{AfterCheck, ScriptJobs, Scripts};
-use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::record::queue::QueueRecord;
-use crate::throttle::registry::Throttles;
 
 /// Maximum script size accepted while disk or memory is full.
 const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;
@@ -24,9 +23,7 @@ const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;
 /// Updates any queue.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Updater<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     policies: &'a mut Policies,
     scripts: &'a mut Scripts,
     reports: &'a mut SettingsReports,
@@ -41,12 +38,12 @@ impl Updater<'_> {
         (vhost, name): (VhostId, String),
         changes: &QueueChanges,
     ) {
-        let index = self.store.find_in(vhost, &name);
-        if index.is_some_and(|it| self.store.lookup().check_owner(it, to.conn).is_err()) {
+        let index = self.core.find_in(vhost, &name);
+        if index.is_some_and(|it| self.core.lookup().check_owner(it, to.conn).is_err()) {
             return cx.answer(to, AdminReply::Updated(Err(UpdateQueueError::exclusive())));
         }
         if index.is_some()
-            && let Err(error) = check_changes(changes, &self.store.config)
+            && let Err(error) = check_changes(changes, self.core.config())
         {
             return cx.answer(to, AdminReply::Updated(Err(error)));
         }
@@ -79,7 +76,7 @@ impl Updater<'_> {
             && let Ok((_, record)) = self.check(&it)
         {
             self.scripts.updates.begin_check(&it);
-            return self.script_jobs().check_scripts(
+            return ScriptJobs::new(self.core, self.scripts).check_scripts(
                 (record.id, &record.name),
                 &scripts,
                 to,
@@ -99,9 +96,9 @@ impl Updater<'_> {
     /// Applies changes whose scripts are valid. The queue may have moved while they were checked.
     pub(crate) fn finish(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: &ChangeSettings) {
         if self
-            .store
+            .core
             .lookup()
-            .is_elsewhere(self.store.find_in(it.vhost, &it.name))
+            .is_elsewhere(self.core.find_in(it.vhost, &it.name))
         {
             let (token, outcome) = (to.token, tanda_model::Outcome::Elsewhere);
             return cx.emit(
@@ -123,17 +120,17 @@ impl Updater<'_> {
 
     /// Logs a slice of leases, and applies the updates that have waited for it.
     pub(crate) fn continue_committing(&mut self, cx: &mut Cx<'_>) {
-        self.store.lease_log().continue_scans(cx);
+        self.core.lease_log().continue_scans(cx);
         for (to, it) in core::mem::take(&mut self.scripts.updates.committing) {
-            let index = self.store.find_in(it.vhost, &it.name);
-            let source = index.map(|it| self.store.state.queues.dedup_owner(it));
+            let index = self.core.find_in(it.vhost, &it.name);
+            let source = index.map(|it| self.core.queues().dedup_owner(it));
             if source.is_some_and(|it| self.is_logging_leases(it)) {
                 self.scripts.updates.committing.push((to, it));
                 continue;
             }
             if let Some(source) = source.filter(|_| self.check(&it).is_err()) {
-                for index in self.store.lookup().with_dead_letters(source) {
-                    self.store.queue_mut(index).follow_durability();
+                for index in self.core.lookup().with_dead_letters(source) {
+                    self.core.queue_mut(index).follow_durability();
                 }
             }
             self.finish(cx, to, &it);
@@ -148,19 +145,21 @@ impl Updater<'_> {
         if !changes.any(|it| it.0 == Setting::Durability && it.1 != Some("fast".into())) {
             return true;
         }
-        for index in self.store.lookup().with_dead_letters(source) {
-            if self.store.queue(index).is_fast() {
-                self.store.lease_log().commit_leases(cx, index);
-                self.store.touch(index);
+        for index in self.core.lookup().with_dead_letters(source) {
+            if self.core.queue(index).is_fast() {
+                self.core
+                    .changing(index)
+                    .lease_log()
+                    .commit_leases(cx, index);
             }
         }
         !self.is_logging_leases(source)
     }
 
     fn is_logging_leases(&self, source: QueueIndex) -> bool {
-        let scans = &self.store.agenda.policies.lease_scans;
-        self.store.lookup().with_dead_letters(source).any(|index| {
-            let id = self.store.queue(index).identity().id;
+        let scans = &self.core.agenda().policies.lease_scans;
+        self.core.lookup().with_dead_letters(source).any(|index| {
+            let id = self.core.queue(index).identity().id;
             scans.iter().any(|it| it.queue == id)
         })
     }
@@ -171,7 +170,7 @@ impl Updater<'_> {
             return ReturnKind::Busy;
         }
         for (id, definition) in report.queues {
-            let placement = self.store.index_of(id).map(|it| self.store.placement(it));
+            let placement = self.core.index_of(id).map(|it| self.core.placement(it));
             if placement.is_some_and(|it| it.group(GroupId::META) == report.group) {
                 self.on_updated_elsewhere(cx, id, definition);
             }
@@ -186,13 +185,13 @@ impl Updater<'_> {
         id: QueueId,
         definition: QueueDefinition,
     ) {
-        if let Some(index) = self.store.index_of(id)
-            && !self.store.queue(index).is_listed()
-            && *self.store.queue(index).definition() != definition
+        if let Some(index) = self.core.index_of(id)
+            && !self.core.queue(index).is_listed()
+            && *self.core.queue(index).definition() != definition
         {
             let record = QueueRecord {
                 definition,
-                ..self.store.state.queues.record(index)
+                ..self.core.queues().record(index)
             };
             self.put(cx, record);
         }
@@ -200,16 +199,16 @@ impl Updater<'_> {
 
     /// The queue whose record holds the settings, and its new record.
     fn check(&self, it: &ChangeSettings) -> Result<(QueueIndex, QueueRecord), UpdateQueueError> {
-        let (config, changes) = (&self.store.config, &it.changes);
+        let (config, changes) = (self.core.config(), &it.changes);
         let index = self
-            .store
+            .core
             .find_in(it.vhost, &it.name)
             .ok_or(UpdateQueueError::NotFound)?;
         let (queue, source) = (
-            self.store.queue(index),
-            self.store.state.queues.dedup_owner(index),
+            self.core.queue(index),
+            self.core.queues().dedup_owner(index),
         );
-        let mut record = self.store.state.queues.record(source);
+        let mut record = self.core.queues().record(source);
         let next = match queue.is_dead_letter() {
             true => record
                 .definition
@@ -233,7 +232,8 @@ impl Updater<'_> {
             return Err(SettingError { setting, problem }.into());
         }
         // A new script may release parked messages, so small ones are accepted even when full.
-        if script_bytes(&values, config)? > Some(SCRIPT_BYTES_WHEN_FULL) && self.store.space.is_full
+        if script_bytes(&values, config)? > Some(SCRIPT_BYTES_WHEN_FULL)
+            && self.core.space().is_full
         {
             return Err(UpdateQueueError::Storage);
         }
@@ -248,23 +248,15 @@ impl Updater<'_> {
         record: QueueRecord,
         changes: &Changes,
     ) {
-        self.reports.add(self.store, record.id);
+        self.reports.add(self.core, record.id);
         self.put(cx, record);
         if changes.0.iter().any(|it| it.0.is_script()) {
-            self.script_jobs()
+            ScriptJobs::new(self.core, self.scripts)
                 .replace_scripts(index, changes.has(Setting::OnEnqueue));
         }
     }
 
     fn put(&mut self, cx: &mut Cx<'_>, record: QueueRecord) {
-        let index = Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
-            .put_queue(cx, record);
-        for index in self.store.lookup().with_dead_letters(index) {
-            self.store.touch(index);
-        }
-    }
-
-    fn script_jobs(&mut self) -> ScriptJobs<'_> {
-        ScriptJobs::new(self.store, self.scripts)
+        Reconfigurer::new(self.core, self.policies).put_queue(cx, record);
     }
 }

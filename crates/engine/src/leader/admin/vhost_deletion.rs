@@ -47,11 +47,12 @@ impl VhostDeletions {
         vhost: VhostId,
         to: ReplyTo,
     ) -> bool {
-        let is_large = store.state.queues.sources().of(&vhost) > slice_queues(&store.config)
-            || store.state.topology.memory_bytes_of(vhost) > TOPOLOGY_BYTES_MAX;
-        if is_large && store.config.supports(Feature::VhostDeletionMarks) {
+        let is_large = store.queues().sources().of(&vhost) > slice_queues(store.config())
+            || store.topology().memory_bytes_of(vhost) > TOPOLOGY_BYTES_MAX;
+        if is_large && store.config().supports(Feature::VhostDeletionMarks) {
             let (key, value) = (ParameterKey::of_deletion(vhost), Some(Bytes::new()));
-            store.catalog_lsn = store.commit(cx, ParameterRecord { key, value }.into());
+            let end = store.commit(cx, ParameterRecord { key, value }.into());
+            store.advance_catalog_lsn(end);
             self.follow_marks(store);
         }
         let running = self.0.iter_mut().find(|it| it.vhost == vhost);
@@ -64,7 +65,7 @@ impl VhostDeletions {
             if self.0.iter().all(|it| it.vhost != vhost) {
                 self.0.push_back(Deletion {
                     vhost,
-                    queues: 0..store.state.queues.end(),
+                    queues: 0..store.queues().end(),
                     next_exchange: Some(ExchangeId(0)),
                     replies: Vec::new(),
                 });
@@ -101,20 +102,20 @@ impl Deletion {
     fn next_queues(&mut self, store: &QueueStore) -> Vec<QueueIndex> {
         let visited = self.queues.by_ref().rev().take(SLICE_VISITS);
         let own = visited.filter(|index| {
-            let queue = store.state.queues.get(*index);
+            let queue = store.queues().get(*index);
             queue.is_some_and(|it| it.identity().vhost == self.vhost && !it.is_dead_letter())
         });
-        own.take(slice_queues(&store.config)).collect()
+        own.take(slice_queues(store.config())).collect()
     }
 
     fn next_exchanges(&mut self, store: &QueueStore, from: ExchangeId) -> Vec<ExchangeId> {
-        let mut rest = store.state.topology.exchanges_from(from);
+        let mut rest = store.topology().exchanges_from(from);
         let visited = rest.by_ref().take(SLICE_VISITS);
         let own =
             visited.filter(|it| it.declaration.vhost == self.vhost && !it.id().is_predeclared());
         let ids = own
             .map(|it| it.id())
-            .take(slice_queues(&store.config))
+            .take(slice_queues(store.config()))
             .collect();
         self.next_exchange = rest.next().map(|it| it.id());
         ids
@@ -123,10 +124,7 @@ impl Deletion {
 
 /// The virtual hosts whose deletion has begun.
 pub(crate) fn marked_vhosts(store: &QueueStore) -> Vec<VhostId> {
-    let (all, parameters) = (
-        store.state.topology.vhosts().keys(),
-        &store.state.parameters,
-    );
+    let (all, parameters) = (store.topology().vhosts().keys(), &store.state().parameters);
     all.copied()
         .filter(|it| parameters.get(&ParameterKey::of_deletion(*it)).is_some())
         .collect()

@@ -160,13 +160,6 @@ impl Agenda {
         }
     }
 
-    /// Call when a script's results have made messages ready.
-    pub(crate) fn check_overflow_later(&mut self, queue: &mut Queue) {
-        if queue.settings().always_checks_overflow && queue.limits().is_over(0, 0) {
-            self.scan_later(queue);
-        }
-    }
-
     /// Like [`Self::scan_later`], for a queue that holds bodies of unknown length.
     pub(crate) fn measure_later(&mut self, queue: &mut Queue) {
         self.scan_later(queue);

@@ -24,17 +24,17 @@ impl ClientLog<'_> {
     /// Logs the clients of the queues that `QueueStore::note_clients` has named.
     #[inline]
     pub(crate) fn write_clients(&mut self, cx: &mut Cx<'_>) {
-        while let Some(id) = self.store.agenda.changed_clients.pop_first() {
+        while let Some(id) = self.store.agenda_mut().changed_clients.pop_first() {
             let index = self.store.index_of(id);
             // A dead-letter queue has no record of its own.
-            if let Some(index) = index.map(|it| self.store.state.queues.dedup_owner(it))
+            if let Some(index) = index.map(|it| self.store.queues().dedup_owner(it))
                 && self.store.placement(index).is_here()
                 && let clients = self.current_clients(index)
                 && clients != self.store.queue(index).clients()
             {
                 let record = QueueRecord {
                     clients: clients.boxed(),
-                    ..self.store.state.queues.record(index)
+                    ..self.store.queues().record(index)
                 };
                 self.store
                     .commit(cx, CatalogRecord::Queue(Box::new(record)));
@@ -73,7 +73,7 @@ impl ClientLog<'_> {
     }
 
     fn throttles_of_pair(&self, source: QueueIndex) -> Option<Arc<[DeclaredThrottles; 2]>> {
-        if !self.store.config.supports(Feature::DeclaredThrottles) {
+        if !self.store.config().supports(Feature::DeclaredThrottles) {
             return None;
         }
         let both = [Some(source), self.store.dead_letters_of(source)]

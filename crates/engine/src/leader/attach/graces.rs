@@ -5,14 +5,12 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{AttachedConsumer, Millis, QueueId, RemainingGraces};
 
 use super::timers::{Grace, Timer};
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::consumers::awaited::remaining_grace;
-use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::leader::throttle::kept::KeptThrottles;
-use crate::throttle::registry::Throttles;
 
 /// The queues that end with a grace.
 pub(crate) enum Abandoned {
@@ -23,16 +21,14 @@ pub(crate) enum Abandoned {
 /// Keeps the places of detached clients for a time.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Graces<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     grace: &'a mut Grace,
 }
 
 impl Graces<'_> {
     /// Keeps what the clients of the previous leader had in a queue.
     pub(crate) fn await_clients(&mut self, now: Millis, index: QueueIndex) {
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         self.grace.await_throttles(now, queue);
         let clients = queue.clients();
         if queue.definition().exclusive {
@@ -49,13 +45,13 @@ impl Graces<'_> {
     /// Ends the next grace that is due, if any. Returns the queues that must now be deleted.
     #[must_use]
     pub(crate) fn end_next_grace(&mut self, cx: &mut Cx<'_>) -> Option<Abandoned> {
-        let queues = &self.store.state.queues;
+        let queues = self.core.queues();
         Some(match self.grace.pop_due(cx.now)? {
             Timer::Owner(owner) => Abandoned::Exclusive(self.grace.take_owned(owner, cx.now)),
             Timer::Consumers(id) => {
                 let index = queues
                     .index_of(id)
-                    .filter(|it| self.store.placement(*it).is_here());
+                    .filter(|it| self.core.placement(*it).is_here());
                 Abandoned::AutoDelete(index.and_then(|it| self.end_grace(cx, it)))
             }
         })
@@ -64,17 +60,18 @@ impl Graces<'_> {
     /// Returns the queue if it must now be deleted.
     #[must_use]
     fn end_grace(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<QueueIndex> {
-        KeptThrottles::new(self.store, self.throttles, index).end(cx.now, cx.now);
-        let queue = self.store.queue_mut(index);
+        KeptThrottles::new(&mut self.core.store, &mut self.core.throttles, index)
+            .end(cx.now, cx.now);
+        let queue = self.core.store.queue_mut(index);
         if queue.consumers.end_grace(cx.now) {
             queue.used_at = cx.now;
-            if self.store.queue(index).is_abandoned() {
+            if self.core.store.queue(index).is_abandoned() {
                 return Some(index);
             }
         }
-        self.store.note_clients(index);
-        FlowControl::new(self.store, self.consumers).choose_active(index);
-        self.store.touch(index);
+        let core = &mut *self.core.changing(index);
+        core.store.note_clients(index);
+        core.flow().choose_active(index);
         None
     }
 
@@ -84,15 +81,15 @@ impl Graces<'_> {
             self.grace.resume_owner(owner, now.after_ms(ms));
         }
         for (id, left) in graces.queues {
-            let Some(index) = self.store.index_of(id) else {
+            let Some(index) = self.core.index_of(id) else {
                 continue;
             };
-            let queue = self.store.queue_mut(index);
+            let queue = self.core.queue_mut(index);
             if queue.placement().is_frozen() {
                 queue.consumers.awaited.get_or_insert_default().suspended = left;
             } else {
-                self.grace.resume(now, &left, queue);
-                self.store.touch(index);
+                self.grace
+                    .resume(now, &left, self.core.changing(index).queue_mut(index));
             }
         }
     }
@@ -100,12 +97,12 @@ impl Graces<'_> {
     /// Renews the consumer's grace and returns its queue, if the engine serves that.
     pub(crate) fn renew_grace(&mut self, it: &AttachedConsumer, now: Millis) -> Option<QueueId> {
         let index = self
-            .store
+            .core
             .lookup()
             .index_in(it)
-            .filter(|it| self.store.placement(*it).is_here())?;
-        self.grace.renew(now, it, self.store.queue_mut(index));
-        self.store.touch(index);
+            .filter(|it| self.core.placement(*it).is_here())?;
+        self.grace
+            .renew(now, it, self.core.changing(index).queue_mut(index));
         it.queue
     }
 }

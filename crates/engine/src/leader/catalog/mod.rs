@@ -108,15 +108,21 @@ impl Catalog<'_> {
                 self.store.commit(cx, record);
                 continue;
             };
-            if self.store.config.is_replicated || is_durable(change, &self.store.state.topology) {
-                self.store.catalog_lsn = self.store.log(cx, &record);
+            if self.store.config().is_replicated || is_durable(change, self.store.topology()) {
+                let end = self.store.log(cx, &record);
+                self.store.advance_catalog_lsn(end);
             }
             if let TopologyRecord::ExchangesDeleted(ids) = change {
                 for id in ids {
-                    if let Some(it) = self.store.state.topology.at(*id).map(|it| &it.declaration) {
+                    if let Some(it) = self.store.topology().at(*id).map(|it| &it.declaration) {
                         let (vhost, name) = (it.vhost, it.name.clone());
-                        self.kv()
-                            .forget_object(cx, vhost, &name, DataType::Pubsub, id.0);
+                        Kv::new(self.store, self.routes, self.watches).forget_object(
+                            cx,
+                            vhost,
+                            &name,
+                            DataType::Pubsub,
+                            id.0,
+                        );
                     }
                 }
             }
@@ -131,8 +137,7 @@ impl Catalog<'_> {
             };
             self.apply_topology(record);
             if let Some(id) = declared {
-                self.policies
-                    .match_exchange(&mut self.store.state.topology, id);
+                self.store.match_exchange(self.policies, id);
             }
         }
         decision.reply
@@ -183,56 +188,56 @@ impl Catalog<'_> {
 
     pub(crate) const fn api_key_admin(&self) -> ApiKeyAdmin<'_> {
         ApiKeyAdmin {
-            keys: &self.store.state.api_keys,
-            topology: &self.store.state.topology,
-            limits: &self.store.config.limits,
-            space: self.store.space,
+            keys: &self.store.state().api_keys,
+            topology: self.store.topology(),
+            limits: &self.store.config().limits,
+            space: self.store.space(),
         }
     }
 
     pub(crate) const fn user_admin(&self) -> UserAdmin<'_> {
         UserAdmin {
-            users: &self.store.state.users,
-            topology: &self.store.state.topology,
-            limits: &self.store.config.limits,
-            space: self.store.space,
+            users: &self.store.state().users,
+            topology: self.store.topology(),
+            limits: &self.store.config().limits,
+            space: self.store.space(),
         }
     }
 
     pub(crate) const fn vhost_admin(&self) -> VhostAdmin<'_> {
         VhostAdmin {
-            topology: &self.store.state.topology,
-            limits: &self.store.config.limits,
-            space: self.store.space,
+            topology: self.store.topology(),
+            limits: &self.store.config().limits,
+            space: self.store.space(),
         }
     }
 
     pub(crate) const fn exchange_admin(&self) -> ExchangeAdmin<'_> {
         ExchangeAdmin {
-            topology: &self.store.state.topology,
+            topology: self.store.topology(),
             watches: self.watches,
-            pressure: &self.store.pressure,
-            limits: &self.store.config.limits,
-            space: self.store.space,
+            pressure: self.store.pressure(),
+            limits: &self.store.config().limits,
+            space: self.store.space(),
         }
     }
 
     pub(crate) const fn binding_admin(&self) -> BindingAdmin<'_> {
         BindingAdmin {
-            has_all_settings: self.store.config.supports(Feature::AllSettings),
-            topology: &self.store.state.topology,
-            queues: &self.store.state.queues,
-            pressure: &self.store.pressure,
-            limits: &self.store.config.limits,
-            space: self.store.space,
+            has_all_settings: self.store.config().supports(Feature::AllSettings),
+            topology: self.store.topology(),
+            queues: self.store.queues(),
+            pressure: self.store.pressure(),
+            limits: &self.store.config().limits,
+            space: self.store.space(),
         }
     }
 
     pub(crate) const fn parameter_admin(&self) -> ParameterAdmin<'_> {
         ParameterAdmin {
-            parameters: &self.store.state.parameters,
-            topology: &self.store.state.topology,
-            space: self.store.space,
+            parameters: &self.store.state().parameters,
+            topology: self.store.topology(),
+            space: self.store.space(),
         }
     }
 
@@ -244,11 +249,11 @@ impl Catalog<'_> {
         request: ConfigRequest,
     ) -> AdminReply {
         let admin = ConfigAdmin {
-            config: &self.store.state.runtime_config,
+            config: &self.store.state().runtime_config,
             scope: self.store.config_scope(vhost),
-            topology: &self.store.state.topology,
-            limits: &self.store.config.limits,
-            space: self.store.space,
+            topology: self.store.topology(),
+            limits: &self.store.config().limits,
+            space: self.store.space(),
         };
         let decision = admin.decide(request);
         self.execute(cx, decision)
@@ -256,8 +261,8 @@ impl Catalog<'_> {
 
     pub(crate) const fn cluster_admin(&self) -> ClusterAdmin<'_> {
         ClusterAdmin {
-            settings: &self.store.state.settings,
-            queues: &self.store.state.queues,
+            settings: &self.store.state().settings,
+            queues: self.store.queues(),
         }
     }
 
@@ -271,7 +276,7 @@ impl Catalog<'_> {
             self.watches.on_exchanges_deleted(exchanges.iter().copied());
             self.routes.traffic.on_exchanges_deleted(exchanges);
         } else if let CatalogRecord::Topology(TopologyRecord::VhostDeleted(vhost)) = record {
-            let topology = &self.store.state.topology;
+            let topology = self.store.topology();
             let exchanges = topology.exchanges_in(vhost).map(|it| it.declaration.id);
             self.watches.on_exchanges_deleted(exchanges);
             self.routes.traffic.on_vhost_deleted(topology, vhost);
@@ -296,9 +301,10 @@ impl Catalog<'_> {
     pub(crate) fn delete_empty_vhost(&mut self, cx: &mut Cx<'_>, id: VhostId) {
         self.change(cx, |it| it.api_key_admin().revoke_bound(id));
         let record = TopologyRecord::VhostDeleted(id).into();
-        self.store.catalog_lsn = self.store.log(cx, &record);
+        let end = self.store.log(cx, &record);
+        self.store.advance_catalog_lsn(end);
         // Applying the record drops the keyspace, which holds the waits.
-        self.kv().fail_kv_waits(cx, id);
+        Kv::new(self.store, self.routes, self.watches).fail_kv_waits(cx, id);
         self.policies.on_vhost_deleted(id);
         self.apply_topology(record);
     }
@@ -307,7 +313,7 @@ impl Catalog<'_> {
     pub(crate) fn on_bind(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: &BindingSpec) {
         let result = self.try_execute(cx, self.binding_admin().bind(to.conn, spec));
         let after = match result.is_ok() && self.binding_admin().is_to_transient_queue(spec) {
-            true => self.store.catalog_lsn,
+            true => self.store.catalog_lsn(),
             false => cx.journal.end(),
         };
         reply_after(cx, to, after, AdminReply::Bound(result));
@@ -317,7 +323,7 @@ impl Catalog<'_> {
         match request {
             Request::ChangeQuota(it) => Reply::ChangeQuota(self.change_quota(cx, &it)),
             Request::ListQuotas(it) => {
-                Reply::ListQuotas(self.store.quotas.list(it.subject.as_ref()))
+                Reply::ListQuotas(self.store.quotas().list(it.subject.as_ref()))
             }
         }
     }
@@ -327,10 +333,10 @@ impl Catalog<'_> {
         cx: &mut Cx<'_>,
         ChangeQuota { subject, changes }: &ChangeQuota,
     ) -> Result<Quota, TopologyError> {
-        let key = self.store.state.quota_key(subject);
+        let key = self.store.state().quota_key(subject);
         let key =
             key.ok_or_else(|| TopologyError::new(TopologyCode::NotFound, format!("no {subject}")))?;
-        let before = self.store.quotas.table().get(subject);
+        let before = self.store.quotas().table().get(subject);
         let before = before.cloned().unwrap_or_default();
         let mut quota = before.clone();
         for (resource, value) in changes {
@@ -342,13 +348,9 @@ impl Catalog<'_> {
         if quota != before {
             let decision = self.parameter_admin().set_quota(key, &quota);
             self.execute(cx, decision);
-            self.store.quotas.set(subject, quota);
+            self.store.quotas_mut().set(subject, quota);
         }
         Ok(before)
-    }
-
-    fn kv(&mut self) -> Kv<'_> {
-        Kv::new(self.store, self.routes, self.watches)
     }
 }
 

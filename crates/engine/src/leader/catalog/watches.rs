@@ -33,16 +33,17 @@ impl WatchAdmin<'_> {
             .check(
                 spec,
                 conn,
-                &self.store.state.topology,
-                &self.store.config.limits,
+                self.store.topology(),
+                &self.store.config().limits,
             )
             .and_then(|()| match spec.is_literal {
                 true => self.find_topic(cx.now, spec.vhost, &spec.exchange),
-                false => self.catalog().open_topic(cx, spec.vhost, &spec.exchange),
+                false => Catalog::new(self.store, self.routes, self.watches, self.policies)
+                    .open_topic(cx, spec.vhost, &spec.exchange),
             })
             .map(|exchange| self.watches.add(self.consumers, sub, exchange, spec, 0));
         let event = Event::Watch(sub.token, WatchEvent::Started(result));
-        cx.emit(sub.conn, self.store.catalog_lsn, event);
+        cx.emit(sub.conn, self.store.catalog_lsn(), event);
     }
 
     /// Resolves a name as the published dialect does, where keys and queues hide exchanges.
@@ -52,7 +53,7 @@ impl WatchAdmin<'_> {
         vhost: VhostId,
         name: &str,
     ) -> Result<ExchangeId, TopologyError> {
-        let state = &self.store.state;
+        let state = self.store.state();
         if state.keyspaces.contains(now, vhost, name) || state.queues.find_in(vhost, name).is_some()
         {
             let text = format!("the key {name:?} is not of type pubsub");
@@ -64,9 +65,5 @@ impl WatchAdmin<'_> {
             let text = format!("there is no key {name:?}; CREATE one of type pubsub");
             TopologyError::new(TopologyCode::NotFound, text)
         })
-    }
-
-    fn catalog(&mut self) -> Catalog<'_> {
-        Catalog::new(self.store, self.routes, self.watches, self.policies)
     }
 }

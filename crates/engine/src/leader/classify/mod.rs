@@ -220,16 +220,12 @@ impl Classifier<'_> {
         finish_counted(&mut out.record, out.count);
         out.count = 0;
         let at = cx.journal.append(&out.record);
-        let queue = self.store.state.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let end = cx.journal.end();
         queue.last_lsn = end;
         queue.stored_lsn = end;
         for (slot, offset) in out.contents.drain(..) {
-            queue.state.locate(
-                slot,
-                Lsn(at.0 + offset as u64),
-                &mut self.store.storage.segments,
-            );
+            self.store.locate(index, slot, Lsn(at.0 + offset as u64));
         }
     }
 
@@ -237,7 +233,7 @@ impl Classifier<'_> {
     /// it is skipped in a transaction, on a full disk and for an unreadable content.
     pub(crate) fn store_causes(&mut self, cx: &mut Cx<'_>, index: QueueIndex, causes: &mut Causes) {
         let pending = core::mem::take(&mut causes.pending);
-        if pending.is_empty() || self.store.atomic.is_open() || self.store.space.is_full {
+        if pending.is_empty() || self.store.atomic().is_open() || self.store.space().is_full {
             return;
         }
         let mut record = ClassifiedRecord::default();
@@ -261,7 +257,7 @@ impl Classifier<'_> {
             }
             let stamp = Stamp::Local {
                 queue: &queue.identity().name,
-                at: self.store.config.wall_offset.to_wall(cx.now),
+                at: self.store.config().wall_offset.to_wall(cx.now),
                 redrives: queue.entries.at(slot).redrives,
             };
             let content = StoredCause::replace(content, Some((&cause, stamp)));

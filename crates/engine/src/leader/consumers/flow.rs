@@ -8,6 +8,7 @@ use super::budget::waiters::CHECK_EVERY_MS;
 use super::conn::Conn;
 use super::{Consumer, Consumers};
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::state::queue::entries::Slot;
 
 const CHECKS_MAX: usize = 1024;
@@ -19,6 +20,8 @@ pub(crate) struct FlowControl<'a> {
     consumers: &'a mut Consumers,
 }
 
+changes_queues!(FlowControl, store);
+
 impl FlowControl<'_> {
     /// Schedules a consumer if it can take a message.
     pub(crate) fn refresh_consumer(&mut self, consumer: u32) {
@@ -28,17 +31,18 @@ impl FlowControl<'_> {
         if it.is_ready || !it.can_take(conn) {
             return;
         }
-        let queue = self.store.queue_mut(it.queue);
+        let queue = self.store.queue(it.queue);
         if !queue.consumers.may_serve(queue.settings(), consumer) {
             return;
         }
         (it.is_ready, it.shortage) = (true, None);
         let index = it.queue;
-        queue
+        self.store
+            .changing(index)
+            .queue_mut(index)
             .consumers
             .turns
             .push(it.options.priority, it.options.frame_limit, consumer);
-        self.store.touch(index);
     }
 
     pub(crate) fn on_grant(&mut self, sub: SubId, credit: u32) {
@@ -174,12 +178,11 @@ impl FlowControl<'_> {
     /// Activates the successors of single active consumers whose last lease has ended.
     #[inline]
     pub(crate) fn run_handovers(&mut self) {
-        while let Some(id) = self.store.agenda.handovers.pop_first() {
+        while let Some(id) = self.store.agenda_mut().handovers.pop_first() {
             if let Some(index) = self.store.index_of(id)
                 && self.store.placement(index).is_here()
             {
-                self.choose_active(index);
-                self.store.touch(index);
+                self.changing(index).choose_active(index);
             }
         }
     }
@@ -260,13 +263,13 @@ impl FlowControl<'_> {
     pub(crate) fn arm_ack_timer(&mut self, consumer: u32, at: Millis) {
         if let Some(it) = self.consumers.at_mut(consumer) {
             it.ack_timer = Some(at);
-            self.store.agenda.ack_timers.insert((at, consumer));
+            self.store.agenda_mut().ack_timers.insert((at, consumer));
         }
     }
 
     pub(super) fn cancel_ack_timer(&mut self, gone: &Consumer, consumer: u32) {
         if let Some(at) = gone.ack_timer {
-            self.store.agenda.ack_timers.remove(&(at, consumer));
+            self.store.agenda_mut().ack_timers.remove(&(at, consumer));
         }
     }
 
@@ -284,7 +287,7 @@ impl FlowControl<'_> {
             };
             it.options.ack_timeout_ms = timeout_ms;
             if let Some(at) = it.ack_timer.take() {
-                self.store.agenda.ack_timers.remove(&(at, consumer));
+                self.store.agenda_mut().ack_timers.remove(&(at, consumer));
             }
             // The timer fires early and is rearmed.
             self.arm_ack_timer(consumer, now);

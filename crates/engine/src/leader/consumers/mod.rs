@@ -103,10 +103,8 @@ pub(crate) struct Consumers {
 impl Consumers {
     pub(crate) fn new(config: &EngineConfig, numbers_used: u64) -> Self {
         let hasher = config.hasher();
-        let number_step = match config.has_groups {
-            true => tanda_model::GroupId::COUNT_MAX as u64,
-            false => 1,
-        };
+        let groups_max = tanda_model::GroupId::COUNT_MAX as u64;
+        let number_step = if config.has_groups { groups_max } else { 1 };
         let first_number = (numbers_used.min(NUMBER_MAX) + 1).next_multiple_of(number_step);
         Self {
             by_conn: HashMap::with_hasher(hasher.clone()),
@@ -242,8 +240,8 @@ impl Consumers {
             return false;
         };
         let waits = it.shortage.is_some() && it.can_take(conn);
-        let queue = store.state.queues.get(it.queue).filter(|_| waits);
-        it.shortage = queue.and_then(|queue| budgets.shortage(&store.leases, queue, it, conn));
+        let queue = store.queues().get(it.queue).filter(|_| waits);
+        it.shortage = queue.and_then(|queue| budgets.shortage(store.leases(), queue, it, conn));
         conn.has_waiters |= it.shortage == Some(Shortage::Connection);
         it.shortage.is_some()
     }

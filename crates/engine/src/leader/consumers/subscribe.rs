@@ -11,6 +11,7 @@ use super::options::ConsumerOptions;
 use super::{Consumer, Consumers};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::throttle::{consumer_keys, namespace};
@@ -24,13 +25,15 @@ pub(crate) struct Subscriptions<'a> {
     throttles: &'a mut Throttles,
 }
 
+changes_queues!(Subscriptions, store);
+
 impl Subscriptions<'_> {
     pub(crate) fn on_subscribe(&mut self, cx: &mut Cx<'_>, sub: SubId, spec: &SubscribeSpec) {
         let token = sub.token;
         let index = match self.check_subscribe(sub, spec) {
             Ok(index) => index,
             Err(error) => {
-                let after = self.store.catalog_lsn;
+                let after = self.store.catalog_lsn();
                 let event = Event::Queue(token, QueueEvent::SubscribeFailed(error));
                 cx.emit(sub.conn, after, event);
                 return;
@@ -93,17 +96,17 @@ impl Subscriptions<'_> {
         spec: &SubscribeSpec,
     ) {
         let throttles = self.throttles_of(index, spec);
-        self.gate().declare(now, index, &throttles);
+        ThrottleGate::new(self.store, self.throttles).declare(now, index, &throttles);
         let queue = self.store.queue_mut(index);
         // An attached consumer is older than those that have subscribed since.
         let number_of = |it: u32| self.consumers.at(it).map(|it| it.number);
         let live = queue.consumers.live();
         let at = live.partition_point(|it| number_of(*it) < number_of(consumer));
         queue.consumers.subscribe(at, consumer, spec);
-        self.store.note_clients(index);
-        self.flow().choose_active(index);
-        self.flow().refresh_consumer(consumer);
-        self.store.touch(index);
+        let store = &mut *self.store.changing(index);
+        store.note_clients(index);
+        FlowControl::new(store, self.consumers).choose_active(index);
+        FlowControl::new(store, self.consumers).refresh_consumer(consumer);
     }
 
     /// Whether the queue waits for an exclusive or active consumer of this connection.
@@ -126,7 +129,7 @@ impl Subscriptions<'_> {
             .check_owner(index, sub.conn)
             .map_err(|TopologyError { text, .. }| SubscribeError::ResourceLocked(text))?;
         self.check_exclusive(index, sub.conn, spec)?;
-        check_declarations(&spec.throttles, &self.store.config.limits)?;
+        check_declarations(&spec.throttles, &self.store.config().limits)?;
         let throttles = consumer_keys::resolve(self.store, self.throttles, index, spec)?;
         namespace::check(self.store, self.throttles, index, &throttles)?;
         if self.consumers.find(sub).is_some() {
@@ -168,10 +171,10 @@ impl Subscriptions<'_> {
         let Some(index) = self.consumers.at(consumer).map(|it| it.queue) else {
             return;
         };
-        self.leave_queue(cx, index, consumer);
-        self.flow().drop_consumer(index, consumer);
-        self.flow().choose_active(index);
-        self.store.touch(index);
+        let this = &mut *self.changing(index);
+        this.leave_queue(cx, index, consumer);
+        FlowControl::new(this.store, this.consumers).drop_consumer(index, consumer);
+        FlowControl::new(this.store, this.consumers).choose_active(index);
     }
 
     /// Gives a consumer the place that the queue has kept for its exclusive or active consumer.
@@ -206,7 +209,7 @@ impl Subscriptions<'_> {
                 .remove(priority, frame_limit, consumer);
         }
         queue.used_at = cx.now;
-        self.gate().withdraw(cx.now, index, &throttles);
+        ThrottleGate::new(self.store, self.throttles).withdraw(cx.now, index, &throttles);
         if !throttles.is_empty() {
             self.store.note_clients(index);
         }
@@ -227,7 +230,7 @@ impl Subscriptions<'_> {
                     QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
                 )
             };
-            cx.emit(it.sub.conn, self.store.catalog_lsn, event);
+            cx.emit(it.sub.conn, self.store.catalog_lsn(), event);
         }
     }
 
@@ -249,21 +252,17 @@ impl Subscriptions<'_> {
         let all = self.store.queue_mut(index).consumers.take_all();
         let remove = |consumer| {
             let it = self.consumers.remove(consumer)?;
-            self.flow().cancel_ack_timer(&it, consumer);
+            FlowControl::new(self.store, self.consumers).cancel_ack_timer(&it, consumer);
             if it.state == ConsumerState::Live {
-                self.gate().withdraw(now, index, &it.options.throttles);
+                ThrottleGate::new(self.store, self.throttles).withdraw(
+                    now,
+                    index,
+                    &it.options.throttles,
+                );
             }
             Some(it)
         };
         all.into_iter().filter_map(remove).collect()
-    }
-
-    fn gate(&mut self) -> ThrottleGate<'_> {
-        ThrottleGate::new(self.store, self.throttles)
-    }
-
-    fn flow(&mut self) -> FlowControl<'_> {
-        FlowControl::new(self.store, self.consumers)
     }
 }
 

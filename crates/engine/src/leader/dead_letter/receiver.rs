@@ -12,8 +12,8 @@ use tanda_model::manage::browse::Load;
 use tanda_model::{DeadLetterProblem, Feature, Limit, PublishError, idempotency_hash};
 
 use crate::leader::agenda::receipts::QueuePair;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::{Admitter, Planned, Target};
 use crate::leader::enqueue::writer::Writer;
@@ -23,9 +23,9 @@ use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::x_death::copies::marks_one_of_several;
 use crate::record::relay::{Receipt, RelayRecord};
-use crate::throttle::registry::Throttles;
 
 /// A routed letter, as this engine's queues get it.
 pub(crate) struct Offer<'a> {
@@ -67,11 +67,11 @@ struct Candidate {
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct Receiver<'a> {
-    pub(crate) store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
 }
+
+changes_queues!(Receiver, core);
 
 impl Receiver<'_> {
     /// Decides which targets take the letter. `blocked` has the obstacles of earlier letters.
@@ -87,16 +87,14 @@ impl Receiver<'_> {
         if candidates.is_empty() {
             return plan;
         }
-        let (space, indexes) = (&self.store.space, candidates.iter().map(|it| it.index));
+        let (space, indexes) = (self.core.space(), candidates.iter().map(|it| it.index));
         // A move to one queue needs no memory, and lets a consumer there end the shortage.
         let is_move = candidates.len() == 1 && offer.origin != Origin::Unstored;
         let lacks_memory = space.is_full && space.lacks_only_memory && !is_move;
         let lacks_disk = space.is_full && !space.lacks_only_memory || !cx.journal.has_room_for(1);
         // Each target may need a receipt, and the source a record.
         let fits = room.take_settlements(1 + candidates.len()).is_ok()
-            && room
-                .take_message(new, &self.store.state.queues, indexes)
-                .is_ok()
+            && room.take_message(new, self.core.queues(), indexes).is_ok()
             && cx.journal.has_room_for(new.content.len());
         if lacks_memory && !offer.options.waits_for_room && marks_one_of_several(new.attributes) {
             // Copies that wait for memory would themselves prolong the shortage.
@@ -104,7 +102,7 @@ impl Receiver<'_> {
         } else if lacks_disk || lacks_memory {
             for candidate in candidates {
                 plan.delay(Obstacle::Queue(
-                    self.store.queue(candidate.index).identity().id,
+                    self.core.queue(candidate.index).identity().id,
                 ));
             }
         } else if !fits {
@@ -134,7 +132,7 @@ impl Receiver<'_> {
         let mut plan = Plan::default();
         if let Origin::Local(from) = origin {
             let bytes = offer.incoming().stored_bytes();
-            plan.added.bytes = self.store.quotas.plan_move(self.store.queue(from), bytes);
+            plan.added.bytes = self.core.quotas().plan_move(self.core.queue(from), bytes);
         }
         for candidate in candidates {
             self.plan_target(offer, *candidate, blocked, &mut plan);
@@ -147,12 +145,12 @@ impl Receiver<'_> {
         // The source has given up on a batch that a later one has overtaken, and the receipts for
         // its letters may be gone.
         let is_current = |index: &QueueIndex| {
-            let transit = &self.store.queue(*index).transit;
+            let transit = &self.core.queue(*index).transit;
             let newest = transit.newest_stamp(message.source);
             !matches!(offer.origin, Origin::Call(Some(stamp)) if stamp < newest)
         };
         for &(id, is_return) in &offer.arrival.queues {
-            match self.store.lookup().served(id).filter(is_current) {
+            match self.core.lookup().served(id).filter(is_current) {
                 None => plan.outcome.merge(Outcome::unanswered(id)),
                 Some(index) if self.has_letter(index, message) => {
                     plan.outcome.is_stored = true;
@@ -165,7 +163,7 @@ impl Receiver<'_> {
     }
 
     fn has_letter(&self, index: QueueIndex, message: &Message) -> bool {
-        let queues = &self.store.state.queues;
+        let queues = self.core.queues();
         let keys = &queues.at(queues.dedup_owner(index)).dedup;
         queues
             .at(index)
@@ -184,16 +182,13 @@ impl Receiver<'_> {
         blocked: &BTreeSet<Obstacle>,
         plan: &mut Plan,
     ) {
-        let (queue, new) = (self.store.queue(index), &offer.incoming());
+        let (queue, new) = (self.core.queue(index), &offer.incoming());
         let (whole, key) = (
             Obstacle::Queue(queue.identity().id),
             key_obstacle(queue, new),
         );
         let is_redrive = offer.arrival.is_redrive;
-        let is_restricted = !self
-            .store
-            .pressure
-            .allows_move(&self.store.state.queues, index);
+        let is_restricted = !self.core.pressure().allows_move(self.core.queues(), index);
         if is_restricted && !is_return && !is_redrive
             || offer.options.waits_for_room && queue.limits().is_measuring()
         {
@@ -210,11 +205,15 @@ impl Receiver<'_> {
             false => Ok(()),
         };
         let admitted = checked.and_then(|()| {
-            self.admitter()
-                .letter_target(index, new, is_return, &mut plan.added)
+            Admitter::new(self.core, self.inbound).letter_target(
+                index,
+                new,
+                is_return,
+                &mut plan.added,
+            )
         });
         // Earlier letters may be waiting for the memory that this move helps to free.
-        let may_overtake = takes_only_returns || self.store.space.is_full;
+        let may_overtake = takes_only_returns || self.core.space().is_full;
         let obstacle = match admitted {
             Ok(target) => {
                 let earlier = key
@@ -234,7 +233,7 @@ impl Receiver<'_> {
                     true => DeadLetterProblem::Limit,
                     false => DeadLetterProblem::Refused,
                 });
-                if !is_redrive && dead_letters_refusal(self.store.queue(index).settings(), error) {
+                if !is_redrive && dead_letters_refusal(self.core.queue(index).settings(), error) {
                     plan.outcome.is_stored = true;
                     plan.refusals.push((index, error));
                 }
@@ -253,7 +252,7 @@ impl Receiver<'_> {
 
     /// A redrive must cost no message: it causes no overflow, and cannot become a duplicate.
     fn check_redrive(&self, queue: &Queue, new: &Incoming<'_>) -> Result<(), PublishError> {
-        if !self.store.config.supports(Feature::Receipts)
+        if !self.core.config().supports(Feature::Receipts)
             && queue.holds_publishes()
             && queue.settings().dedup_needs_script()
         {
@@ -278,13 +277,13 @@ impl Receiver<'_> {
         plan: Plan,
         finish: impl FnOnce(&mut QueueStore, &mut Cx<'_>, Outcome),
     ) {
-        if self.store.atomic.is_open() {
+        if self.core.atomic().is_open() {
             let outcome = self.store_letter(cx, offer, plan);
-            return finish(self.store, cx, outcome);
+            return finish(self.core, cx, outcome);
         }
         let mut step = self.writer().begin_atomic(cx);
         let outcome = self.store_letter(&mut step.cx(), offer, plan);
-        finish(self.store, &mut step.cx(), outcome);
+        finish(self.core, &mut step.cx(), outcome);
         self.writer().commit_atomic(step);
     }
 
@@ -297,13 +296,13 @@ impl Receiver<'_> {
         };
         let mut takers = plan.repeats;
         for (index, error) in plan.refusals {
-            self.admitter().refuse(index, new, error);
+            Admitter::new(self.core, self.inbound).refuse(index, new, error);
             takers.push(index);
         }
         for target in &mut plan.targets {
             takers.extend(stamp.map(|_| target.index));
             if offer.arrival.is_redrive {
-                self.store.note_job_step(target.index, cx.now);
+                self.core.note_job_step(target.index, cx.now);
             }
             if offer.origin == Origin::Call(None) {
                 target.keys.dedup = Some(receipt_key(message));
@@ -330,7 +329,7 @@ impl Receiver<'_> {
                 target: store.queue(index).identity().id,
                 source,
             };
-            store.agenda.receipts.on_received(pair, cx.now);
+            store.agenda_mut().receipts.on_received(pair, cx.now);
             store.commit_relay(
                 cx,
                 index,
@@ -342,9 +341,9 @@ impl Receiver<'_> {
             );
         };
         for &index in takers {
-            if !self.store.queue(index).transit.has_receipt(source, id) {
+            if !self.core.queue(index).transit.has_receipt(source, id) {
                 let position = offer.options.position;
-                log(self.store, index, vec![Receipt { id, position }]);
+                log(self.core, index, vec![Receipt { id, position }]);
             }
         }
         for (target, _) in offer
@@ -353,20 +352,16 @@ impl Receiver<'_> {
             .iter()
             .filter(|_| offer.options.is_in_doubt)
         {
-            if let Some(index) = self.store.lookup().served(*target)
-                && self.store.queue(index).transit.newest_stamp(source) < stamp
+            if let Some(index) = self.core.lookup().served(*target)
+                && self.core.queue(index).transit.newest_stamp(source) < stamp
             {
-                log(self.store, index, Vec::new());
+                log(self.core, index, Vec::new());
             }
         }
     }
 
-    fn admitter(&mut self) -> Admitter<'_> {
-        Admitter::new(self.store, self.inbound)
-    }
-
     pub(super) fn writer(&mut self) -> Writer<'_> {
-        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
+        Writer::new(self.core, self.inbound)
     }
 }
 

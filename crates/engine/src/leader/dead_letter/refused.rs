@@ -29,21 +29,21 @@ impl RefusedSender<'_, '_> {
     /// route or space. Returns the work done.
     pub(super) fn send(&mut self, cx: &mut Cx<'_>, refused: &RefusedMessage) -> usize {
         self.0.receiver().writer().finish_store(cx);
-        let Some(index) = self.0.store.index_of(refused.queue) else {
+        let Some(index) = self.0.core.index_of(refused.queue) else {
             return 1;
         };
-        let is_paired = self.0.store.queue(index).settings().moves_dead_letters();
+        let is_paired = self.0.core.queue(index).settings().moves_dead_letters();
         let mut work = refused.content.len() / WORK_BYTES;
-        let sent = match self.0.store.config.has_groups || is_paired {
+        let sent = match self.0.core.config().has_groups || is_paired {
             true => self.store(cx, index, refused).inspect_err(|_| {
                 let reason = DepartureReason::DeadLetterDropped;
-                self.0.store.ledgers().on_passed_through(index, reason);
+                self.0.core.ledgers().on_passed_through(index, reason);
             }),
             false => self.route(cx, index, refused, &mut work),
         };
         if let Err(problem) = sent {
             self.0
-                .store
+                .core
                 .messages()
                 .report(index, problem, DeadLetterFate::Dropped, 1);
         }
@@ -57,7 +57,7 @@ impl RefusedSender<'_, '_> {
         refused: &RefusedMessage,
         work: &mut usize,
     ) -> Result<(), DeadLetterProblem> {
-        let outgoing = Outgoing(self.0.store.queue(index));
+        let outgoing = Outgoing(self.0.core.queue(index));
         let content = Content::new(refused.form, &refused.content);
         let claimed = outgoing.with_claims(content, (&refused.key, refused.weight));
         let message = Message {
@@ -80,7 +80,7 @@ impl RefusedSender<'_, '_> {
             is_transient: routed.persistent.map_or(refused.transient, |it| !it),
         };
         *work += self.0.routing_work(steps, offer);
-        let room = &mut self.0.store.atomic_budget();
+        let room = &mut self.0.core.atomic_budget();
         let plan = self.0.receiver().plan(cx, offer, &BTreeSet::new(), room);
         let Outcome {
             failure,
@@ -89,7 +89,7 @@ impl RefusedSender<'_, '_> {
             ..
         } = plan.outcome.clone();
         self.0.receiver().commit(cx, offer, plan, |_, _, _| {});
-        self.0.store.queue_mut(index).pending_dead_letters.sent += u64::from(waits.is_empty());
+        self.0.core.queue_mut(index).pending_dead_letters.sent += u64::from(waits.is_empty());
         let problem = waits
             .first()
             .map(|it| it.problem)
@@ -99,7 +99,7 @@ impl RefusedSender<'_, '_> {
             true => DepartureReason::DeadLetterDropped,
             false => DepartureReason::DeadLetteredOverflow,
         };
-        self.0.store.ledgers().on_passed_through(index, reason);
+        self.0.core.ledgers().on_passed_through(index, reason);
         problem.map_or(Ok(()), Err)
     }
 
@@ -112,14 +112,14 @@ impl RefusedSender<'_, '_> {
     ) -> Result<(), DeadLetterProblem> {
         let (form, content) = (refused.form, &refused.content[..]);
         // A redrive needs the keys.
-        let keys = Classifier::new(self.0.store).late_keys(
+        let keys = Classifier::new(self.0.core).late_keys(
             index,
             &refused.key,
             &[],
             Content::new(form, content),
             &[],
         );
-        let queue = self.0.store.state.queues.at_mut(index);
+        let queue = self.0.core.queue(index);
         let waiting = &queue.pending_dead_letters.waiting;
         // Unconfirmed messages must not pile up behind a full dead-letter queue.
         if let Some(problem) = (waiting.problem()).filter(|it| *it != DeadLetterProblem::Storage)
@@ -128,17 +128,18 @@ impl RefusedSender<'_, '_> {
             return Err(problem);
         }
         if waiting.len() >= REFUSED_WAITING_MAX
-            || self.0.store.space.is_full
+            || self.0.core.space().is_full
             || !cx.journal.has_room_for(content.len())
             || (self
                 .0
-                .store
-                .quotas
-                .check_bytes(queue, content.len() as u64, None))
+                .core
+                .accounting()
+                .check_bytes(index, content.len() as u64, None))
             .is_err()
         {
             return Err(DeadLetterProblem::Storage);
         }
+        let queue = self.0.core.queue(index);
         let (id, mut record) = (queue.identity().id, Vec::new());
         let image = refused_image(
             queue,
@@ -150,11 +151,11 @@ impl RefusedSender<'_, '_> {
         finish_counted(&mut record, 1);
         for slot in self
             .0
-            .store
+            .core
             .messages()
             .store_images(cx, index, &[image], record)
         {
-            let queue = self.0.store.queue_mut(index);
+            let queue = self.0.core.queue_mut(index);
             queue.set_dead_lettering(slot);
             let waiter = Waiter {
                 is_recorded: true,

@@ -60,7 +60,7 @@ impl LetterRouter<'_> {
                 let death = Death {
                     reason: Reason::of_public(reason),
                     at: cx.now,
-                    wall_offset: self.store.config.wall_offset,
+                    wall_offset: self.store.config().wall_offset,
                     queue: &source,
                     exchange: &exchange,
                     routing_key: routing_key.as_deref(),
@@ -109,10 +109,14 @@ impl LetterRouter<'_> {
         let (keys, mut found) = (core::mem::take(&mut letter.keys), Vec::new());
         let keys: Vec<_> = keys.iter().map(String::as_str).collect();
         let content = Content::new(letter.form, &letter.content);
-        let routed = self
-            .router()
-            .route(vhost, death.exchange, &keys, content, &mut found);
-        if self.router().passed_delayed_exchange() {
+        let routed = Router::new(self.store.state(), self.watches, self.routes).route(
+            vhost,
+            death.exchange,
+            &keys,
+            content,
+            &mut found,
+        );
+        if Router::new(self.store.state(), self.watches, self.routes).passed_delayed_exchange() {
             letter.delay();
         }
         found.retain(|_| routed.is_ok());
@@ -160,10 +164,6 @@ impl LetterRouter<'_> {
             persistent: letter.persistent,
         }
     }
-
-    fn router(&mut self) -> Router<'_> {
-        Router::new(&self.store.state, self.watches, self.routes)
-    }
 }
 
 impl DeadLetter {
@@ -176,9 +176,9 @@ impl DeadLetter {
         priority: u8,
         found: &mut Vec<QueueIndex>,
     ) -> Option<DeadLetterProblem> {
-        let queues = &store.state.queues;
+        let queues = store.queues();
         found.retain(|it| {
-            store.config.supports(Feature::AllSettings) || !queues.at(*it).is_dead_letter()
+            store.config().supports(Feature::AllSettings) || !queues.at(*it).is_dead_letter()
         });
         let routed = found.len();
         found.retain(|index| !self.is_cycle(reason, &queues.at(*index).identity().name));

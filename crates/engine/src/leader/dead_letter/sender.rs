@@ -9,8 +9,8 @@ use super::receiver::{Offer, Origin, Receiver};
 use super::refused::RefusedSender;
 use super::router::LetterRouter;
 use super::source::Source;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::enqueue::Inbound;
 use crate::leader::queue::Queue;
@@ -20,10 +20,10 @@ use crate::leader::queue::dead_letters::waiting::Attempt;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::watch::Watches;
 use crate::leader::x_death::death::Reason;
 use crate::storage::fetches;
-use crate::throttle::registry::Throttles;
 
 /// Work budget of one pass. One unit is one target queue, [`WORK_BYTES`] of content,
 /// [`WORK_STEPS`] routing steps or [`WORK_OBSTACLES`] lists of waiting letters.
@@ -41,14 +41,14 @@ const DELETE_STEPS: u64 = 4 << 20;
 
 /// Sends the dead letters that are set aside in their queues.
 pub(crate) struct DeadLetterSender<'a> {
-    pub(crate) store: &'a mut QueueStore,
-    pub(crate) consumers: &'a mut Consumers,
-    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) core: &'a mut LeaderCore,
     pub(crate) inbound: &'a mut Inbound,
     pub(crate) routes: &'a mut RouteScratch,
     pub(crate) watches: &'a mut Watches,
     pub(crate) departures: &'a mut Departures,
 }
+
+changes_queues!(DeadLetterSender, core);
 
 impl DeadLetterSender<'_> {
     /// Sends dead letters up to the budget of one pass.
@@ -62,17 +62,12 @@ impl DeadLetterSender<'_> {
         }
         work = work.min(PASS_WORK / 2);
         while work < PASS_WORK
-            && let Some(index) = self.store.agenda.dead_letters.front().copied()
+            && let Some(index) = self.core.agenda().dead_letters.front().copied()
         {
             // A target may still have a limit that the new policies remove.
-            let vhost = self
-                .store
-                .state
-                .queues
-                .get(index)
-                .map(|it| it.identity().vhost);
-            if vhost.is_some_and(|it| self.store.agenda.policies.is_walking_in(it)) {
-                self.store.agenda.dead_letters.rotate_left(1);
+            let vhost = self.core.queues().get(index).map(|it| it.identity().vhost);
+            if vhost.is_some_and(|it| self.core.agenda().policies.is_walking_in(it)) {
+                self.core.agenda_mut().dead_letters.rotate_left(1);
                 work += 1;
                 continue;
             }
@@ -80,16 +75,16 @@ impl DeadLetterSender<'_> {
             match done.or_else(|| self.send_fetched(cx, index)) {
                 Some(done) => work += done,
                 None => {
-                    self.store.agenda.dead_letters.pop_front();
-                    if let Some(queue) = self.store.state.queues.get_mut(index) {
+                    self.core.agenda_mut().dead_letters.pop_front();
+                    if let Some(queue) = self.core.try_queue_mut(index) {
                         queue.pending_dead_letters.listed = false;
                     }
                 }
             }
         }
-        self.store.agenda.are_dead_letters_costly = work > 2 * PASS_WORK;
+        self.core.agenda_mut().are_dead_letters_costly = work > 2 * PASS_WORK;
         // Let another queue go first in the next pass.
-        let queues = &mut self.store.agenda.dead_letters;
+        let queues = &mut self.core.agenda_mut().dead_letters;
         queues.rotate_left(queues.len().min(1));
     }
 
@@ -104,12 +99,12 @@ impl DeadLetterSender<'_> {
         let (mut bytes, mut work) = (0, 0);
         while bytes < TRANSACTION_BYTES
             && work < TRANSACTION_WORK
-            && let Some(queue) = self.store.state.queues.get_mut(index)
+            && let Some(queue) = self.core.try_queue_mut(index)
             && let Some((slot, _)) = queue.pending_dead_letters.line.front()
         {
             bytes += queue.entries.at(*slot).len as usize;
             if next_letter_holds_overflow(queue) {
-                self.store.agenda.scan_later(queue);
+                self.core.scan_later(index);
             }
             work += self.send_next(cx, index, room).unwrap_or(1);
         }
@@ -121,17 +116,17 @@ impl DeadLetterSender<'_> {
         let steps_end = self.routes.steps + DELETE_STEPS;
         while self.routes.steps < steps_end
             && self
-                .send_next(cx, index, &mut self.store.atomic_budget())
+                .send_next(cx, index, &mut self.core.atomic_budget())
                 .is_some()
         {}
     }
 
     /// Like [`Self::send_and_trim`], but also returns `None` instead of blocking.
     fn send_fetched(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
-        let queue = self.store.state.queues.get(index)?;
+        let queue = self.core.queues().get(index)?;
         let (slot, _) = *queue.pending_dead_letters.line.front()?;
         if self.is_fetching(index)
-            || !self.leaves_in_batch(index) && !self.store.messages().fetch_letter(cx, index, slot)
+            || !self.leaves_in_batch(index) && !self.core.messages().fetch_letter(cx, index, slot)
         {
             return None;
         }
@@ -140,23 +135,22 @@ impl DeadLetterSender<'_> {
 
     fn is_fetching(&self, index: QueueIndex) -> bool {
         let waiter = fetches::Waiter::DeadLetters(index);
-        self.store.storage.fetches.is_waiting(waiter)
+        self.core.storage().fetches.is_waiting(waiter)
     }
 
     /// Whether the next new dead letter is only logged now, and read when its batch leaves.
     fn leaves_in_batch(&self, index: QueueIndex) -> bool {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let is_behind = queue.pending_dead_letters.waiting.has_untried();
-        self.store.config.has_groups && (is_behind || !queue.settings().moves_dead_letters())
+        self.core.config().has_groups && (is_behind || !queue.settings().moves_dead_letters())
     }
 
     /// [`Self::send_next`], followed by the overflow that has waited for that letter.
     fn send_and_trim(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
-        let must_trim = next_letter_holds_overflow(self.store.state.queues.get(index)?);
-        let work = self.send_next(cx, index, &mut self.store.atomic_budget());
+        let must_trim = next_letter_holds_overflow(self.core.queues().get(index)?);
+        let work = self.send_next(cx, index, &mut self.core.atomic_budget());
         if must_trim {
-            Trimmer::new(self.store, self.consumers, self.throttles).drop_overflow(cx, index);
-            self.store.touch(index);
+            Trimmer::new(&mut self.core.changing(index)).drop_overflow(cx, index);
         }
         work
     }
@@ -168,7 +162,7 @@ impl DeadLetterSender<'_> {
         index: QueueIndex,
         room: &mut AtomicBudget,
     ) -> Option<usize> {
-        let queue = self.store.state.queues.get_mut(index)?;
+        let queue = self.core.try_queue_mut(index)?;
         let (slot, reason) = queue.pending_dead_letters.line.pop_front()?;
         let waiter = Waiter::new(queue, slot, LetterKind::DeadLetter(reason));
         if self.leaves_in_batch(index) {
@@ -179,12 +173,12 @@ impl DeadLetterSender<'_> {
     }
 
     pub(super) fn defer(&mut self, cx: &mut Cx<'_>, index: QueueIndex, waiter: Waiter) {
-        let mut source = Source::new(self.store, index);
+        let mut source = Source::new(self.core, index);
         source.defer(cx, waiter);
         source.finish(cx);
-        self.store.messages().retry_dead_letters(index, cx.now);
-        if self.store.config.has_groups {
-            self.departures.list(self.store.queue(index).identity().id);
+        self.core.messages().retry_dead_letters(index, cx.now);
+        if self.core.config().has_groups {
+            self.departures.list(self.core.queue(index).identity().id);
         }
     }
 
@@ -192,36 +186,40 @@ impl DeadLetterSender<'_> {
     /// if they wait for a read or leave in batches.
     fn retry_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
         let is_fetching = self.is_fetching(index);
-        let queue = self.store.state.queues.get_mut(index)?;
+        let (has_groups, version) = (self.core.config().has_groups, self.core.topology_version());
+        let queue = self.core.try_queue_mut(index)?;
         if is_fetching || !queue.pending_dead_letters.waiting.is_sending() {
             return None;
         }
-        if self.store.config.has_groups {
+        if has_groups {
             self.departures.list(queue.identity().id);
             return None;
         }
-        let (waiting, mut work) = (&mut queue.pending_dead_letters.waiting, 1);
-        if let Some(attempt) = waiting.next_attempt(cx.now, 1, Some(self.store.topology_version)) {
+        let this = &mut *self.changing(index);
+        let (waiting, mut work) = (
+            &mut this.core.queue_mut(index).pending_dead_letters.waiting,
+            1,
+        );
+        if let Some(attempt) = waiting.next_attempt(cx.now, 1, Some(version)) {
             let waiter = *waiting.at(*attempt.positions.first()?)?;
-            if !self.store.messages().fetch_letter(cx, index, waiter.slot) {
-                self.store
+            if !this.core.messages().fetch_letter(cx, index, waiter.slot) {
+                this.core
                     .queue_mut(index)
                     .pending_dead_letters
                     .waiting
                     .postpone(&attempt);
                 return None;
             }
-            work = self.send(
+            work = this.send(
                 cx,
                 index,
                 waiter,
                 Some(&attempt),
-                &mut self.store.atomic_budget(),
+                &mut this.core.atomic_budget(),
             );
-            let waiting = &mut self.store.queue_mut(index).pending_dead_letters.waiting;
+            let waiting = &mut this.core.queue_mut(index).pending_dead_letters.waiting;
             waiting.on_answered(&attempt, cx.now, work);
         }
-        self.store.touch(index);
         Some(work)
     }
 
@@ -235,18 +233,18 @@ impl DeadLetterSender<'_> {
         room: &mut AtomicBudget,
     ) -> usize {
         self.receiver().writer().finish_store(cx);
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let blocked = queue.pending_dead_letters.waiting.obstacles(attempt);
         let read_work = queue.entries.at(waiter.slot).len as usize / WORK_BYTES
             + blocked.len() / WORK_OBSTACLES;
-        if let Some(paired) = PairedMove::of(self.store, index, waiter) {
+        if let Some(paired) = PairedMove::of(self.core, index, waiter) {
             paired.run(cx, &blocked);
             return read_work.max(1);
         }
         let finish = |store: &mut QueueStore, cx: &mut Cx<'_>, outcome| {
             Source::new(store, index).finish_one(cx, waiter, &outcome)
         };
-        let (queue, steps) = (self.store.queue(index), self.routes.steps);
+        let (queue, steps) = (self.core.queue(index), self.routes.steps);
         let options = Outgoing(queue).options(waiter);
         let (is_transient, is_queue_transient) = (
             queue.is_transient_message(waiter.slot),
@@ -255,7 +253,7 @@ impl DeadLetterSender<'_> {
         let routed = match Outgoing(queue).letter(cx, waiter) {
             Ok(letter) => self.router().route(cx, letter, options),
             Err(outcome) => {
-                finish(self.store, cx, outcome);
+                finish(self.core, cx, outcome);
                 return read_work.max(1);
             }
         };
@@ -282,11 +280,16 @@ impl DeadLetterSender<'_> {
     }
 
     pub(super) fn receiver(&mut self) -> Receiver<'_> {
-        Receiver::new(self.store, self.consumers, self.throttles, self.inbound)
+        Receiver::new(self.core, self.inbound)
     }
 
     pub(super) fn router(&mut self) -> LetterRouter<'_> {
-        LetterRouter::new(self.store, self.consumers, self.routes, self.watches)
+        LetterRouter::new(
+            &self.core.store,
+            &mut self.core.consumers,
+            self.routes,
+            self.watches,
+        )
     }
 }
 

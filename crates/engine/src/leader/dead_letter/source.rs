@@ -8,6 +8,7 @@ use tanda_model::{DeadLetterFate, DeadLetterProblem, DepartureReason};
 use crate::leader::context::Cx;
 use crate::leader::queue::dead_letters::waiter::Waiter;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::lease_log::Timed;
 use crate::record::Kind;
 use crate::record::relay::RelayRecord;
@@ -24,6 +25,8 @@ pub(crate) struct Source<'a> {
     recorded: Timed,
     ended_redrives: Vec<u64>,
 }
+
+changes_queues!(Source, store);
 
 impl<'a> Source<'a> {
     pub(crate) fn new(store: &'a mut QueueStore, index: QueueIndex) -> Self {
@@ -121,7 +124,7 @@ impl<'a> Source<'a> {
             return;
         };
         waiter.is_recorded = true;
-        (self.store).change_lease(
+        self.store.change_lease(
             self.index,
             waiter.slot,
             LeaseChange::Failed(reason.marker()),
@@ -133,20 +136,20 @@ impl<'a> Source<'a> {
     }
 
     pub(crate) fn finish(mut self, cx: &mut Cx<'_>) {
-        if self.store.atomic.is_open() {
+        if self.store.atomic().is_open() {
             self.log(cx);
-            return self.store.atomic.note_touched(self.index);
+            return self.store.atomic_mut().note_touched(self.index);
         }
-        if self.ended_redrives.is_empty() {
-            self.log(cx);
+        let this = &mut *self.changing(self.index);
+        if this.ended_redrives.is_empty() {
+            this.log(cx);
         } else {
             // A redrive ends together with the removal of its message.
-            let mut step = self.store.atomic.begin(cx);
-            self.log(&mut step.cx());
-            let (cx, _) = self.store.atomic.end(step);
-            self.store.queue_mut(self.index).last_lsn = cx.journal.end();
+            let mut step = this.store.atomic_mut().begin(cx);
+            this.log(&mut step.cx());
+            let (cx, _) = this.store.atomic_mut().end(step);
+            this.store.queue_mut(this.index).last_lsn = cx.journal.end();
         }
-        self.store.touch(self.index);
     }
 
     fn log(&mut self, cx: &mut Cx<'_>) {

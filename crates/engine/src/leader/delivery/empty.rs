@@ -4,6 +4,7 @@ use tanda_model::ids::QueueIndex;
 
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
 use crate::throttle::registry::Throttles;
 use crate::throttle::tokens::Tokens;
 
@@ -36,7 +37,8 @@ impl EmptyCheck {
         if store.read_wait(index) != ReadWait::None {
             return true;
         }
-        let (queue, gets) = (store.state.queues.at(index), &mut store.agenda.gets);
+        let QueueParts { queue, agenda, .. } = store.queue_parts(index);
+        let gets = &mut agenda.gets;
         let throttled = &queue.throttled;
         // The request may have spent its budget on throttled messages.
         let has_unchecked = throttled.in_wait_lists > self.in_wait_lists && queue.ready() > 0;

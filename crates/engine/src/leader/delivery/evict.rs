@@ -4,24 +4,21 @@ use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::context::{Cx, SLICE_SLOTS};
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::lanes::picks::{LaneWalk, Taken};
 use crate::leader::queue::retention::expiry::{Expired, Expirer};
 use crate::leader::queue::throttled::wait_lists::{Head, ListKey};
 use crate::leader::queue::throttled::waking::Waker;
-use crate::leader::store::QueueStore;
-use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
-use crate::throttle::registry::Throttles;
 
 /// Takes waiting messages without delivering them.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Evictor<'a> {
-    store: &'a mut QueueStore,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
 
 impl Evictor<'_> {
@@ -33,37 +30,37 @@ impl Evictor<'_> {
         until: Millis,
         budget: usize,
     ) {
-        if !self.store.queue(index).has_expired(until) {
+        if !self.core.queue(index).has_expired(until) {
             return;
         }
         // Under a new TTL, ready messages would otherwise expire before older ones that wait.
-        Expirer(self.store.queue_mut(index)).index_backlog(SLICE_SLOTS);
+        Expirer(self.core.queue_mut(index)).index_backlog(SLICE_SLOTS);
         let reads = &mut PageReads::new(Waiter::Queue(index));
         let mut slots = Vec::new();
-        let room = self.store.queue(index).pending_dead_letters.room();
+        let room = self.core.queue(index).pending_dead_letters.room();
         for _ in 0..budget.min(room) {
-            match Expirer(self.store.queue_mut(index)).take_expired(until) {
+            match Expirer(self.core.queue_mut(index)).take_expired(until) {
                 Expired::Message(slot) => {
-                    self.gate().unwake(cx.now, index, slot);
+                    self.core.gate().unwake(cx.now, index, slot);
                     slots.push(slot);
                 }
                 Expired::InPage(lane) => {
-                    let mut pager = self.store.pager();
+                    let mut pager = self.core.pager(index);
                     if !pager.load_next(cx, index, lane, Subset::QueueTtl, reads) {
                         break;
                     }
                 }
                 Expired::InMixedPage(page) => {
-                    if !self.store.pager().fetch_mixed(cx, index, page, reads) {
+                    if !self.core.pager(index).fetch_mixed(cx, index, page, reads) {
                         break;
                     }
-                    self.store.pager().load_expired(cx, index, page);
+                    self.core.pager(index).load_expired(cx, index, page);
                 }
                 Expired::NotNow => {}
                 Expired::Nothing => break,
             }
         }
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         // The indexes order equal times by slot, and the head of an ordering group comes last.
         slots.sort_by_key(|it| {
             (
@@ -72,14 +69,20 @@ impl Evictor<'_> {
             )
         });
         queue.expiry.expired += slots.len() as u64;
-        self.store
+        self.core
             .messages()
             .dead_letter_messages(cx, index, &slots, Reason::Expired);
     }
 
     /// Expires a queue's due messages, unless some still await immediate delivery.
     pub(crate) fn expire_due(&mut self, cx: &mut Cx<'_>, index: QueueIndex, budget: usize) {
-        if !self.store.agenda.instant.iter().any(|(of, _)| *of == index) {
+        if !self
+            .core
+            .agenda()
+            .instant
+            .iter()
+            .any(|(of, _)| *of == index)
+        {
             self.expire_messages(cx, index, cx.now, budget);
         }
     }
@@ -91,13 +94,13 @@ impl Evictor<'_> {
         index: QueueIndex,
         reads: &mut PageReads,
     ) -> Option<Slot> {
-        self.store.pager().load_group_heads(cx, index, reads);
-        let queue = self.store.queue(index);
+        self.core.pager(index).load_group_heads(cx, index, reads);
+        let queue = self.core.queue(index);
         if queue.groups.wants_page() || queue.delayed.is_indexing() {
             return None;
         }
         loop {
-            let queue = self.store.queue(index);
+            let queue = self.core.queue(index);
             let in_memory = queue.delayed.oldest_position().unwrap_or(u64::MAX);
             let paged = queue
                 .paged
@@ -110,13 +113,13 @@ impl Evictor<'_> {
                 TakeResult::Nothing => {}
             }
             let Some((_, page)) = paged else {
-                let queue = self.store.queue_mut(index);
+                let queue = self.core.queue_mut(index);
                 return queue.delayed.take_oldest(&queue.state.entries);
             };
-            if !self.store.pager().fetch_mixed(cx, index, page, reads) {
+            if !self.core.pager(index).fetch_mixed(cx, index, page, reads) {
                 return None;
             }
-            self.store.pager().load_mixed(cx, index, page)?;
+            self.core.pager(index).load_mixed(cx, index, page)?;
         }
     }
 
@@ -130,7 +133,7 @@ impl Evictor<'_> {
         reads: &mut PageReads,
     ) -> TakeResult {
         loop {
-            let queue = self.store.queue_mut(index);
+            let queue = self.core.queue_mut(index);
             let (mut fresh, mut all) = (ListKey::default(), u32::MAX);
             let (wait_lists, visits) = match next {
                 Next::Oldest => (&mut fresh, &mut all),
@@ -143,10 +146,10 @@ impl Evictor<'_> {
                 match head {
                     Head::Message(slot) => return TakeResult::Message(slot),
                     Head::InPage(page) => {
-                        if !self.store.pager().fetch_mixed(cx, index, page, reads) {
+                        if !self.core.pager(index).fetch_mixed(cx, index, page, reads) {
                             return TakeResult::OutOfReads;
                         }
-                        self.store.pager().load_mixed(cx, index, page);
+                        self.core.pager(index).load_mixed(cx, index, page);
                         continue;
                     }
                 }
@@ -157,22 +160,18 @@ impl Evictor<'_> {
             };
             match taken {
                 Taken::Message(slot) => {
-                    self.gate().unwake(cx.now, index, slot);
+                    self.core.gate().unwake(cx.now, index, slot);
                     return TakeResult::Message(slot);
                 }
                 Taken::Nothing => return TakeResult::Nothing,
                 Taken::InPage(lane) => {
-                    let mut pager = self.store.pager();
+                    let mut pager = self.core.pager(index);
                     if !pager.load_next(cx, index, lane, Subset::All, reads) {
                         return TakeResult::OutOfReads;
                     }
                 }
             }
         }
-    }
-
-    fn gate(&mut self) -> ThrottleGate<'_> {
-        ThrottleGate::new(self.store, self.throttles)
     }
 }
 

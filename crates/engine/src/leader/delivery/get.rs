@@ -12,23 +12,22 @@ use tanda_model::{
 
 use super::batch::{add_item, new_batch};
 use super::empty::EmptyCheck;
+use super::evict::Evictor;
 use super::pop::{Fetching, Pop, Pops};
 use super::turn_log::TurnLog;
 use super::{Delivery, Picked, Scheduler};
 use crate::leader::agenda::gets::WaitingGet;
-use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
-use crate::leader::consumers::flow::FlowControl;
 use crate::leader::consumers::options::ConsumerOptions;
 use crate::leader::consumers::turn::{PassScratch, Recipient};
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::leases::Holder;
-use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Flags, Location};
-use crate::throttle::registry::Throttles;
 
 /// Waiting gets that one pass answers.
 const RETRIES_MAX: usize = 64;
@@ -36,9 +35,7 @@ const RETRIES_MAX: usize = 64;
 /// Answers requests for single messages.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Gets<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
 
 impl Gets<'_> {
@@ -47,10 +44,10 @@ impl Gets<'_> {
             return;
         };
         if let Take::NoAck | Take::Held { .. } = spec.take {
-            self.scheduler().catch_up(cx, index);
+            Scheduler::new(self.core).catch_up(cx, index);
         }
         // A blocking pop waits as a consumer, so that it can time out or be cancelled.
-        let is_behind = self.store.agenda.gets.has_any(index)
+        let is_behind = self.core.agenda().gets.has_any(index)
             && !matches!(spec.take, Take::Leased { wait_ms: 1.., .. });
         let mut get = WaitingGet {
             index,
@@ -60,34 +57,34 @@ impl Gets<'_> {
             bucket_waits: 0,
         };
         if is_behind || self.answer(cx, &mut get).is_err() {
-            self.store.agenda.gets.push(get);
+            self.core.agenda_mut().gets.push(get);
         }
     }
 
     /// Answers the gets whose reads have completed. They precede consumers, which would otherwise
     /// take all messages of each page.
     pub(crate) fn retry_waiting(&mut self, cx: &mut Cx<'_>) {
-        self.store.agenda.gets.on_pass();
+        self.core.agenda_mut().gets.on_pass();
         for _ in 0..RETRIES_MAX {
-            let Some(mut get) = self.store.agenda.gets.pop_resumed() else {
+            let Some(mut get) = self.core.agenda_mut().gets.pop_resumed() else {
                 break;
             };
             let request = Request::Queue(get.reply, QueueRequest::Get(get.spec.clone()));
-            if self.store.config.has_groups && self.store.lookup().refuse_misdirected(cx, &request)
+            if self.core.config().has_groups && self.core.lookup().refuse_misdirected(cx, &request)
             {
                 continue;
             }
             match self.find_or_refuse(cx, get.reply, &get.spec) {
                 Some(index) if index == get.index => {
-                    let budget = self.store.config.slice();
-                    self.scheduler().evictor().expire_due(cx, index, budget);
-                    self.store
-                        .pager()
+                    let budget = self.core.config().slice();
+                    let mut core = self.core.changing(index);
+                    Evictor::new(&mut core).expire_due(cx, index, budget);
+                    core.pager(index)
                         .load_for_groups(cx, index, &mut { READS_MAX });
-                    self.store.touch(index);
+                    drop(core);
                     get.reads += 1;
                     if self.answer(cx, &mut get).is_err() {
-                        self.store.agenda.gets.put_back(get);
+                        self.core.agenda_mut().gets.put_back(get);
                     }
                 }
                 // The queue was deleted and created again.
@@ -104,13 +101,13 @@ impl Gets<'_> {
         spec: &GetSpec,
     ) -> Option<QueueIndex> {
         let name = (spec.vhost, spec.queue.as_str());
-        let error = match self.store.lookup().named_queue(reply.conn, name) {
+        let error = match self.core.lookup().named_queue(reply.conn, name) {
             Ok(index) => return Some(index),
             Err(error) if error.code == TopologyCode::NotFound => GetError::NotFound,
             Err(error) => GetError::Topology(error),
         };
         let event = Event::Queue(reply.token, QueueEvent::Got(Err(error)));
-        cx.emit(reply.conn, self.store.catalog_lsn, event);
+        cx.emit(reply.conn, self.core.catalog_lsn(), event);
         None
     }
 
@@ -129,16 +126,14 @@ impl Gets<'_> {
                     lease_ms,
                     wait_ms,
                 };
-                return self
-                    .pops()
-                    .pop(cx, index, reply, pop, &mut get.bucket_waits);
+                return Pops::new(self.core).pop(cx, index, reply, pop, &mut get.bucket_waits);
             }
             Take::PeekNext { max } => {
-                let batch = self.pops().peek(cx, index, max);
+                let batch = Pops::new(self.core).peek(cx, index, max);
                 self.peek_reply(get, batch)?
             }
             Take::Oldest => {
-                let batch = self.pops().peek_oldest(cx, index);
+                let batch = Pops::new(self.core).peek_oldest(cx, index);
                 self.peek_reply(get, batch)?
             }
             Take::NoAck => {
@@ -165,10 +160,10 @@ impl Gets<'_> {
     ) -> Result<(Lsn, Got), Fetching> {
         // The first pages of a long peek may be paged out again while it waits for the others.
         let wants_more = batch.is_none() || get.reads < READS_MAX;
-        if wants_more && self.store.read_wait(get.index) != ReadWait::None {
+        if wants_more && self.core.read_wait(get.index) != ReadWait::None {
             return Err(Fetching);
         }
-        let queue = self.store.queue(get.index);
+        let queue = self.core.queue(get.index);
         let remaining = queue.depth();
         Ok((queue.stored_lsn, Got { batch, remaining }))
     }
@@ -180,7 +175,7 @@ impl Gets<'_> {
         getter: Option<(u32, u64)>,
     ) -> Result<(Lsn, Got), Fetching> {
         let (index, reply, spec) = (get.index, get.reply, &get.spec);
-        self.store.queue_mut(index).used_at = cx.now;
+        self.core.queue_mut(index).used_at = cx.now;
         let recipient = Recipient {
             holder: Holder::UNKNOWN,
             number: getter.map_or(0, |(_, number)| number),
@@ -192,37 +187,45 @@ impl Gets<'_> {
             frame_limit: spec.frame_limit,
             lease_ms: None,
         };
-        let mut pass = core::mem::take(&mut self.consumers.pass);
+        let mut pass = core::mem::take(&mut self.core.consumers.pass);
         pass.allow_reads();
-        let check = EmptyCheck::begin(self.store, index);
+        let check = EmptyCheck::begin(&self.core.store, index);
         let batch = self.get_one(cx, index, reply.conn, recipient, &mut pass);
-        let after = TurnLog::new(self.store, self.throttles).write_leases(cx, index, &mut pass);
-        self.consumers.pass = pass;
-        self.scheduler().prefetch(cx, index);
-        let must_wait =
-            batch.is_none() && check.must_wait(self.store, self.throttles, &mut get.bucket_waits);
-        let queue = self.store.state.queues.at_mut(index);
+        let after = TurnLog::new(self.core).write_leases(cx, index, &mut pass);
+        self.core.consumers.pass = pass;
+        Scheduler::new(self.core).prefetch(cx, index);
+        let must_wait = batch.is_none()
+            && check.must_wait(
+                &mut self.core.store,
+                &self.core.throttles,
+                &mut get.bucket_waits,
+            );
         match (&batch, spec.take) {
             (None, _) if must_wait => {}
-            (None, _) => self.store.metrics.count(queue, Counter::GetEmpty, 1),
+            (None, _) => self.core.count(index, Counter::GetEmpty, 1),
             (Some(batch), Take::NoAck) => {
-                self.store
-                    .metrics
-                    .on_delivery(queue, Counter::GetNoAck, batch)
+                self.core
+                    .accounting()
+                    .on_delivery(index, Counter::GetNoAck, batch)
             }
-            (Some(batch), _) => self.store.metrics.on_delivery(queue, Counter::Get, batch),
+            (Some(batch), _) => self
+                .core
+                .accounting()
+                .on_delivery(index, Counter::Get, batch),
         }
+        let queue = self.core.queue(index);
         if let Some(batch) = batch.as_ref().filter(|_| Recorder::may_record_all(queue)) {
-            let consumer = self.consumers.identify(batch.consumer);
-            self.store
+            let consumer = self.core.consumers.identify(batch.consumer);
+            self.core
                 .history(index)
                 .record_deliveries(batch, consumer.as_ref());
         }
+        let mut core = self.core.changing(index);
         if let Some((consumer, _)) = getter {
-            self.flow().drop_idle_getter(index, consumer);
+            core.flow().drop_idle_getter(index, consumer);
         }
-        self.store.touch(index);
-        let remaining = self.store.queue(index).depth();
+        drop(core);
+        let remaining = self.core.queue(index).depth();
         if must_wait {
             return Err(Fetching);
         }
@@ -241,20 +244,20 @@ impl Gets<'_> {
     ) -> Option<DeliveryBatch> {
         /// Maximum individually throttled messages to skip.
         const STEPS_MAX: u32 = 1024;
-        if self.store.queue(index).has_expired(cx.now) {
+        if self.core.queue(index).has_expired(cx.now) {
             // Expiry has a backlog, which may include the next message.
             return None;
         }
         for _ in 0..STEPS_MAX {
-            if !self.may_get(index, recipient) || self.store.read_wait(index) == ReadWait::All {
+            if !self.may_get(index, recipient) || self.core.read_wait(index) == ReadWait::All {
                 return None;
             }
-            match self.scheduler().pick_for(cx, index, recipient, pass) {
+            match Scheduler::new(self.core).pick_for(cx, index, recipient, pass) {
                 Picked::Again => {}
                 Picked::InPage(lane) if pass.reads > 0 => {
                     pass.reads -= 1;
-                    self.store.load_page(cx, index, lane);
-                    if self.store.queue(index).has_expired(cx.now) {
+                    self.core.load_page(cx, index, lane);
+                    if self.core.queue(index).has_expired(cx.now) {
                         return None;
                     }
                 }
@@ -264,11 +267,13 @@ impl Gets<'_> {
                     permit,
                     expires_at,
                 }) => {
-                    let queue = self.store.queue(index);
+                    let queue = self.core.store.queue(index);
                     let mut batch = new_batch(queue, recipient.number, cx.now, expires_at);
                     batch.throttled = permit != 0;
                     let bytes = add_item(queue, slot, permit, &mut batch).budget_bytes();
-                    self.consumers.charge(conn, bytes, Body::of(queue, slot));
+                    self.core
+                        .consumers
+                        .charge(conn, bytes, Body::of(queue, slot));
                     let entry = queue.entries.at(slot);
                     if entry.location != Location::Leased {
                         pass.gone.push(slot);
@@ -277,7 +282,7 @@ impl Gets<'_> {
                     if !entry.flags.has(Flags::TRANSIENT) {
                         pass.untimed.push(entry.position);
                     }
-                    self.flow().hold(cx.now, recipient.number, slot);
+                    self.core.flow().hold(cx.now, recipient.number, slot);
                     return Some(batch);
                 }
             }
@@ -286,10 +291,10 @@ impl Gets<'_> {
     }
 
     fn may_get(&self, index: QueueIndex, recipient: Recipient) -> bool {
-        let (queue, budgets) = (self.store.queue(index), &self.consumers.budgets);
-        let getter = self.consumers.index_of(recipient.number);
-        let own = getter.and_then(|it| Some(self.consumers.at(it)?.unacked()));
-        (recipient.lease == LeaseMode::NoAck || self.store.leases.allows(queue, own))
+        let (queue, budgets) = (self.core.store.queue(index), &self.core.consumers.budgets);
+        let getter = self.core.consumers.index_of(recipient.number);
+        let own = getter.and_then(|it| Some(self.core.consumers.at(it)?.unacked()));
+        (recipient.lease == LeaseMode::NoAck || self.core.store.leases().allows(queue, own))
             && budgets.admits_next(queue, recipient.frame_limit)
     }
 
@@ -304,8 +309,8 @@ impl Gets<'_> {
             conn: reply.conn,
             token: reply.token,
         };
-        for consumer in self.store.queue(index).consumers.cancelled() {
-            if let Some(it) = self.consumers.at(*consumer)
+        for consumer in self.core.queue(index).consumers.cancelled() {
+            if let Some(it) = self.core.consumers.at(*consumer)
                 && it.state == ConsumerState::Getter
                 && it.sub.conn == reply.conn
             {
@@ -315,29 +320,15 @@ impl Gets<'_> {
         let options = ConsumerOptions {
             credit: Some(0),
             lease: LeaseMode::Connection,
-            ack_timeout_ms: self.store.lookup().ack_timeout_ms(index, ack_timeout_ms),
+            ack_timeout_ms: self.core.lookup().ack_timeout_ms(index, ack_timeout_ms),
             default_ack_timeout_ms: Some(ack_timeout_ms),
             ..ConsumerOptions::default()
         };
         let getter = self
+            .core
             .consumers
             .insert(sub, index, options, ConsumerState::Getter);
-        self.store
-            .queue_mut(index)
-            .consumers
-            .add_cancelled(getter.0);
+        self.core.queue_mut(index).consumers.add_cancelled(getter.0);
         getter
-    }
-
-    fn scheduler(&mut self) -> Scheduler<'_> {
-        Scheduler::new(self.store, self.consumers, self.throttles)
-    }
-
-    fn pops(&mut self) -> Pops<'_> {
-        Pops::new(self.store, self.consumers, self.throttles)
-    }
-
-    fn flow(&mut self) -> FlowControl<'_> {
-        FlowControl::new(self.store, self.consumers)
     }
 }

@@ -22,12 +22,10 @@ use tanda_model::{Event, Got, LeaseMode, Millis, QueueEvent};
 use self::batch::{add_item, new_batch};
 use self::evict::Evictor;
 use self::turn_log::TurnLog;
-use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
-use crate::leader::consumers::flow::FlowControl;
-use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::consumers::turn::{OpenBatch, PassScratch, Recipient};
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::paging::reads::ReadWait;
@@ -36,12 +34,12 @@ use crate::leader::queue::consumers::turns::Turn;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::leases::Lease;
 use crate::leader::queue::tenants::{TenantGate, Verdict};
-use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::recorder::Recorder;
-use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
+use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::throttle::registry::Throttles;
 
 /// Maximum older messages expired ahead of them in one step.
 const INSTANT_STEPS: usize = 4096;
@@ -88,22 +86,21 @@ pub(crate) struct Delivery {
 /// Leases messages to consumers.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Scheduler<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
+
+changes_queues!(Scheduler, core);
 
 impl Scheduler<'_> {
     /// Gives the next runnable queues one turn each.
     pub(crate) fn deliver(&mut self, cx: &mut Cx<'_>) {
-        self.consumers.pass.allow_reads();
-        for _ in 0..PASS_TURNS.min(self.store.agenda.runnable.len()) {
-            let Some(index) = self.store.agenda.runnable.pop_front() else {
+        self.core.consumers.pass.allow_reads();
+        for _ in 0..PASS_TURNS.min(self.core.agenda().runnable.len()) {
+            let Some(index) = self.core.agenda_mut().runnable.pop_front() else {
                 break;
             };
-            self.store.queue_mut(index).runnable = false;
-            self.serve(cx, index, cx.now);
-            self.store.touch(index);
+            self.core.queue_mut(index).runnable = false;
+            self.changing(index).serve(cx, index, cx.now);
         }
     }
 
@@ -111,41 +108,38 @@ impl Scheduler<'_> {
     /// removed first; a large backlog takes several steps, during which the queue's regular expiry
     /// pauses.
     pub(crate) fn deliver_instant(&mut self, cx: &mut Cx<'_>) {
-        if self.store.agenda.instant.is_empty() {
+        if self.core.agenda().instant.is_empty() {
             return;
         }
-        self.consumers.pass.reads = READS_MAX;
-        self.consumers.pass.throttle.reads = CONTENT_READS_MAX;
+        self.core.consumers.pass.reads = READS_MAX;
+        self.core.consumers.pass.throttle.reads = CONTENT_READS_MAX;
         let mut left = INSTANT_STEPS;
         let newest = Millis(cx.now.0.saturating_sub(1));
-        for (index, before) in core::mem::take(&mut self.store.agenda.instant) {
+        for (index, before) in core::mem::take(&mut self.core.agenda_mut().instant) {
             let before = before.min(newest);
+            let this = &mut *self.changing(index);
             for _ in 0..INSTANT_TURNS {
-                if self.store.state.queues.get_mut(index).is_none() {
+                if this.core.queues().get(index).is_none() {
                     break;
                 }
-                let expired = self.store.queue(index).expiry.expired;
-                self.evictor().expire_messages(cx, index, before, left);
-                let gone = self.store.queue(index).expiry.expired - expired;
+                let expired = this.core.queue(index).expiry.expired;
+                Evictor::new(this.core).expire_messages(cx, index, before, left);
+                let gone = this.core.queue(index).expiry.expired - expired;
                 left = left.saturating_sub(usize::try_from(gone).unwrap_or(left));
-                if left == 0 && self.store.queue(index).has_expired(before) {
-                    self.store.agenda.instant.push((index, before));
+                if left == 0 && this.core.queue(index).has_expired(before) {
+                    this.core.agenda_mut().instant.push((index, before));
                     break;
                 }
-                let queue = self.store.queue(index);
+                let queue = this.core.queue(index);
                 if !queue.has_expired(cx.now) || !queue.can_deliver() {
                     break;
                 }
-                if self.store.read_wait(index) == ReadWait::All {
+                if this.core.read_wait(index) == ReadWait::All {
                     // A consumer is ready, so the messages must not expire because of the disk.
-                    self.store.agenda.instant.push((index, before));
+                    this.core.agenda_mut().instant.push((index, before));
                     break;
                 }
-                self.serve(cx, index, before);
-                self.store.touch(index);
-            }
-            if self.store.state.queues.get_mut(index).is_some() {
-                self.store.touch(index);
+                this.changing(index).serve(cx, index, before);
             }
         }
     }
@@ -153,36 +147,36 @@ impl Scheduler<'_> {
     /// Runs the queue's pending expiry and deliveries now, so that results do not depend on how
     /// requests are split across socket reads.
     pub(crate) fn catch_up(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let budget = self.store.config.slice();
-        self.evictor().expire_due(cx, index, budget);
-        if self.store.queue(index).can_deliver() {
-            self.consumers.pass.allow_reads();
-            self.serve(cx, index, cx.now);
+        let budget = self.core.config().slice();
+        let this = &mut *self.changing(index);
+        Evictor::new(this.core).expire_due(cx, index, budget);
+        if this.core.queue(index).can_deliver() {
+            this.core.consumers.pass.allow_reads();
+            this.serve(cx, index, cx.now);
         }
-        self.store.touch(index);
     }
 
     /// Runs one turn of a queue, unless messages that expired by `expired_by` must be removed
     /// first.
     fn serve(&mut self, cx: &mut Cx<'_>, index: QueueIndex, expired_by: Millis) {
-        if self.store.queue(index).groups.wants_page() {
-            self.store
-                .pager()
+        if self.core.queue(index).groups.wants_page() {
+            self.core
+                .pager(index)
                 .load_for_groups(cx, index, &mut { READS_MAX });
         }
-        if self.store.queue(index).has_expired(expired_by)
-            || self.store.read_wait(index) == ReadWait::All
+        if self.core.queue(index).has_expired(expired_by)
+            || self.core.read_wait(index) == ReadWait::All
         {
             return;
         }
-        let mut pass = core::mem::take(&mut self.consumers.pass);
+        let mut pass = core::mem::take(&mut self.core.consumers.pass);
         for _ in 0..TURN_MESSAGES {
             match self.serve_one(cx, index, &mut pass) {
                 Served::One => {}
                 Served::InPage(lane) if pass.reads > 0 => {
                     pass.reads -= 1;
-                    if !self.store.load_page(cx, index, lane)
-                        || self.store.queue(index).has_expired(expired_by)
+                    if !self.core.load_page(cx, index, lane)
+                        || self.core.queue(index).has_expired(expired_by)
                     {
                         break;
                     }
@@ -191,12 +185,12 @@ impl Scheduler<'_> {
             }
         }
         self.prefetch(cx, index);
-        let after = TurnLog::new(self.store, self.throttles).write_leases(cx, index, &mut pass);
-        let remaining = self.store.queue(index).depth();
+        let after = TurnLog::new(self.core).write_leases(cx, index, &mut pass);
+        let remaining = self.core.queue(index).depth();
         for open in pass.batches.drain(..) {
             let (token, batch) = (open.sub.token, open.batch);
             let (mut is_one_shot, mut counter) = (false, Counter::Deliver);
-            if let Some(it) = self.consumers.at_mut(open.consumer) {
+            if let Some(it) = self.core.consumers.at_mut(open.consumer) {
                 it.batch = u32::MAX;
                 is_one_shot = it.options.once.is_some();
                 if is_one_shot {
@@ -205,11 +199,11 @@ impl Scheduler<'_> {
                     counter = Counter::DeliverNoAck;
                 }
             }
-            let queue = self.store.state.queues.at_mut(index);
-            self.store.metrics.on_delivery(queue, counter, &batch);
+            self.core.accounting().on_delivery(index, counter, &batch);
+            let queue = self.core.queue(index);
             if Recorder::may_record_all(queue) {
-                let consumer = self.consumers.identify(batch.consumer);
-                self.store
+                let consumer = self.core.consumers.identify(batch.consumer);
+                self.core
                     .history(index)
                     .record_deliveries(&batch, consumer.as_ref());
             }
@@ -224,31 +218,31 @@ impl Scheduler<'_> {
             cx.emit(open.sub.conn, after, event);
         }
         let mut served = core::mem::take(&mut pass.served);
-        self.consumers.pass = pass;
+        self.core.consumers.pass = pass;
         for consumer in served.drain(..) {
-            Subscriptions::new(self.store, self.consumers, self.throttles)
-                .end_one_shot(cx, consumer);
+            self.core.subscriptions().end_one_shot(cx, consumer);
         }
-        self.consumers.pass.served = served;
+        self.core.consumers.pass.served = served;
     }
 
     /// Reads ahead for the next turn, unless reads are fast anyway.
     fn prefetch(&self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let (journal, queue) = (&mut *cx.journal, self.store.queue(index));
-        if journal.wants_prefetch() || self.store.read_wait(index) == ReadWait::All {
+        let (journal, queue) = (&mut *cx.journal, self.core.queue(index));
+        if journal.wants_prefetch() || self.core.read_wait(index) == ReadWait::All {
             Prefetcher { journal, queue }.deliveries();
         }
     }
 
     /// Delivers one message to the consumer whose turn it is.
     fn serve_one(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) -> Served {
-        let queue = self.store.state.queues.at_mut(index);
+        let QueueParts { queue, leases, .. } = self.core.store.queue_parts(index);
         let Some(turn) = queue.next_turn() else {
             return Served::Nothing;
         };
-        let Some(recipient) =
-            self.consumers
-                .ready(cx.now, turn.consumer, queue, &self.store.leases)
+        let Some(recipient) = self
+            .core
+            .consumers
+            .ready(cx.now, turn.consumer, queue, leases)
         else {
             queue.consumers.turns.pop(turn);
             return Served::One;
@@ -272,14 +266,15 @@ impl Scheduler<'_> {
         recipient: Recipient,
         pass: &mut PassScratch,
     ) -> Picked {
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         let (throttled, has_tenants) = (queue.throttled.is_any(), queue.tenants.is_some());
         // Before the throttles, so that a message that must wait uses none of their capacity.
         if has_tenants {
             match TenantGate(queue).admit(cx.now, recipient.frame_limit) {
                 Verdict::Deliver => {}
                 Verdict::Held(lane) => {
-                    self.gate()
+                    self.core
+                        .gate()
                         .unwake_lane(cx.now, index, lane, &mut pass.throttle);
                     return Picked::Again;
                 }
@@ -288,6 +283,7 @@ impl Scheduler<'_> {
         }
         if throttled {
             match self
+                .core
                 .gate()
                 .admit(cx, index, recipient.frame_limit, &mut pass.throttle)
             {
@@ -297,7 +293,7 @@ impl Scheduler<'_> {
                 Admission::Nothing => return Picked::Nothing,
             }
         }
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         let (expires_at, taken) = take_for(queue, recipient, cx.now);
         let slot = match taken {
             Taken::Message(slot) => slot,
@@ -309,13 +305,13 @@ impl Scheduler<'_> {
         if has_tenants {
             TenantGate(queue).on_delivery(slot);
         }
-        self.store
+        self.core
             .change_lease(index, slot, LeaseChange::Leased(expires_at));
         if has_woken {
-            self.gate().unwake(cx.now, index, slot);
+            self.core.gate().unwake(cx.now, index, slot);
         }
         let permit = if throttled {
-            self.gate().charge(cx.now, index, &mut pass.throttle)
+            self.core.gate().charge(cx.now, index, &mut pass.throttle)
         } else {
             0
         };
@@ -339,17 +335,18 @@ impl Scheduler<'_> {
         }: Delivery,
         pass: &mut PassScratch,
     ) {
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.store.queue_mut(index);
         let consumer = turn.consumer;
-        if !self.consumers.cancelled.is_empty()
-            && let Some(number) = self.consumers.at(consumer).map(|it| it.number)
+        if !self.core.consumers.cancelled.is_empty()
+            && let Some(number) = self.core.consumers.at(consumer).map(|it| it.number)
         {
             // This delivery replaces one whose lease was lost.
-            self.consumers
+            self.core
+                .consumers
                 .cancelled
                 .remove(number, queue.entries.at(slot).id);
         }
-        let Some((it, conn, budgets)) = self.consumers.with_budgets(consumer) else {
+        let Some((it, conn, budgets)) = self.core.consumers.with_budgets(consumer) else {
             return;
         };
         let entry = queue.entries.at(slot);
@@ -399,16 +396,8 @@ impl Scheduler<'_> {
             queue.consumers.turns.pop(turn);
         }
         if let Some(at) = ack_timer {
-            FlowControl::new(self.store, self.consumers).arm_ack_timer(consumer, at);
+            self.core.flow().arm_ack_timer(consumer, at);
         }
-    }
-
-    fn evictor(&mut self) -> Evictor<'_> {
-        Evictor::new(self.store, self.throttles)
-    }
-
-    fn gate(&mut self) -> ThrottleGate<'_> {
-        ThrottleGate::new(self.store, self.throttles)
     }
 }
 

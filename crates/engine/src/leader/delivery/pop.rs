@@ -14,19 +14,17 @@ use super::Scheduler;
 use super::batch::{add_item, new_batch};
 use super::empty::EmptyCheck;
 use super::evict::Evictor;
+use crate::leader::consumers::Once;
 use crate::leader::consumers::budget::Shortage;
-use crate::leader::consumers::flow::FlowControl;
 use crate::leader::consumers::options::ConsumerOptions;
-use crate::leader::consumers::subscribe::Subscriptions;
-use crate::leader::consumers::{Consumers, Once};
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::lanes::peek::PeekResult;
 use crate::leader::queue::leases::LEASE_MS_MAX;
-use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::state::queue::entries::Slot;
-use crate::throttle::registry::Throttles;
 
 /// Maximum expired messages removed before serving a request.
 const EXPIRED_MAX: usize = 1024;
@@ -52,9 +50,7 @@ pub(super) struct Fetching;
 /// Answers pops and peeks.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Pops<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
 
 impl Pops<'_> {
@@ -76,13 +72,12 @@ impl Pops<'_> {
             conn: reply.conn,
             token: reply.token,
         };
-        self.store.queue_mut(index).used_at = cx.now;
-        if max == 0 || self.consumers.find(sub).is_some() {
+        self.core.queue_mut(index).used_at = cx.now;
+        if max == 0 || self.core.consumers.find(sub).is_some() {
             self.reply_empty(cx, index, sub);
             return Ok(());
         }
-        self.evictor()
-            .expire_messages(cx, index, cx.now, EXPIRED_MAX);
+        Evictor::new(self.core).expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let options = ConsumerOptions {
             credit: Some(max),
             lease: LeaseMode::Timed,
@@ -93,30 +88,30 @@ impl Pops<'_> {
             ..ConsumerOptions::default()
         };
         let (consumer, _) = self
+            .core
             .consumers
             .insert(sub, index, options, ConsumerState::Live);
-        self.store.queue_mut(index).consumers.add_pop(consumer);
-        self.flow().choose_active(index);
-        self.flow().refresh_consumer(consumer);
-        let check = EmptyCheck::begin(self.store, index);
-        self.consumers.pass.allow_reads();
-        Scheduler::new(self.store, self.consumers, self.throttles).serve(cx, index, cx.now);
-        self.store.touch(index);
-        if self.consumers.find(sub) != Some(consumer) {
+        self.core.queue_mut(index).consumers.add_pop(consumer);
+        self.core.flow().choose_active(index);
+        self.core.flow().refresh_consumer(consumer);
+        let check = EmptyCheck::begin(&self.core.store, index);
+        self.core.consumers.pass.allow_reads();
+        Scheduler::new(&mut self.core.changing(index)).serve(cx, index, cx.now);
+        if self.core.consumers.find(sub) != Some(consumer) {
             return Ok(());
         }
-        if wait_ms == 0 && check.must_wait(self.store, self.throttles, bucket_waits) {
-            Subscriptions::new(self.store, self.consumers, self.throttles)
-                .end_one_shot(cx, consumer);
+        if wait_ms == 0 && check.must_wait(&mut self.core.store, &self.core.throttles, bucket_waits)
+        {
+            self.core.subscriptions().end_one_shot(cx, consumer);
             return Err(Fetching);
         }
-        let conn = self.consumers.conn(sub.conn);
-        let shortage = self.consumers.at(consumer).and_then(|it| it.shortage);
-        let held_up = self.store.read_wait(index) != ReadWait::None
-            || self.store.queue(index).throttled.has_reads()
+        let conn = self.core.consumers.conn(sub.conn);
+        let shortage = self.core.consumers.at(consumer).and_then(|it| it.shortage);
+        let held_up = self.core.read_wait(index) != ReadWait::None
+            || self.core.queue(index).throttled.has_reads()
             || conn.is_some_and(|conn| !conn.has_room())
             || matches!(shortage, Some(Shortage::Connection | Shortage::Body))
-            || self.store.queue(index).has_expired(cx.now);
+            || self.core.queue(index).has_expired(cx.now);
         let wait_ms = if held_up {
             wait_ms.max(HELD_UP_MS)
         } else {
@@ -125,7 +120,8 @@ impl Pops<'_> {
         if wait_ms == 0 {
             self.end_wait(cx, consumer);
         } else {
-            self.flow()
+            self.core
+                .flow()
                 .arm_ack_timer(consumer, cx.now.after_ms(wait_ms));
         }
         Ok(())
@@ -133,12 +129,12 @@ impl Pops<'_> {
 
     /// Ends a one-shot consumer's wait with an empty reply.
     pub(crate) fn end_wait(&mut self, cx: &mut Cx<'_>, consumer: u32) {
-        let Some(it) = self.consumers.at(consumer) else {
+        let Some(it) = self.core.consumers.at(consumer) else {
             return;
         };
         let (sub, index) = (it.sub, it.queue);
         self.reply_empty(cx, index, sub);
-        Subscriptions::new(self.store, self.consumers, self.throttles).end_one_shot(cx, consumer);
+        self.core.subscriptions().end_one_shot(cx, consumer);
     }
 
     /// Cancels a blocked pop.
@@ -147,8 +143,8 @@ impl Pops<'_> {
             conn: reply.conn,
             token: reply.token,
         };
-        let waits = self.consumers.find(sub).filter(|consumer| {
-            let it = self.consumers.at(*consumer);
+        let waits = self.core.consumers.find(sub).filter(|consumer| {
+            let it = self.core.consumers.at(*consumer);
             it.is_some_and(|it| it.options.once.is_some())
         });
         if let Some(consumer) = waits {
@@ -157,8 +153,8 @@ impl Pops<'_> {
     }
 
     fn reply_empty(&mut self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
-        self.store.count(index, Counter::GetEmpty, 1);
-        let queue = self.store.queue(index);
+        self.core.count(index, Counter::GetEmpty, 1);
+        let queue = self.core.queue(index);
         let (batch, remaining) = (None, queue.depth());
         let event = Event::Queue(sub.token, QueueEvent::Got(Ok(Got { batch, remaining })));
         cx.emit(sub.conn, queue.last_lsn, event);
@@ -171,18 +167,18 @@ impl Pops<'_> {
         index: QueueIndex,
         most: u32,
     ) -> Option<DeliveryBatch> {
-        self.evictor()
-            .expire_messages(cx, index, cx.now, EXPIRED_MAX);
+        let mut core = self.core.changing(index);
+        Evictor::new(&mut core).expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let mut slots = Vec::new();
         for _ in 0..=READS_MAX {
             slots.clear();
-            let queue = self.store.queue(index);
+            let queue = core.queue(index);
             match queue.lanes.peek(queue, most, &mut slots) {
-                PeekResult::InPage(lane) if self.store.load_page(cx, index, lane) => {}
+                PeekResult::InPage(lane) if core.load_page(cx, index, lane) => {}
                 PeekResult::InPage(_) | PeekResult::Done => break,
             }
         }
-        self.store.touch(index);
+        drop(core);
         self.peek_batch(cx.now, index, &slots)
     }
 
@@ -192,26 +188,26 @@ impl Pops<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Option<DeliveryBatch> {
-        self.evictor()
-            .expire_messages(cx, index, cx.now, EXPIRED_MAX);
+        let mut core = self.core.changing(index);
+        Evictor::new(&mut core).expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let mut slots = Vec::new();
         for _ in 0..=READS_MAX {
-            match self.store.queue_mut(index).oldest_ready() {
+            match core.queue_mut(index).oldest_ready() {
                 Some((_, Some(slot))) => {
                     slots.push(slot);
                     break;
                 }
-                Some((lane, None)) if self.store.load_page(cx, index, lane) => {}
+                Some((lane, None)) if core.load_page(cx, index, lane) => {}
                 Some(_) | None => break,
             }
         }
-        self.store.touch(index);
+        drop(core);
         self.peek_batch(cx.now, index, &slots)
     }
 
     /// Builds a delivery batch without leases.
     fn peek_batch(&self, now: Millis, index: QueueIndex, slots: &[Slot]) -> Option<DeliveryBatch> {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         // This consumer number matches no lease.
         let mut batch = new_batch(queue, u64::MAX, now, Millis(0));
         let mut bytes = 0;
@@ -222,13 +218,5 @@ impl Pops<'_> {
             }
         }
         (!batch.items.is_empty()).then_some(batch)
-    }
-
-    fn evictor(&mut self) -> Evictor<'_> {
-        Evictor::new(self.store, self.throttles)
-    }
-
-    fn flow(&mut self) -> FlowControl<'_> {
-        FlowControl::new(self.store, self.consumers)
     }
 }

@@ -4,28 +4,26 @@ use tanda_model::ids::QueueIndex;
 
 use super::PASS_TURNS;
 use super::trim::Trimmer;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
-use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
+use crate::leader::store::guard::ChangesQueues;
 use crate::storage::fetches::Waiter;
-use crate::throttle::registry::Throttles;
 
 /// Reads whose completion is checked in one pass.
 const CHECKS_MAX: u32 = 256;
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct Resumer<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
 
 impl Resumer<'_> {
     pub(crate) fn resume_fetched(&mut self, cx: &mut Cx<'_>) {
         let mut checks = CHECKS_MAX;
         for _ in 0..PASS_TURNS {
-            let fetches = &mut self.store.storage.fetches;
+            let fetches = &mut self.core.storage_mut().fetches;
             let Some(waiter) = fetches.take_completed(cx.journal, &mut checks) else {
                 break;
             };
@@ -34,8 +32,8 @@ impl Resumer<'_> {
                 continue;
             };
             // Gets need an answer even if their queue is gone.
-            self.store.agenda.gets.resume(index);
-            let queue = self.store.state.queues.get(index);
+            self.core.agenda_mut().gets.resume(index);
+            let queue = self.core.queues().get(index);
             if queue.is_some_and(|it| it.placement().is_here()) {
                 self.resume(cx, index, waiter);
             }
@@ -43,27 +41,28 @@ impl Resumer<'_> {
     }
 
     fn resume(&mut self, cx: &mut Cx<'_>, index: QueueIndex, waiter: Waiter) {
+        let core = &mut *self.core.changing(index);
         match waiter {
             Waiter::Queue(_) | Waiter::Release(_) => {
                 if waiter == Waiter::Release(index) {
                     // Arms the timer between two reads, because the groups may never stop reading.
-                    self.store.touch(index);
+                    core.on_read_completed(index);
                 }
-                (self.store.pager()).load_for_groups(cx, index, &mut { READS_MAX });
+                core.pager(index)
+                    .load_for_groups(cx, index, &mut { READS_MAX });
             }
             Waiter::Overflow(_) => {
-                Trimmer::new(self.store, self.consumers, self.throttles).drop_overflow(cx, index);
+                Trimmer::new(core).drop_overflow(cx, index);
             }
-            Waiter::DeadLetters(_) => self.store.messages().retry_dead_letters(index, cx.now),
-            Waiter::Merge(_, page) => self.store.pager().load_for_merge(cx, index, page),
-            Waiter::WaitLists(_) => self.store.queue_mut(index).throttled.is_fetching = false,
+            Waiter::DeadLetters(_) => core.messages().retry_dead_letters(index, cx.now),
+            Waiter::Merge(_, page) => core.pager(index).load_for_merge(cx, index, page),
+            Waiter::WaitLists(_) => core.queue_mut(index).throttled.is_fetching = false,
             Waiter::Measure(_) | Waiter::Job(..) => {}
         }
-        let queue = self.store.state.queues.at(index);
-        let backlogs = &mut self.store.agenda.policies.backlogs;
+        let QueueParts { queue, agenda, .. } = core.queue_parts(index);
+        let backlogs = &mut agenda.policies.backlogs;
         if queue.policy.is_catching_up() && !backlogs.contains(&queue.identity().id) {
             backlogs.push_back(queue.identity().id);
         }
-        self.store.touch(index);
     }
 }

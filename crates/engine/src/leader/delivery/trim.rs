@@ -6,16 +6,16 @@ use tanda_model::{Ordering, Overflow};
 use super::evict::Evictor;
 use super::measure::BodyMeter;
 use super::{Scheduler, TURN_MESSAGES};
-use crate::leader::consumers::Consumers;
 use crate::leader::context::{Cx, SLICE_SLOTS};
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::reads::{PageReads, ReadWait};
 use crate::leader::queue::Queue;
 use crate::leader::queue::policy::BacklogScan;
 use crate::leader::queue::retention::expiry::Expirer;
-use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::x_death::death::Reason;
 use crate::storage::fetches::Waiter;
-use crate::throttle::registry::Throttles;
 
 /// How far a queue may exceed its byte limit because its consumers wait for a read.
 const EXCESS_BYTES_MAX: u64 = 16 << 20;
@@ -23,15 +23,15 @@ const EXCESS_BYTES_MAX: u64 = 16 << 20;
 /// Drops the oldest messages of a queue that is over its limit.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Trimmer<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
+
+changes_queues!(Trimmer, core);
 
 impl Trimmer<'_> {
     /// Drops the oldest ready or delayed messages of a queue over its maximum length.
     pub(crate) fn drop_overflow(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         if queue.settings().overflow() != Some(Overflow::DropHead) || !queue.limits().is_over(0, 0)
         {
             return;
@@ -39,24 +39,24 @@ impl Trimmer<'_> {
         // Expire first, so that requeued expired messages neither displace others nor block
         // consumers.
         Expirer(queue).refresh_oldest();
-        let budget = self.store.config.slice();
-        self.evictor().expire_due(cx, index, budget);
-        let queue = self.store.queue_mut(index);
+        let budget = self.core.config().slice();
+        Evictor::new(self.core).expire_due(cx, index, budget);
+        let queue = self.core.queue_mut(index);
         if queue.settings().always_checks_overflow && queue.can_deliver() {
             // Deliver first, since messages that consumers can take do not count against the limit.
-            Scheduler::new(self.store, self.consumers, self.throttles).serve(cx, index, cx.now);
+            Scheduler::new(self.core).serve(cx, index, cx.now);
         }
         // The expiry or deliveries that wait for a read may yet make room.
         let is_far_over = self
-            .store
+            .core
             .queue(index)
             .limits()
             .is_over(TURN_MESSAGES.into(), EXCESS_BYTES_MAX);
-        let fetches = &mut self.store.storage.fetches;
+        let fetches = &mut self.core.storage_mut().fetches;
         if !is_far_over && fetches.join(Waiter::Queue(index), Waiter::Overflow(index)) {
             return;
         }
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         // In an ordered queue, dropping a message makes its successor ready, which may then be the
         // oldest.
         let one_by_one = queue.settings().ordering != Ordering::None;
@@ -65,8 +65,8 @@ impl Trimmer<'_> {
         // A lowered limit may leave millions over it, which the scan of the backlog drops.
         let mut left = match queue.policy.is_catching_up() {
             true => self
-                .store
-                .config
+                .core
+                .config()
                 .slice()
                 .min(queue.pending_dead_letters.room()),
             false => usize::MAX,
@@ -74,7 +74,7 @@ impl Trimmer<'_> {
         // A dead letter holds its ordering group until it is sent, and its sender then continues.
         while !(one_by_one
             && self
-                .store
+                .core
                 .queue(index)
                 .pending_dead_letters
                 .ends_with_overflow())
@@ -82,15 +82,15 @@ impl Trimmer<'_> {
             let mut bytes = 0;
             while left > 0
                 && self
-                    .store
+                    .core
                     .queue(index)
                     .limits()
                     .is_over(dropped.len() as u64, bytes)
             {
-                let Some(slot) = self.evictor().take_head(cx, index, &mut reads) else {
+                let Some(slot) = Evictor::new(self.core).take_head(cx, index, &mut reads) else {
                     break;
                 };
-                bytes += self.store.queue(index).limits().body_bytes(slot);
+                bytes += self.core.queue(index).limits().body_bytes(slot);
                 dropped.push(slot);
                 left -= 1;
                 if one_by_one {
@@ -98,13 +98,13 @@ impl Trimmer<'_> {
                 }
             }
             if dropped.is_empty() {
-                let queue = self.store.state.queues.at_mut(index);
+                let queue = self.core.queue_mut(index);
                 if reads.left == 0 && queue.limits().is_over(0, 0) {
-                    self.store.agenda.scan_later(queue);
+                    self.core.scan_later(index);
                 }
                 return;
             }
-            self.store
+            self.core
                 .messages()
                 .dead_letter_messages(cx, index, &dropped, Reason::MaxLength);
             dropped.clear();
@@ -113,61 +113,57 @@ impl Trimmer<'_> {
 
     /// Enforces the length limit after a requeue.
     pub(crate) fn trim_after_requeue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        if self.store.queue(index).settings().always_checks_overflow {
+        if self.core.queue(index).settings().always_checks_overflow {
             self.drop_overflow(cx, index);
         }
     }
 
     /// Enforces length limits, since previously unacknowledged messages are ready again.
     pub(crate) fn drop_overflows(&mut self, cx: &mut Cx<'_>) {
-        let limited = self.store.state.queues.iter().filter(|(_, queue)| {
+        let limited = self.core.queues().iter().filter(|(_, queue)| {
             queue.placement().is_here()
                 && queue.settings().overflow().is_some()
                 && (queue.settings().always_checks_overflow || queue.is_dead_letter())
         });
         let limited: Vec<QueueIndex> = limited.map(|(index, _)| index).collect();
         for index in limited {
-            if !self.store.is_suspended(cx.now) {
-                self.drop_overflow(cx, index);
-            } else if self.store.queue(index).limits().is_over(0, 0) {
-                self.store
-                    .agenda
-                    .scan_later(self.store.state.queues.at_mut(index));
+            let this = &mut *self.changing(index);
+            if !this.core.is_suspended(cx.now) {
+                this.drop_overflow(cx, index);
+            } else if this.core.queue(index).limits().is_over(0, 0) {
+                this.core.scan_later(index);
             }
-            self.store.touch(index);
         }
     }
 
     /// Runs one slice on the next queue.
     pub(crate) fn scan_backlog(&mut self, cx: &mut Cx<'_>) {
-        let Some(id) = self.store.agenda.policies.backlogs.pop_front() else {
+        let Some(id) = self.core.agenda_mut().policies.backlogs.pop_front() else {
             return;
         };
-        let Some(index) = self.store.index_of(id) else {
+        let Some(index) = self.core.index_of(id) else {
             return;
         };
-        let queue = self.store.state.queues.at_mut(index);
+        let this = &mut *self.changing(index);
+        let QueueParts { queue, storage, .. } = this.core.queue_parts(index);
         let is_indexed = Expirer(queue).index_backlog(SLICE_SLOTS);
         let cursor = queue.policy.backlog.as_ref().and_then(|it| it.measuring);
         let cursor = cursor
             .filter(|_| queue.limits().counts_bytes())
-            .and_then(|cursor| {
-                BodyMeter::new(index, queue, &mut self.store.storage, cx.journal).advance(cursor)
-            });
-        let is_done = self.trim(cx, index) && is_indexed && cursor.is_none();
+            .and_then(|cursor| BodyMeter::new(index, queue, storage, cx.journal).advance(cursor));
+        let is_done = this.trim(cx, index) && is_indexed && cursor.is_none();
         let scan = BacklogScan { measuring: cursor };
-        self.store.queue_mut(index).policy.backlog = (!is_done).then(|| Box::new(scan));
+        this.core.queue_mut(index).policy.backlog = (!is_done).then(|| Box::new(scan));
         // The end of a read lists the queue again.
-        let is_waiting = self.store.read_wait(index) != ReadWait::None
-            || self
-                .store
-                .storage
+        let is_waiting = this.core.read_wait(index) != ReadWait::None
+            || this
+                .core
+                .storage()
                 .fetches
                 .is_waiting(Waiter::Measure(index));
         if !is_done && !is_waiting {
-            self.store.agenda.policies.backlogs.push_back(id);
+            this.core.agenda_mut().policies.backlogs.push_back(id);
         }
-        self.store.touch(index);
     }
 
     /// Drops one slice of the overflow. Returns true if nothing more can be dropped.
@@ -179,18 +175,14 @@ impl Trimmer<'_> {
                 queue.groups.wanted_pages().len(),
             )
         };
-        let before = progress(self.store.queue(index));
+        let before = progress(self.core.queue(index));
         self.drop_overflow(cx, index);
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let is_stuck = progress(queue) == before
             && queue.pending_dead_letters.room() > 0
-            && self.store.read_wait(index) == ReadWait::None;
+            && self.core.read_wait(index) == ReadWait::None;
         is_stuck
             || queue.settings().overflow() != Some(Overflow::DropHead)
             || !queue.limits().is_over(0, 0)
-    }
-
-    fn evictor(&mut self) -> Evictor<'_> {
-        Evictor::new(self.store, self.throttles)
     }
 }

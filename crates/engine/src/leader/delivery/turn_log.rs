@@ -5,15 +5,13 @@ use tanda_model::{DepartureReason, Lsn, Millis, Ordering};
 
 use crate::leader::consumers::turn::PassScratch;
 use crate::leader::context::Cx;
-use crate::leader::store::QueueStore;
+use crate::leader::core::LeaderCore;
 use crate::record::{Kind, begin, put_positions};
-use crate::throttle::registry::Throttles;
 
 /// Logs what a turn has delivered.
 #[derive(derive_more::Constructor)]
 pub(crate) struct TurnLog<'a> {
-    store: &'a mut QueueStore,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
 
 impl TurnLog<'_> {
@@ -29,30 +27,25 @@ impl TurnLog<'_> {
         if charged {
             // Fast queues too: a crash must not allow deliveries beyond the limits.
             let permits = core::mem::take(&mut pass.throttle.permits);
-            self.throttles.write_charges(
-                &mut cx.writer(&mut self.store.record),
+            self.core.throttles.write_charges(
+                &mut cx.writer(self.core.store.record_mut()),
                 &mut pass.throttle.charged,
                 permits,
             );
-            self.store.queue_mut(index).last_lsn = cx.journal.end();
+            self.core.queue_mut(index).last_lsn = cx.journal.end();
         }
-        let queue = self.store.queue(index);
+        let queue = self.core.store.queue(index);
         let fast = queue.is_fast();
         if !pass.gone.is_empty() {
             if fast && queue.remembers_deliveries() {
-                self.store
-                    .lease_log()
-                    .journal_removed(cx, index, &pass.gone);
+                self.core.lease_log().journal_removed(cx, index, &pass.gone);
             }
-            self.store.messages().remove_all(
-                cx,
-                index,
-                &pass.gone,
-                DepartureReason::DeliveredNoAck,
-            );
+            self.core
+                .messages()
+                .remove_all(cx, index, &pass.gone, DepartureReason::DeliveredNoAck);
             pass.gone.clear();
         }
-        let queue = self.store.queue(index);
+        let queue = self.core.store.queue(index);
         if !queue.remembers_deliveries() {
             pass.positions.clear();
             pass.untimed.clear();
@@ -60,7 +53,7 @@ impl TurnLog<'_> {
         }
         let before = queue.last_lsn;
         self.write_leased(cx, index, pass);
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.store.queue_mut(index);
         if !fast {
             return queue.last_lsn;
         }
@@ -75,7 +68,7 @@ impl TurnLog<'_> {
     }
 
     fn write_leased(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let timed_end = cx.now.after_ms(queue.settings().lease_ms);
         let fast = queue.is_fast();
         let id = queue.identity().id;
@@ -99,15 +92,17 @@ impl TurnLog<'_> {
                 continue;
             }
             positions.sort_unstable();
-            begin(&mut self.store.record, Kind::Leased, id, cx.now);
-            self.store.record.extend_from_slice(&end.0.to_be_bytes());
-            put_positions(&mut self.store.record, positions);
+            begin(self.core.record_mut(), Kind::Leased, id, cx.now);
+            self.core
+                .record_mut()
+                .extend_from_slice(&end.0.to_be_bytes());
+            put_positions(self.core.record_mut(), positions);
             positions.clear();
-            let end = self.store.append(cx);
+            let end = self.core.append(cx);
             if fast {
-                cx.journal.journal_deliveries(&self.store.record);
+                cx.journal.journal_deliveries(self.core.record());
             }
-            self.store.queue_mut(index).last_lsn = end;
+            self.core.queue_mut(index).last_lsn = end;
         }
     }
 }

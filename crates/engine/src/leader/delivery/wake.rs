@@ -4,18 +4,16 @@
 use tanda_model::Millis;
 
 use super::Scheduler;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
-use crate::leader::store::QueueStore;
-use crate::leader::throttle::admit::ThrottleGate;
+use crate::leader::store::guard::ChangesQueues;
 use crate::leader::throttle::namespace::{configured, current};
 use crate::leader::throttle::sorter::Sorter;
 use crate::storage::fetches::Waiter;
-use crate::throttle::registry::Throttles;
 
 /// Queues that one pass of [`migrate`] visits.
 const MIGRATE_QUEUES: u32 = 64;
@@ -32,139 +30,144 @@ const WAKE_BUCKETS: usize = 1024;
 /// Returns throttled messages to the schedule.
 #[derive(derive_more::Constructor)]
 pub(crate) struct ThrottleWaker<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
 
 impl ThrottleWaker<'_> {
     /// Runs one bounded pass of throttle timers and wake-ups.
     pub(crate) fn run_throttles(&mut self, cx: &mut Cx<'_>) {
         self.serve_wait_lists(cx);
-        if !self.throttles.has_work(cx.now) {
+        if !self.core.throttles.has_work(cx.now) {
             return;
         }
-        self.throttles.buckets.free_retired();
+        self.core.throttles.buckets.free_retired();
         self.migrate_throttles(cx.now);
         self.recheck_buckets(cx.now);
         self.drain_queues(cx.now);
         for _ in 0..WAKE_BUCKETS {
-            let Some(bucket) = self.throttles.buckets.pop_due(cx.now) else {
+            let Some(bucket) = self.core.throttles.buckets.pop_due(cx.now) else {
                 break;
             };
-            self.throttles.follow(bucket, cx.now);
+            self.core.throttles.follow(bucket, cx.now);
         }
         let mut left = WAKE_MESSAGES;
         for _ in 0..WAKE_BUCKETS {
             if left == 0 {
                 break;
             }
-            let Some(bucket) = self.throttles.buckets.pop_open() else {
+            let Some(bucket) = self.core.throttles.buckets.pop_open() else {
                 break;
             };
-            let first = self.throttles.buckets.at_mut(bucket).take_turns();
+            let first = self.core.throttles.buckets.at_mut(bucket).take_turns();
             self.open(cx.now, bucket, &mut left);
             // Serve it now; otherwise a busy queue that is already scheduled would always take the
             // capacity first.
-            if let Some(index) = first.filter(|it| self.store.state.queues.get(*it).is_some()) {
-                Scheduler::new(self.store, self.consumers, self.throttles).catch_up(cx, index);
+            if let Some(index) = first.filter(|it| self.core.queues().get(*it).is_some()) {
+                Scheduler::new(self.core).catch_up(cx, index);
                 left = left.saturating_sub(TURN_COST);
             }
         }
-        self.throttles
-            .log_released(&mut cx.writer(&mut self.store.record));
+        self.core
+            .throttles
+            .log_released(&mut cx.writer(self.core.store.record_mut()));
     }
 
     /// Loads pages for the wait lists of one queue, sorts its lanes, and lets the lists go on.
     fn serve_wait_lists(&mut self, cx: &mut Cx<'_>) {
-        let Some(index) = self.store.agenda.wait_lists.pop_front() else {
+        let Some(index) = self.core.store.agenda_mut().wait_lists.pop_front() else {
             return;
         };
-        let Some(queue) = self.store.state.queues.get_mut(index) else {
+        let Some(queue) = self.core.store.try_queue_mut(index) else {
             return;
         };
         queue.throttled.is_scheduled = false;
         let pages = queue.throttled.lists.wanted().take(READS_MAX as usize);
         let reads = &mut PageReads::new(Waiter::WaitLists(index));
         for page in pages.collect::<Vec<_>>() {
-            if self.store.pager().fetch_mixed(cx, index, page, reads) {
-                self.store.pager().load_mixed(cx, index, page);
+            if self
+                .core
+                .store
+                .pager(index)
+                .fetch_mixed(cx, index, page, reads)
+            {
+                self.core.store.pager(index).load_mixed(cx, index, page);
             }
         }
-        Sorter::new(self.store, self.throttles, index).run(cx, reads);
-        let is_fetching = self.store.storage.fetches.is_waiting(reads.waiter);
-        let throttled = &mut self.store.queue_mut(index).throttled;
+        let core = &mut *self.core.changing(index);
+        Sorter::new(&mut core.store, &mut core.throttles, index).run(cx, reads);
+        let is_fetching = core.store.storage().fetches.is_waiting(reads.waiter);
+        let throttled = &mut core.store.queue_mut(index).throttled;
         throttled.is_fetching = is_fetching;
         for bucket in core::iter::from_fn(|| throttled.to_wake.pop_first()).take(WAKE_BUCKETS) {
-            self.throttles.follow(bucket, cx.now);
+            core.throttles.follow(bucket, cx.now);
         }
-        if throttled.withdrawn().next().is_some() && !self.throttles.draining.contains(&index) {
-            self.throttles.draining.push(index);
+        if throttled.withdrawn().next().is_some() && !core.throttles.draining.contains(&index) {
+            core.throttles.draining.push(index);
         }
-        self.store.touch(index);
     }
 
     /// Updates one slice of buckets after their limits changed.
     fn recheck_buckets(&mut self, now: Millis) {
-        let Some((throttle, from)) = self.throttles.recheck.pop_front() else {
+        let Some((throttle, from)) = self.core.throttles.recheck.pop_front() else {
             return;
         };
-        let end = self.throttles.buckets.end();
+        let end = self.core.throttles.buckets.end();
         let most = u32::try_from(WAKE_BUCKETS).unwrap_or(u32::MAX);
         let to = from.saturating_add(most).min(end);
         for bucket in from..to {
-            let it = self.throttles.buckets.live(bucket);
+            let it = self.core.throttles.buckets.live(bucket);
             if it.is_some_and(|it| it.throttle == throttle) {
-                self.throttles.follow(bucket, now);
+                self.core.throttles.follow(bucket, now);
             }
         }
-        if to < self.throttles.buckets.end() && self.throttles.at(throttle).is_some() {
-            self.throttles.recheck.push_back((throttle, to));
+        if to < self.core.throttles.buckets.end() && self.core.throttles.at(throttle).is_some() {
+            self.core.throttles.recheck.push_back((throttle, to));
         }
     }
 
     /// Releases messages waiting for withdrawn throttles.
     pub(crate) fn drain_queues(&mut self, now: Millis) {
-        let Some(index) = self.throttles.draining.pop() else {
+        let Some(index) = self.core.throttles.draining.pop() else {
             return;
         };
-        let Some(queue) = self.store.state.queues.get_mut(index) else {
+        let core = &mut *self.core.changing(index);
+        let Some(queue) = core.store.try_queue_mut(index) else {
             return;
         };
         let mut waiters = Vec::new();
         let has_more = Waker::new(queue).drain_throttled(DRAIN_MESSAGES, &mut waiters);
         for (bucket, priority) in waiters {
-            let it = self.throttles.buckets.at_mut(bucket);
+            let it = core.throttles.buckets.at_mut(bucket);
             it.waiters.retain(|unit| *unit != (index, priority));
-            self.throttles.follow(bucket, now);
+            core.throttles.follow(bucket, now);
         }
         if has_more {
             // Other queues go first, since a backlog may take many passes.
-            self.throttles.draining.insert(0, index);
+            core.throttles.draining.insert(0, index);
         }
-        self.store.touch(index);
     }
 
     /// Wakes as many messages as fit in each waiting queue. The first to deliver takes the
     /// capacity; the others wait again.
     fn open(&mut self, now: Millis, bucket: u32, left: &mut u64) {
-        let Some(it) = self.throttles.buckets.live(bucket) else {
+        let Some(it) = self.core.throttles.buckets.live(bucket) else {
             return;
         };
         let (throttle, waiters) = (it.throttle, it.waiters.len());
         let hold = BucketRef { throttle, bucket };
-        let available = self.throttles.available(bucket, now);
-        let woken_max = self.store.config.throttled_hot as usize;
+        let available = self.core.throttles.available(bucket, now);
+        let woken_max = self.core.store.config().throttled_hot as usize;
         let mut more = false;
         for _ in 0..waiters {
             if available == 0 || *left == 0 {
                 break;
             }
-            let waiters = &mut self.throttles.buckets.at_mut(bucket).waiters;
+            let waiters = &mut self.core.throttles.buckets.at_mut(bucket).waiters;
             let Some((index, priority)) = waiters.pop_front() else {
                 break;
             };
-            let Some(queue) = self.store.state.queues.get_mut(index) else {
+            let core = &mut *self.core.changing(index);
+            let Some(queue) = core.store.try_queue_mut(index) else {
                 continue;
             };
             let woken = Waker::new(queue).wake(hold, priority, available.min(*left), woken_max);
@@ -172,53 +175,48 @@ impl ThrottleWaker<'_> {
             more |= woken.more;
             if queue.throttled.unlist(hold, priority) {
                 queue.throttled.relist(hold, priority);
-                let waiters = &mut self.throttles.buckets.at_mut(bucket).waiters;
+                let waiters = &mut core.throttles.buckets.at_mut(bucket).waiters;
                 waiters.push_back((index, priority));
             }
-            self.store.touch(index);
         }
         if more || *left == 0 {
-            self.throttles.follow(bucket, now);
+            self.core.throttles.follow(bucket, now);
         } else {
-            self.throttles.rest(bucket, now);
+            self.core.throttles.rest(bucket, now);
         }
     }
 
     /// After a change of the cluster version, moves some declarations to their new namespace.
     fn migrate_throttles(&mut self, now: Millis) {
         // The queues of the previous pass release their waiting messages first.
-        let is_drained = self.throttles.draining.is_empty();
-        let Some(from) = self.throttles.migrate_from.filter(|_| is_drained) else {
+        let is_drained = self.core.throttles.draining.is_empty();
+        let Some(from) = self.core.throttles.migrate_from.filter(|_| is_drained) else {
             return;
         };
         let to = from.saturating_add(MIGRATE_QUEUES);
-        self.throttles.migrate_from = (to < self.store.state.queues.end()).then_some(to);
+        self.core.throttles.migrate_from = (to < self.core.store.queues().end()).then_some(to);
         for index in from..to {
             // The new version may log the declarations.
-            let queue = self.store.state.queues.get(index);
+            let queue = self.core.store.queues().get(index);
             if queue.is_some_and(|it| it.throttled.applying().next().is_some()) {
-                self.store.note_clients(index);
+                self.core.note_clients(index);
             }
-            if let Some(queue) = self.store.state.queues.get(index)
-                && current(&self.store.config, self.throttles, queue)
-                    != configured(&self.store.config, queue)
+            if let Some(queue) = self.core.store.queues().get(index)
+                && current(self.core.store.config(), &self.core.throttles, queue)
+                    != configured(self.core.config(), queue)
             {
                 let consumers = queue
                     .consumers
                     .live()
                     .iter()
-                    .filter_map(|it| self.consumers.at(*it));
+                    .filter_map(|it| self.core.consumers.at(*it));
                 let specs = consumers
                     .flat_map(|it| &it.options.throttles)
                     .chain(queue.consumers.kept_throttles());
                 let specs: Vec<_> = specs.chain(queue.policy.throttles()).cloned().collect();
-                self.gate().withdraw(now, index, &specs);
-                self.gate().declare(now, index, &specs);
+                self.core.gate().withdraw(now, index, &specs);
+                self.core.gate().declare(now, index, &specs);
             }
         }
-    }
-
-    fn gate(&mut self) -> ThrottleGate<'_> {
-        ThrottleGate::new(self.store, self.throttles)
     }
 }

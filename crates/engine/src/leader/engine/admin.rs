@@ -19,14 +19,13 @@ use crate::leader::inspect::routes::RouteQueries;
 use crate::leader::inspect::stats::QueueWalk;
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::jobs::{Job, SliceResult, Work};
-use crate::leader::script::AfterCheck;
-use crate::leader::script::ScriptJobs;
+use crate::leader::script::{AfterCheck, ScriptJobs};
 use crate::leader::throttle::namespace;
 
 impl Engine {
     #[expect(clippy::too_many_lines, reason = "one arm for each request")]
     pub(super) fn on_admin(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: AdminRequest) {
-        let (now, wall) = (cx.now, self.store.config.wall_offset.to_wall(cx.now));
+        let (now, wall) = (cx.now, self.core.config().wall_offset.to_wall(cx.now));
         let reply = match request {
             AdminRequest::CreateQueue(spec) => {
                 return self.creator().on_create_queue(cx, to, *spec);
@@ -87,7 +86,7 @@ impl Engine {
                 return self.jobs.extend(job);
             }
             AdminRequest::ThrottleStats { name, top_buckets } => {
-                let name = namespace::resolve(&self.store, &self.throttles, &name);
+                let name = namespace::resolve(&self.core.store, &self.core.throttles, &name);
                 let work = Work::Buckets(Box::new(BucketWalk::new(name, top_buckets)));
                 return self.run_job(cx, Some(Job::global(to, work)));
             }
@@ -96,7 +95,7 @@ impl Engine {
                 shared,
                 values,
             } => {
-                let name = namespace::resolve(&self.store, &self.throttles, &name);
+                let name = namespace::resolve(&self.core.store, &self.core.throttles, &name);
                 let of = (name.as_str(), shared, values.as_slice());
                 AdminReply::ThrottleBucket(self.inspector().throttle_bucket(now, of))
             }
@@ -132,7 +131,7 @@ impl Engine {
                 AdminReply::RebalancingSet
             }
             AdminRequest::ClusterStatus => {
-                let queues = Balancer::new(&self.store, &self.directory, &mut self.moves)
+                let queues = Balancer::new(&self.core.store, &self.directory, &mut self.moves)
                     .queues_by_group()
                     .queues;
                 AdminReply::ClusterStatus(self.catalog().cluster_admin().status(now, queues))
@@ -176,7 +175,7 @@ impl Engine {
             AdminRequest::DeleteVhost { name } => {
                 let found = self.catalog().check_delete_vhost(&name);
                 if let Ok(id) = found {
-                    if self.vhost_deletions.begin(cx, &mut self.store, id, to) {
+                    if self.vhost_deletions.begin(cx, &mut self.core.store, id, to) {
                         return;
                     }
                     self.delete_in_vhost(cx, VhostSlice::Vhost(id, Vec::new()));
@@ -211,8 +210,8 @@ impl Engine {
                 AdminReply::Bindings(self.catalog().binding_admin().list(vhost))
             }
             AdminRequest::CountVhost { vhost } => AdminReply::VhostCounts(VhostCounts {
-                keys: self.store.state.keyspaces.count(vhost) as u64,
-                queues: self.store.state.queues.count_in(vhost) as u64,
+                keys: self.core.state().keyspaces.count(vhost) as u64,
+                queues: self.core.queues().count_in(vhost) as u64,
             }),
             AdminRequest::ListChannels {
                 vhost,
@@ -253,8 +252,9 @@ impl Engine {
                 return self.run_local_steps(cx);
             }
             AdminRequest::RemoveOwnQueues => {
-                let owner = self.consumers.conn_mut(to.conn);
-                self.closed.close_owned(&mut self.store, owner, Some(to));
+                let owner = self.core.consumers.conn_mut(to.conn);
+                self.closed
+                    .close_owned(&mut self.core.store, owner, Some(to));
                 return self.delete_closed(cx);
             }
             AdminRequest::Purge { vhost, name } => {
@@ -269,14 +269,14 @@ impl Engine {
         match request {
             Request::Browse(it) => self.job_starter().on_browse_request(cx, to, it),
             Request::Messages(it) => self.job_starter().on_message_request(cx, to, it),
-            Request::Consumers(it) => {
-                ConsumerQueries::new(&self.store, &self.consumers).on_consumer_request(cx, to, it)
+            Request::Consumers(it) => ConsumerQueries::new(&self.core.store, &self.core.consumers)
+                .on_consumer_request(cx, to, it),
+            Request::Monitor(it) => MetricQueries::new(&mut self.core.store, &self.core.consumers)
+                .on_metrics_request(cx, to, it),
+            Request::Routing(it) => {
+                RouteQueries::new(&self.core.store, &mut self.routes, &self.watches)
+                    .on_route_request(cx, to, it)
             }
-            Request::Monitor(it) => {
-                MetricQueries::new(&mut self.store, &self.consumers).on_metrics_request(cx, to, it)
-            }
-            Request::Routing(it) => RouteQueries::new(&self.store, &mut self.routes, &self.watches)
-                .on_route_request(cx, to, it),
             Request::Policy(it) => {
                 if let Some((to, reply)) = self.policy_admin().on_policy_request(cx, to, it) {
                     self.answer(cx, to, reply.into());
@@ -287,7 +287,7 @@ impl Engine {
                 self.answer(cx, to, reply.into());
             }
             Request::Controls(it) => {
-                let reply = ControlAdmin(&mut self.store).on_request(cx, it);
+                let reply = ControlAdmin(&mut self.core.store).on_request(cx, it);
                 cx.answer(to, reply.into());
             }
             Request::Import(it) => self.publisher().importer().on_request(cx, to, it),
@@ -296,7 +296,7 @@ impl Engine {
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),
             Request::Throttles(it) => {
                 let reply = self.inspector().list_throttles(it);
-                reply_after(cx, to, self.store.catalog_lsn, reply.into());
+                reply_after(cx, to, self.core.catalog_lsn(), reply.into());
             }
         }
     }
@@ -306,7 +306,8 @@ impl Engine {
         match then {
             AfterCheck::Create(new) => self.creator().finish(cx, to, *new),
             // Nothing would delete the queue of a connection that has ended.
-            AfterCheck::Declare(it) if it.exclusive && self.consumers.conn(to.conn).is_none() => {}
+            AfterCheck::Declare(it)
+                if it.exclusive && self.core.consumers.conn(to.conn).is_none() => {}
             AfterCheck::Declare(it) => self.declarer().finish(cx, to, &it),
             AfterCheck::Update(it) => {
                 self.updater().finish(cx, to, &it);
@@ -321,9 +322,8 @@ impl Engine {
         if !sharing::is_shared_change(&reply) || self.directory.data_groups().next().is_none() {
             return cx.answer(to, reply);
         }
-        self.sharing
-            .confirmations
-            .hold(cx.now, self.store.shared.version, to, reply);
+        let version = self.core.shared().version;
+        self.sharing.confirmations.hold(cx.now, version, to, reply);
     }
 
     /// Runs one slice of a job, and passes it to the part that it then waits for.
@@ -331,7 +331,7 @@ impl Engine {
         let Some(mut job) = job else { return };
         match self.job_runner().job_slice(cx, &mut job) {
             SliceResult::Done(reply) => cx.answer(job.reply, *reply),
-            SliceResult::Ask(candidates) => ScriptJobs::new(&mut self.store, &mut self.scripts)
+            SliceResult::Ask(candidates) => ScriptJobs::new(&mut self.core, &mut self.scripts)
                 .classify_dead_letters(job, candidates),
             SliceResult::Relay(letters) => self.calls.relay_redrive(cx, job, letters),
             SliceResult::More => self.jobs.push_back(job),
@@ -347,15 +347,15 @@ impl Engine {
     ) {
         let (after, result) = match self.remover().check_remove(cx, to.conn, name, only) {
             Ok(Some((index, messages))) => (self.delete_queues(cx, [index]), Ok(messages)),
-            Ok(None) => (self.store.catalog_lsn, Ok(0)),
-            Err(error) => (self.store.catalog_lsn, Err(error)),
+            Ok(None) => (self.core.catalog_lsn(), Ok(0)),
+            Err(error) => (self.core.catalog_lsn(), Err(error)),
         };
         reply_after(cx, to, after, AdminReply::QueueRemoved(result));
     }
 
     /// Deletes one slice of a closed connection's exclusive queues.
     pub(super) fn delete_closed(&mut self, cx: &mut Cx<'_>) {
-        let queues = self.closed.begin_slice(&self.store);
+        let queues = self.closed.begin_slice(&self.core);
         let after = self.delete_queues(cx, queues);
         self.closed.end_slice(cx, after);
     }
@@ -366,7 +366,7 @@ impl Engine {
             VhostSlice::Queues(queues) => _ = self.delete_queues(cx, queues),
             VhostSlice::Exchanges(ids) => self.catalog().delete_exchanges(cx, ids),
             VhostSlice::Vhost(id, replies) => {
-                self.delete_queues(cx, self.store.lookup().sources_in(id));
+                self.delete_queues(cx, self.core.lookup().sources_in(id));
                 self.catalog().delete_empty_vhost(cx, id);
                 for to in replies {
                     self.answer(cx, to, AdminReply::VhostDeleted(Ok(id)));
@@ -383,7 +383,7 @@ impl Engine {
         queues: impl IntoIterator<Item = QueueIndex>,
     ) -> Lsn {
         let deleted = queues.into_iter().map(|index| {
-            let exchanges = self.store.lookup().dependent_exchanges(index);
+            let exchanges = self.core.lookup().dependent_exchanges(index);
             self.delete_with(cx, index, exchanges)
         });
         deleted.max().unwrap_or(Lsn::ZERO)
@@ -396,21 +396,18 @@ impl Engine {
         index: QueueIndex,
         exchanges: Vec<ExchangeId>,
     ) -> Lsn {
-        for index in self.store.lookup().with_dead_letters(index) {
+        for index in self.core.lookup().with_dead_letters(index) {
             self.dead_letters().flush_dead_letters(cx, index);
-            OrphanKeeper::new(&mut self.store, &mut self.orphans).on_source_deleted(cx, index);
+            OrphanKeeper::new(&mut self.core, &mut self.orphans).on_source_deleted(cx, index);
         }
-        let it = self.store.queue(index).identity();
+        let it = self.core.queue(index).identity();
         let (id, vhost, name) = (it.id, it.vhost, it.name.clone());
         let (record, after) = self.remover().log_deletion(cx, index, exchanges);
-        for index in self.store.lookup().with_dead_letters(index) {
+        for index in self.core.lookup().with_dead_letters(index) {
             self.remover().release(cx, index);
             self.reconfigurer().withdraw_policy_throttles(cx.now, index);
-            ScriptJobs::new(&mut self.store, &mut self.scripts).abandon_scripts(
-                cx,
-                index,
-                &mut self.replies,
-            );
+            let mut scripts = ScriptJobs::new(&mut self.core, &mut self.scripts);
+            scripts.abandon_scripts(cx, index, &mut self.replies);
         }
         self.locator().on_queue_removed(cx, index);
         self.transfers.incoming.on_queue_deleted(id);

@@ -123,9 +123,9 @@ fn incoming(content: &[u8]) -> Incoming<'_> {
 
 /// Contents of all messages of a queue.
 fn contents(engine: &Engine, journal: &mut Memory, name: &str) -> Vec<String> {
-    let queue = engine.store.queue(
+    let queue = engine.core.queue(
         engine
-            .store
+            .core
             .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap(),
     );
@@ -155,7 +155,7 @@ fn exchanged() -> (Engine, Memory) {
     let (mut engine, mut journal) = started();
     let [a, b] = ["a", "b"].map(|name| {
         engine
-            .store
+            .core
             .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap()
     });
@@ -172,15 +172,15 @@ fn exchanged() -> (Engine, Memory) {
         }
         let mut step = writer(&mut engine).begin_atomic(cx);
         let cx = &mut step.cx();
-        let queue = engine.store.queue_mut(a);
+        let queue = engine.core.queue_mut(a);
         let Taken::Message(slot) = queue.lanes.take_first(&queue.state.entries, 0) else {
             panic!("nothing is ready");
         };
         engine
-            .store
+            .core
             .messages()
             .remove_all(cx, a, &[slot], DepartureReason::Purged);
-        engine.store.atomic.note_touched(a);
+        engine.core.atomic_mut().note_touched(a);
         let body = &mut SharedBody::default();
         for index in [b, a] {
             writer(&mut engine).store_shared(
@@ -212,10 +212,10 @@ fn an_atomic_step_is_one_record_that_reads_back() {
     }
     let ends = ["a", "b"].map(|name| {
         let index = engine
-            .store
+            .core
             .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap();
-        engine.store.queue(index).last_lsn
+        engine.core.queue(index).last_lsn
     });
     assert_eq!(ends[1], journal.end(), "the removal");
     assert!(ends[0] < ends[1] && ends[0].0 > 0, "{ends:?}");
@@ -269,7 +269,7 @@ fn a_relative_position_is_invalid_outside_its_record() {
 fn a_single_record_is_not_wrapped() {
     let (mut engine, mut journal) = started();
     let a = engine
-        .store
+        .core
         .find_in(tanda_model::VhostId::DEFAULT, "a")
         .unwrap();
     with_cx(&mut journal, |cx| {
@@ -290,14 +290,9 @@ fn a_single_record_is_not_wrapped() {
     let last = journal.records.values().next_back().unwrap();
     assert_eq!(last[0], Kind::Stored as u8);
     assert_eq!(contents(&engine, &mut journal, "a"), ["alone"]);
-    assert_eq!(engine.store.queue(a).stored_lsn, journal.end());
+    assert_eq!(engine.core.queue(a).stored_lsn, journal.end());
 }
 
 fn writer(it: &mut Engine) -> Writer<'_> {
-    Writer::new(
-        &mut it.store,
-        &mut it.consumers,
-        &mut it.throttles,
-        &mut it.inbound,
-    )
+    Writer::new(&mut it.core, &mut it.inbound)
 }

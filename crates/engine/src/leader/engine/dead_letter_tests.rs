@@ -123,10 +123,10 @@ impl World {
     fn publish(&mut self, queue: &str, name: &str, ttl_ms: Option<u64>) -> PublishResult {
         let index = self
             .engine
-            .store
+            .core
             .find_in(tanda_model::VhostId::DEFAULT, queue)
             .unwrap();
-        let id = self.engine.store.queue(index).identity().id;
+        let id = self.engine.core.queue(index).identity().id;
         let mut content = Vec::new();
         put_name(&mut content, "orders");
         put_name(&mut content, queue);
@@ -172,10 +172,10 @@ impl World {
     fn reject(&mut self, queue: &str) -> SettleBatch {
         let index = self
             .engine
-            .store
+            .core
             .find_in(tanda_model::VhostId::DEFAULT, queue)
             .unwrap();
-        let queue = self.engine.store.queue(index);
+        let queue = self.engine.core.queue(index);
         let slots = queue.entries.slots_in_order();
         let mut slots = slots.iter();
         let leased = slots.find(|slot| queue.entries.at(**slot).location == Location::Leased);
@@ -199,7 +199,7 @@ impl World {
     fn messages(&mut self) -> Vec<String> {
         let was = core::mem::take(&mut self.journal.is_unreadable);
         let mut lines = Vec::new();
-        for (_, queue) in self.engine.store.state.queues.iter() {
+        for (_, queue) in self.engine.core.queues().iter() {
             for slot in queue.entries.slots_in_order() {
                 let entry = queue.entries.at(slot);
                 let mut bytes = Vec::new();
@@ -222,10 +222,10 @@ impl World {
     fn location(&mut self, name: &str) -> MessageStatus {
         let index = self
             .engine
-            .store
+            .core
             .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap();
-        let slots = self.engine.store.queue(index).entries.slots_in_order();
+        let slots = self.engine.core.queue(index).entries.slots_in_order();
         let out = &mut Vec::new();
         let cx = &mut Cx {
             now: self.now,
@@ -238,10 +238,10 @@ impl World {
     fn stats(&self, name: &str) -> (u64, u64, u64) {
         let index = self
             .engine
-            .store
+            .core
             .find_in(tanda_model::VhostId::DEFAULT, name)
             .unwrap();
-        let counts = self.engine.store.queue(index).counts();
+        let counts = self.engine.core.queue(index).counts();
         (counts.depth, counts.dead_lettering, counts.dead_lettered)
     }
 
@@ -347,7 +347,7 @@ fn overflow_is_dead_lettered() {
     // Simulate one of several target queues rejecting the message.
     let index = w
         .engine
-        .store
+        .core
         .find_in(tanda_model::VhostId::DEFAULT, "shortest")
         .unwrap();
     let new = Incoming {
@@ -386,21 +386,21 @@ fn a_cycle_without_a_rejection_ends() {
     assert_eq!(w.messages(), ["a: m, b rejected 1, a expired 1"]);
     let a = w
         .engine
-        .store
+        .core
         .find_in(tanda_model::VhostId::DEFAULT, "a")
         .unwrap();
-    let slot = w.engine.store.queue(a).entries.slots_in_order()[0];
+    let slot = w.engine.core.queue(a).entries.slots_in_order()[0];
     let out = &mut Vec::new();
     let cx = &mut Cx {
         now: w.now,
         journal: &mut w.journal,
         out,
     };
-    let queue = w.engine.store.queue_mut(a);
+    let queue = w.engine.core.queue_mut(a);
     let lane = queue.entries.at(slot).lane;
     queue.lanes.take_first(&queue.state.entries, lane);
     w.engine
-        .store
+        .core
         .messages()
         .dead_letter_messages(cx, a, &[slot], Reason::Expired);
     w.run();

@@ -44,10 +44,10 @@ impl Engine {
                 GroupReply::Homes(self.locator().groups_of_queues(vhost))
             }
             GroupRequest::QueuesByGroup => GroupReply::QueuesByGroup(
-                Balancer::new(&self.store, &self.directory, &mut self.moves).queues_by_group(),
+                Balancer::new(&self.core, &self.directory, &mut self.moves).queues_by_group(),
             ),
             GroupRequest::MoveProgress => GroupReply::MoveProgress(
-                Balancer::new(&self.store, &self.directory, &mut self.moves).move_progress(),
+                Balancer::new(&self.core, &self.directory, &mut self.moves).move_progress(),
             ),
             GroupRequest::Hold(is_held) => GroupReply::Held(
                 self.mover()
@@ -72,16 +72,16 @@ impl Engine {
             GroupRequest::AwaitRoutes => GroupReply::RoutesCurrent,
             GroupRequest::CountRouted(reports) => {
                 for (exchange, report) in &reports {
-                    let topology = &self.store.state.topology;
+                    let topology = self.core.topology();
                     self.routes
                         .traffic
                         .add_report(topology, *exchange, report, cx.now);
-                    self.store.metrics.on_routed_elsewhere(report);
+                    self.core.metrics_mut().on_routed_elsewhere(report);
                 }
                 GroupReply::Counted
             }
             GroupRequest::ResumeGraces(graces) => {
-                let serves_at = cx.now.after_ms(self.store.config.start_ms);
+                let serves_at = cx.now.after_ms(self.core.config().start_ms);
                 return self.graces().resume_graces(graces, serves_at);
             }
         };
@@ -103,7 +103,7 @@ impl Engine {
             CallKind::CheckReceipts(..) if cx.now < self.moves.held_until => Some(ReturnKind::Busy),
             CallKind::CheckReceipts(source, positions) => Some(
                 ReceiptChecker::new(
-                    &mut self.store,
+                    &mut self.core,
                     &mut self.calls,
                     &self.orphans,
                     &self.directory.hints,
@@ -154,21 +154,21 @@ impl Engine {
             CallPurpose::Import(id) => self.mover().on_imported(cx, id, result),
             CallPurpose::Share(version) => self.sharer().on_shared(cx, group, version, result),
             CallPurpose::Lease(asked_at) if result == Some(ReturnKind::Lease(true)) => {
-                let was_suspended = self.store.is_suspended(cx.now);
-                self.store.policy_lease.on_granted(asked_at);
+                let was_suspended = self.core.is_suspended(cx.now);
+                self.core.policy_lease_mut().on_granted(asked_at);
                 if was_suspended {
                     // No client could use a queue meanwhile.
                     self.conditions().on_serving(cx.now);
                 }
             }
-            CallPurpose::Lease(_) => self.store.policy_lease.on_refused(cx.now),
+            CallPurpose::Lease(_) => self.core.policy_lease_mut().on_refused(cx.now),
             CallPurpose::Settings => self.sharing.reports.on_result(cx.now, result),
             CallPurpose::Survey => self.sharer().on_surveyed(cx, group, result),
             CallPurpose::Arrive(relay, recipients) => {
                 self.relays.on_arrived(cx, relay, &recipients, result)
             }
             CallPurpose::Receipts(check) => ReceiptChecker::new(
-                &mut self.store,
+                &mut self.core,
                 &mut self.calls,
                 &self.orphans,
                 &self.directory.hints,
@@ -178,7 +178,7 @@ impl Engine {
                 self.departure_sender().on_departed(cx, &departure, result)
             }
             CallPurpose::Orphans(id, batch) => {
-                OrphanKeeper::new(&mut self.store, &mut self.orphans)
+                OrphanKeeper::new(&mut self.core, &mut self.orphans)
                     .on_orphans_sent(cx, id, batch, result);
             }
             CallPurpose::Redrive(job) => {
@@ -200,7 +200,7 @@ impl Engine {
         if let Some(newer) = self.orders().raise_epoch(cx, epoch) {
             return Some(ReturnKind::Fenced(newer));
         }
-        let index_of = |id| self.store.index_of(id);
+        let index_of = |id| self.core.index_of(id);
         Some(match order {
             Order::Share(shared) => {
                 for name in self.orders().stale_vhosts(&shared) {
@@ -209,7 +209,7 @@ impl Engine {
                     }
                 }
                 self.orders().adopt(cx, to, *shared);
-                self.vhost_deletions.follow_marks(&self.store);
+                self.vhost_deletions.follow_marks(&self.core);
                 return None;
             }
             Order::ShareWithConfig(shared, config) => {
@@ -221,7 +221,7 @@ impl Engine {
                 limits,
                 with_queues,
             } => {
-                self.store.quotas.set_byte_limits(&limits);
+                self.core.quotas_mut().set_byte_limits(&limits);
                 self.orders().survey(with_queues)
             }
             Order::Check(id) => index_of(id).map_or(ReturnKind::Missing, |_| ReturnKind::Done),
@@ -232,7 +232,7 @@ impl Engine {
             Order::Import(chunk) => self.import(cx, Chunk::Frozen(&chunk)),
             Order::StoreCopy(chunk) => self.import(cx, Chunk::Copy(&chunk)),
             Order::EndCopy(id) => {
-                CopySource::new(&mut self.store, &mut self.transfers.outgoing).end(id);
+                CopySource::new(&mut self.core, &mut self.transfers.outgoing).end(id);
                 ReturnKind::Done
             }
             Order::KeepGraces(graces) => {
@@ -242,17 +242,17 @@ impl Engine {
             Order::Activate { queue, since } => match index_of(queue) {
                 None => ReturnKind::Missing,
                 Some(index) => {
-                    if self.store.placement(index).is_frozen() {
-                        let graces = Placements::new(&mut self.store, &mut self.directory)
+                    if self.core.placement(index).is_frozen() {
+                        let graces = Placements::new(&mut self.core, &mut self.directory)
                             .place_here(cx, index, since);
                         self.activator().thaw(cx, index, graces);
-                        self.sharing.reports.add(&self.store, queue);
+                        self.sharing.reports.add(&self.core, queue);
                     }
                     ReturnKind::Done
                 }
             },
             Order::Drop(id) => {
-                let frozen = index_of(id).filter(|it| self.store.placement(*it).is_frozen());
+                let frozen = index_of(id).filter(|it| self.core.placement(*it).is_frozen());
                 self.delete_queues(cx, frozen);
                 ReturnKind::Done
             }
@@ -260,10 +260,10 @@ impl Engine {
     }
 
     fn on_create_order(&mut self, cx: &mut Cx<'_>, record: &[u8]) -> ReturnKind {
-        if !Importer::new(&mut self.store).is_created(record) {
-            let replaced = Importer::new(&mut self.store).replaced_by(record);
+        if !Importer::new(&mut self.core).is_created(record) {
+            let replaced = Importer::new(&mut self.core).replaced_by(record);
             self.delete_queues(cx, replaced);
-            let Some(index) = Importer::new(&mut self.store).create_ordered(cx, record) else {
+            let Some(index) = Importer::new(&mut self.core).create_ordered(cx, record) else {
                 return ReturnKind::Busy;
             };
             self.activator().start_created(cx, index);
@@ -272,15 +272,15 @@ impl Engine {
     }
 
     fn import(&mut self, cx: &mut Cx<'_>, chunk: Chunk<'_>) -> ReturnKind {
-        let Some(replaced) = Importer::new(&mut self.store).admit(cx, chunk) else {
+        let Some(replaced) = Importer::new(&mut self.core).admit(cx, chunk) else {
             return ReturnKind::Busy;
         };
         self.delete_queues(cx, replaced);
         let chunk = match chunk {
-            Chunk::Frozen(it) => return Importer::new(&mut self.store).import(cx, it),
+            Chunk::Frozen(it) => return Importer::new(&mut self.core).import(cx, it),
             Chunk::Copy(it) => it,
         };
-        let result = self.transfers.incoming.store(cx, &mut self.store, chunk);
+        let result = self.transfers.incoming.store(cx, &mut self.core, chunk);
         if let (Some(graces), ReturnKind::Done) = (&chunk.graces, &result) {
             self.graces().resume_graces(graces.clone(), cx.now);
         }
@@ -297,10 +297,10 @@ impl Engine {
         frozen: QueuePlacement,
         reply: Option<ReplyTo>,
     ) -> Option<ReturnKind> {
-        let Some(index) = self.store.index_of(id) else {
+        let Some(index) = self.core.index_of(id) else {
             return Some(ReturnKind::Missing);
         };
-        let check = FreezeCheck::new(&self.store, &self.inbound, &self.jobs, &self.calls);
+        let check = FreezeCheck::new(&self.core, &self.inbound, &self.jobs, &self.calls);
         let is_busy = check.check_freeze(index, u64::MAX).is_some();
         let freezes = match check.check_order(index, order, &self.transfers.outgoing) {
             Ok(freezes) => freezes,
@@ -308,9 +308,7 @@ impl Engine {
         };
         if freezes {
             Freezer {
-                store: &mut self.store,
-                consumers: &mut self.consumers,
-                throttles: &mut self.throttles,
+                core: &mut self.core,
                 inbound: &mut self.inbound,
                 policies: &mut self.policies,
                 scripts: &mut self.scripts,
@@ -322,9 +320,9 @@ impl Engine {
         }
         if let Order::ReadCopy(request) = *order {
             let order = ChunkOrder::new(request, reply, self.calls.epoch, is_busy);
-            CopySource::new(&mut self.store, &mut self.transfers.outgoing).read(cx, index, order)
+            CopySource::new(&mut self.core, &mut self.transfers.outgoing).read(cx, index, order)
         } else if let Order::Export { from, .. } = order {
-            Some(Exporter::new(&mut self.store).export_chunk(cx, index, *from))
+            Some(Exporter::new(&mut self.core).export_chunk(cx, index, *from))
         } else {
             Some(ReturnKind::Missing)
         }
@@ -356,29 +354,29 @@ impl Engine {
     pub(super) fn run_groups(&mut self, cx: &mut Cx<'_>) {
         self.run_orphans(cx);
         ReceiptChecker::new(
-            &mut self.store,
+            &mut self.core,
             &mut self.calls,
             &self.orphans,
             &self.directory.hints,
         )
         .run(cx);
-        self.transfers.discarder.run(cx, &mut self.store);
-        if !self.store.config.has_groups {
+        self.transfers.discarder.run(cx, &mut self.core);
+        if !self.core.config().has_groups {
             return;
         }
         self.departure_sender().run_departures(cx);
-        let mut source = CopySource::new(&mut self.store, &mut self.transfers.outgoing);
+        let mut source = CopySource::new(&mut self.core, &mut self.transfers.outgoing);
         source.end_idle(cx.now);
         for (id, result) in source.resume(cx) {
             self.mover().on_exported(cx, id, Some(result));
         }
-        if self.store.is_data_group() {
+        if self.core.is_data_group() {
             self.granting().run_tokens(cx);
             self.orders().answer_applied(cx);
             self.orders().renew_lease(cx);
             self.sharing
                 .reports
-                .send_due(cx, &self.store, &mut self.calls);
+                .send_due(cx, &self.core, &mut self.calls);
         } else {
             self.sharer().run_sharing(cx);
             self.mover().place_due(cx);
@@ -394,7 +392,7 @@ impl Engine {
         while let Some(step) = self.moves.local.pop_front() {
             match step {
                 LocalStep::EndCopy(id) => {
-                    CopySource::new(&mut self.store, &mut self.transfers.outgoing).end(id)
+                    CopySource::new(&mut self.core, &mut self.transfers.outgoing).end(id)
                 }
                 LocalStep::Read(id, order, frozen) => {
                     if let Some(result) = self.export(cx, id, &order, frozen, None) {
@@ -408,15 +406,16 @@ impl Engine {
 
     /// Sends the batches that are due.
     pub(super) fn run_orphans(&mut self, cx: &mut Cx<'_>) {
-        while let Some((id, batch)) = (self.orphans).next_batch(cx.now, &self.store.state.orphans) {
-            let letters = OrphanKeeper::new(&mut self.store, &mut self.orphans).letters(cx, &batch);
-            if self.store.config.has_groups {
+        while let Some((id, batch)) = (self.orphans).next_batch(cx.now, &self.core.state().orphans)
+        {
+            let letters = OrphanKeeper::new(&mut self.core, &mut self.orphans).letters(cx, &batch);
+            if self.core.config().has_groups {
                 let (call, purpose) = (CallKind::relay(letters), CallPurpose::Orphans(id, batch));
                 self.calls.call(cx, GroupId::META, call, purpose);
             } else {
                 // This node was restored from the backup of a cluster.
                 let (outcomes, _) = self.batch_router().route(cx, letters);
-                OrphanKeeper::new(&mut self.store, &mut self.orphans).on_orphans_sent(
+                OrphanKeeper::new(&mut self.core, &mut self.orphans).on_orphans_sent(
                     cx,
                     id,
                     batch,

@@ -11,10 +11,7 @@ use crate::leader::attach::Connections;
 use crate::leader::attach::graces::Graces;
 use crate::leader::catalog::Catalog;
 use crate::leader::catalog::watches::WatchAdmin;
-use crate::leader::consumers::flow::FlowControl;
 use crate::leader::dead_letter::sender::DeadLetterSender;
-use crate::leader::delivery::Scheduler;
-use crate::leader::delivery::trim::Trimmer;
 use crate::leader::enqueue::admission::Admitter;
 use crate::leader::groups::catalog_sync::orders::Orders;
 use crate::leader::groups::catalog_sync::sharing::Sharer;
@@ -36,8 +33,6 @@ use crate::leader::kv::Kv;
 use crate::leader::publish::Publisher;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::runner::ScriptRunner;
-use crate::leader::settle::Settlements;
-use crate::leader::settle::returns::Requeuer;
 use crate::leader::timers::Timers;
 use crate::leader::transaction::Transaction;
 
@@ -46,8 +41,8 @@ impl Engine {
     #[must_use]
     pub const fn status(&self) -> Status<'_> {
         Status::new(
-            &self.store,
-            &self.consumers,
+            &self.core.store,
+            &self.core.consumers,
             &self.inbound,
             &self.routes,
             &self.grace,
@@ -59,7 +54,7 @@ impl Engine {
     #[must_use]
     pub const fn route_state(&self) -> RouteState<'_> {
         RouteState {
-            store: &self.store,
+            store: &self.core.store,
             watches: &self.watches,
             policies: &self.policies,
         }
@@ -68,29 +63,27 @@ impl Engine {
     /// Tells the engine about its node: free space, the clock and the cluster version.
     #[must_use]
     pub const fn conditions(&mut self) -> Conditions<'_> {
-        Conditions::new(&mut self.store, &mut self.throttles, &mut self.is_preparing)
+        Conditions::new(
+            &mut self.core.store,
+            &mut self.core.throttles,
+            &mut self.is_preparing,
+        )
     }
 
     /// Hands over what the engine has produced for its node, rather than for a connection.
     #[must_use]
     pub const fn pickup(&mut self) -> Pickup<'_> {
         Pickup::new(
-            &mut self.store,
+            &mut self.core.store,
             &mut self.scripts,
             &mut self.deleted_queues,
             &mut self.taken,
         )
     }
 
-    pub(super) fn flow(&mut self) -> FlowControl<'_> {
-        FlowControl::new(&mut self.store, &mut self.consumers)
-    }
-
     pub(super) fn dead_letters(&mut self) -> DeadLetterSender<'_> {
         DeadLetterSender {
-            store: &mut self.store,
-            consumers: &mut self.consumers,
-            throttles: &mut self.throttles,
+            core: &mut self.core,
             inbound: &mut self.inbound,
             routes: &mut self.routes,
             watches: &mut self.watches,
@@ -98,15 +91,9 @@ impl Engine {
         }
     }
 
-    pub(super) fn scheduler(&mut self) -> Scheduler<'_> {
-        Scheduler::new(&mut self.store, &mut self.consumers, &mut self.throttles)
-    }
-
     pub(super) fn script_runner(&mut self) -> ScriptRunner<'_> {
         ScriptRunner::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
+            &mut self.core,
             &mut self.inbound,
             &mut self.scripts,
             &mut self.replies,
@@ -114,54 +101,28 @@ impl Engine {
     }
 
     pub(super) fn reconfigurer(&mut self) -> Reconfigurer<'_> {
-        Reconfigurer::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
-            &mut self.policies,
-        )
+        Reconfigurer::new(&mut self.core, &mut self.policies)
     }
 
     pub(super) fn admitter(&mut self) -> Admitter<'_> {
-        Admitter::new(&mut self.store, &mut self.inbound)
-    }
-
-    pub(super) fn requeuer(&mut self) -> Requeuer<'_> {
-        Requeuer::new(&mut self.store, &mut self.consumers, &mut self.throttles)
+        Admitter::new(&mut self.core, &mut self.inbound)
     }
 
     pub(super) fn graces(&mut self) -> Graces<'_> {
-        Graces::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
-            &mut self.grace,
-        )
+        Graces::new(&mut self.core, &mut self.grace)
     }
 
     pub(super) fn kv(&mut self) -> Kv<'_> {
-        Kv::new(&mut self.store, &self.routes, &self.watches)
+        Kv::new(&mut self.core, &self.routes, &self.watches)
     }
 
     pub(super) fn remover(&mut self) -> Remover<'_> {
-        Remover::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
-            &mut self.inbound,
-            &mut self.deleted_queues,
-        )
-    }
-
-    pub(super) fn trimmer(&mut self) -> Trimmer<'_> {
-        Trimmer::new(&mut self.store, &mut self.consumers, &mut self.throttles)
+        Remover::new(&mut self.core, &mut self.inbound, &mut self.deleted_queues)
     }
 
     pub(super) fn publisher(&mut self) -> Publisher<'_> {
         Publisher {
-            store: &mut self.store,
-            consumers: &mut self.consumers,
-            throttles: &mut self.throttles,
+            core: &mut self.core,
             inbound: &mut self.inbound,
             routes: &mut self.routes,
             watches: &mut self.watches,
@@ -170,21 +131,9 @@ impl Engine {
         }
     }
 
-    pub(super) fn settlements(&mut self) -> Settlements<'_> {
-        Settlements::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
-            &mut self.replies,
-            &mut self.settle_scratch,
-        )
-    }
-
     pub(super) fn transaction(&mut self) -> Transaction<'_> {
         Transaction {
-            store: &mut self.store,
-            consumers: &mut self.consumers,
-            throttles: &mut self.throttles,
+            core: &mut self.core,
             inbound: &mut self.inbound,
             routes: &mut self.routes,
             watches: &mut self.watches,
@@ -192,21 +141,9 @@ impl Engine {
         }
     }
 
-    pub(super) fn watch_admin(&mut self) -> WatchAdmin<'_> {
-        WatchAdmin::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.routes,
-            &mut self.watches,
-            &mut self.policies,
-        )
-    }
-
     pub(super) fn creator(&mut self) -> Creator<'_> {
         Creator::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
+            &mut self.core,
             &mut self.policies,
             &mut self.scripts,
             &mut self.directory,
@@ -215,9 +152,7 @@ impl Engine {
 
     pub(super) fn connections(&mut self) -> Connections<'_> {
         Connections::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
+            &mut self.core,
             &mut self.inbound,
             &mut self.watches,
             &mut self.grace,
@@ -226,9 +161,7 @@ impl Engine {
 
     pub(super) fn timers(&mut self) -> Timers<'_> {
         Timers::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
+            &mut self.core,
             &mut self.replies,
             &mut self.settle_scratch,
             &self.is_preparing,
@@ -237,8 +170,8 @@ impl Engine {
 
     pub(super) fn granting(&mut self) -> Granting<'_> {
         Granting::new(
-            &mut self.store,
-            &mut self.throttles,
+            &mut self.core.store,
+            &mut self.core.throttles,
             &mut self.calls,
             &mut self.grantor,
         )
@@ -246,9 +179,7 @@ impl Engine {
 
     pub(super) fn activator(&mut self) -> Activator<'_> {
         Activator::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
+            &mut self.core,
             &mut self.policies,
             &mut self.scripts,
             &mut self.grace,
@@ -256,30 +187,12 @@ impl Engine {
     }
 
     pub(super) fn job_starter(&mut self) -> JobStarter<'_> {
-        JobStarter::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
-            &mut self.jobs,
-        )
-    }
-
-    pub(super) fn explainer(&mut self) -> Explainer<'_> {
-        Explainer::new(
-            &mut self.store,
-            &self.consumers,
-            &self.throttles,
-            &self.inbound,
-            &self.routes,
-            &self.deleted_queues,
-        )
+        JobStarter::new(&mut self.core, &mut self.jobs)
     }
 
     pub(super) fn inspector(&self) -> Inspector<'_> {
         Inspector::new(
-            &self.store,
-            &self.consumers,
-            &self.throttles,
+            &self.core,
             &self.inbound,
             &self.routes,
             &self.deleted_queues,
@@ -288,7 +201,7 @@ impl Engine {
 
     pub(super) fn catalog(&mut self) -> Catalog<'_> {
         Catalog::new(
-            &mut self.store,
+            &mut self.core,
             &mut self.routes,
             &mut self.watches,
             &mut self.policies,
@@ -297,9 +210,7 @@ impl Engine {
 
     pub(super) fn declarer(&mut self) -> Declarer<'_> {
         Declarer {
-            store: &mut self.store,
-            consumers: &mut self.consumers,
-            throttles: &mut self.throttles,
+            core: &mut self.core,
             policies: &mut self.policies,
             scripts: &mut self.scripts,
             names_generated: &mut self.names_generated,
@@ -310,44 +221,20 @@ impl Engine {
 
     pub(super) fn updater(&mut self) -> Updater<'_> {
         Updater::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
+            &mut self.core,
             &mut self.policies,
             &mut self.scripts,
             &mut self.sharing.reports,
         )
     }
 
-    pub(super) fn policy_admin(&mut self) -> PolicyAdmin<'_> {
-        PolicyAdmin::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
-            &mut self.routes,
-            &mut self.watches,
-            &mut self.policies,
-        )
-    }
-
-    pub(super) fn job_runner(&mut self) -> JobRunner<'_> {
-        JobRunner::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
-            &mut self.inbound,
-            &self.routes,
-            &self.deleted_queues,
-        )
-    }
-
     pub(super) fn locator(&mut self) -> Locator<'_> {
-        Locator::new(&mut self.store, &mut self.calls, &mut self.directory)
+        Locator::new(&mut self.core, &mut self.calls, &mut self.directory)
     }
 
     pub(super) fn mover(&mut self) -> Mover<'_> {
         Mover::new(
-            &mut self.store,
+            &mut self.core,
             &mut self.calls,
             &mut self.directory,
             &mut self.moves,
@@ -357,18 +244,12 @@ impl Engine {
     }
 
     pub(super) fn arrivals(&mut self) -> Arrivals<'_> {
-        Arrivals::new(
-            &mut self.store,
-            &mut self.consumers,
-            &mut self.throttles,
-            &mut self.inbound,
-            &mut self.policies,
-        )
+        Arrivals::new(&mut self.core, &mut self.inbound, &mut self.policies)
     }
 
     pub(super) fn sharer(&mut self) -> Sharer<'_> {
         Sharer::new(
-            &mut self.store,
+            &mut self.core,
             &mut self.calls,
             &mut self.directory,
             &mut self.sharing,
@@ -377,13 +258,13 @@ impl Engine {
     }
 
     pub(super) fn departure_sender(&mut self) -> DepartureSender<'_> {
-        DepartureSender::new(&mut self.store, &mut self.calls, &mut self.departures)
+        DepartureSender::new(&mut self.core, &mut self.calls, &mut self.departures)
     }
 
     pub(super) fn orders(&mut self) -> Orders<'_> {
         Orders::new(
-            &mut self.store,
-            &mut self.throttles,
+            &mut self.core.store,
+            &mut self.core.throttles,
             &mut self.policies,
             &mut self.sharing,
             &mut self.calls,
@@ -392,13 +273,48 @@ impl Engine {
 
     pub(super) fn batch_router(&mut self) -> BatchRouter<'_> {
         BatchRouter {
-            store: &mut self.store,
-            consumers: &mut self.consumers,
-            throttles: &mut self.throttles,
+            core: &mut self.core,
             inbound: &mut self.inbound,
             routes: &mut self.routes,
             watches: &mut self.watches,
             policies: &mut self.policies,
         }
+    }
+
+    pub(super) fn explainer(&mut self) -> Explainer<'_> {
+        Explainer::new(
+            &mut self.core,
+            &self.inbound,
+            &self.routes,
+            &self.deleted_queues,
+        )
+    }
+
+    pub(super) fn policy_admin(&mut self) -> PolicyAdmin<'_> {
+        PolicyAdmin::new(
+            &mut self.core,
+            &mut self.routes,
+            &mut self.watches,
+            &mut self.policies,
+        )
+    }
+
+    pub(super) fn job_runner(&mut self) -> JobRunner<'_> {
+        JobRunner::new(
+            &mut self.core,
+            &mut self.inbound,
+            &self.routes,
+            &self.deleted_queues,
+        )
+    }
+
+    pub(super) fn watch_admin(&mut self) -> WatchAdmin<'_> {
+        WatchAdmin::new(
+            &mut self.core.store,
+            &mut self.core.consumers,
+            &mut self.routes,
+            &mut self.watches,
+            &mut self.policies,
+        )
     }
 }

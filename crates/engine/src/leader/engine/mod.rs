@@ -26,13 +26,14 @@ use crate::leader::attach::client_log::ClientLog;
 use crate::leader::attach::graces::Abandoned;
 use crate::leader::attach::timers::Grace;
 use crate::leader::cleanup::DeletedQueues;
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::departures::Departures;
 use crate::leader::deferred::DeferredReplies;
+use crate::leader::delivery::Scheduler;
 use crate::leader::delivery::get::Gets;
 use crate::leader::delivery::resume::Resumer;
+use crate::leader::delivery::trim::Trimmer;
 use crate::leader::delivery::wake::ThrottleWaker;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
@@ -53,21 +54,19 @@ use crate::leader::publish::refuse_overloaded;
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::script::Scripts;
 use crate::leader::script::runner::AfterScript;
+use crate::leader::settle::Settlements;
 use crate::leader::settle::outcome::SettleScratch;
-use crate::leader::store::QueueStore;
+use crate::leader::settle::returns::Requeuer;
 use crate::leader::watch::Watches;
 use crate::state::snapshot::SnapshotProgress;
 use crate::throttle::permits::Outcome;
-use crate::throttle::registry::Throttles;
 
 /// Acknowledgement timeouts, and graces, that end in one pass.
 const CLIENT_TIMERS_MAX: usize = 64;
 
 /// One shard of the broker, as its leader. It owns the state, and lends parts of it to handlers.
 pub struct Engine {
-    store: QueueStore,
-    consumers: Consumers,
-    throttles: Throttles,
+    core: LeaderCore,
     inbound: Inbound,
     routes: RouteScratch,
     watches: Watches,
@@ -110,32 +109,34 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let cx = &mut Cx { now, journal, out };
-        self.store.metrics.now = now;
-        if self.store.config.has_groups && self.store.lookup().refuse_misdirected(cx, &request) {
+        self.core.begin_step(now);
+        if self.core.config().has_groups && self.core.lookup().refuse_misdirected(cx, &request) {
             return;
         }
         if !self.closed.is_empty() {
-            let queues = self.closed.conflicts(&self.store, &request);
+            let queues = self.closed.conflicts(&self.core.store, &request);
             self.delete_queues(cx, queues);
-            let exchanges = closed_exchanges(&self.store, &request).unwrap_or_default();
+            let exchanges = closed_exchanges(&self.core.store, &request).unwrap_or_default();
             self.catalog().delete_exchanges(cx, exchanges);
         }
         self.dispatch(cx, request);
+        self.core.finish_changes();
         self.routes.end_step();
-        if self.store.is_suspended(now) {
+        if self.core.is_suspended(now) {
             return;
         }
-        self.flow().run_handovers();
-        if !self.store.agenda.are_dead_letters_costly {
+        self.core.flow().run_handovers();
+        if !self.core.agenda().are_dead_letters_costly {
             self.dead_letters().run_dead_letters(cx);
         }
         self.watches
-            .end_orphaned(cx, &mut self.consumers, self.store.catalog_lsn);
-        self.scheduler().deliver_instant(cx);
+            .end_orphaned(cx, &mut self.core.consumers, self.core.store.catalog_lsn());
+        Scheduler::new(&mut self.core).deliver_instant(cx);
         self.script_runner().run_scripts(cx);
         self.reconfigurer().apply_pending_policies(cx);
-        ClientLog::new(&mut self.store, &self.consumers).write_clients(cx);
-        self.store.run_paging(cx, WRITES_MAX);
+        ClientLog::new(&mut self.core.store, &self.core.consumers).write_clients(cx);
+        self.core.finish_changes();
+        self.core.run_paging(cx, WRITES_MAX);
         self.admitter().follow_pressure(cx);
     }
 
@@ -144,59 +145,63 @@ impl Engine {
     #[must_use]
     pub fn run(&mut self, now: Millis, journal: &mut dyn Journal, out: &mut Vec<Output>) -> bool {
         let cx = &mut Cx { now, journal, out };
-        self.store.metrics.now = now;
+        self.core.begin_step(now);
         self.routes.end_step();
-        if self.store.is_suspended(now) {
-            ThrottleWaker::new(&mut self.store, &mut self.consumers, &mut self.throttles)
-                .drain_queues(now);
+        if self.core.is_suspended(now) {
+            ThrottleWaker::new(&mut self.core).drain_queues(now);
             // A walk waits for these scans, and the next policy lease may wait for the walk.
-            self.store.lease_log().continue_scans(cx);
+            self.core.lease_log().continue_scans(cx);
             // A data group's walks have no replies.
             drop(self.reconfigurer().walk_slice(cx));
             self.orders().answer_applied(cx);
             self.orders().renew_lease(cx);
-            return self.store.agenda.policies.is_walking();
+            self.core.finish_changes();
+            return self.core.agenda().policies.is_walking();
         }
-        Resumer::new(&mut self.store, &mut self.consumers, &mut self.throttles).resume_fetched(cx);
+        Resumer::new(&mut self.core).resume_fetched(cx);
         self.run_timers(cx);
         self.delete_closed(cx);
-        if let Some(slice) = self.vhost_deletions.next_slice(&self.store) {
+        if let Some(slice) = self.vhost_deletions.next_slice(&self.core.store) {
             self.delete_in_vhost(cx, slice);
         }
         self.declarer().retry_waiting(cx);
         self.kv().run_kv(cx);
-        ThrottleWaker::new(&mut self.store, &mut self.consumers, &mut self.throttles)
-            .run_throttles(cx);
+        ThrottleWaker::new(&mut self.core).run_throttles(cx);
         self.remover().clean_up_deleted(cx);
-        self.requeuer().run_returns(cx);
-        self.flow().run_handovers();
-        let job = self.jobs.iter().position(|job| job.can_run(&self.store));
+        Requeuer::new(&mut self.core).run_returns(cx);
+        self.core.flow().run_handovers();
+        let job = self
+            .jobs
+            .iter()
+            .position(|job| job.can_run(&self.core.store));
         let job = job.and_then(|at| self.jobs.remove(at));
         self.run_job(cx, job);
         self.updater().continue_committing(cx);
+        self.core.finish_changes();
         self.reconfigurer().retry_conflicts();
         if let Some((to, reply)) = self.reconfigurer().walk_slice(cx) {
             self.answer(cx, to, reply.into());
         }
-        self.trimmer().scan_backlog(cx);
+        Trimmer::new(&mut self.core).scan_backlog(cx);
         self.dead_letters().run_dead_letters(cx);
         self.watches
-            .end_orphaned(cx, &mut self.consumers, self.store.catalog_lsn);
-        self.scheduler().deliver_instant(cx);
+            .end_orphaned(cx, &mut self.core.consumers, self.core.store.catalog_lsn());
+        Scheduler::new(&mut self.core).deliver_instant(cx);
         self.script_runner().run_scripts(cx);
-        self.flow().run_waiters(now);
-        Gets::new(&mut self.store, &mut self.consumers, &mut self.throttles).retry_waiting(cx);
-        self.scheduler().deliver(cx);
+        self.core.flow().run_waiters(now);
+        Gets::new(&mut self.core).retry_waiting(cx);
+        Scheduler::new(&mut self.core).deliver(cx);
         self.run_groups(cx);
         self.reconfigurer().apply_pending_policies(cx);
-        ClientLog::new(&mut self.store, &self.consumers).write_clients(cx);
-        self.store.run_paging(cx, WRITES_MAX);
+        ClientLog::new(&mut self.core.store, &self.core.consumers).write_clients(cx);
+        self.core.finish_changes();
+        self.core.run_paging(cx, WRITES_MAX);
         self.admitter().follow_pressure(cx);
-        self.store.has_work(now)
-            || self.throttles.has_work(now)
-            || self.store.state.keyspaces.has_work(now)
+        self.core.has_work(now)
+            || self.core.throttles.has_work(now)
+            || self.core.state().keyspaces.has_work(now)
             || !self.inbound.refused.is_empty()
-            || self.jobs.iter().any(|job| job.can_run(&self.store))
+            || self.jobs.iter().any(|job| job.can_run(&self.core.store))
             || !self.closed.is_empty()
             || !self.vhost_deletions.is_empty()
             || !self.deleted_queues.is_empty()
@@ -205,23 +210,27 @@ impl Engine {
     /// When `run` must next be called if no request arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
-        let renewal = self.store.policy_lease.next_time(&self.store.config);
-        if self.store.is_suspended(self.store.metrics.now) {
+        let renewal = self.core.policy_lease().next_time(self.core.config());
+        if self.core.is_suspended(self.core.metrics().now) {
             return renewal;
         }
         let times = [
             renewal,
-            self.store.agenda.next_timer(),
-            self.store.state.keyspaces.next_time(),
-            self.consumers.budgets.waiters.next_deadline(),
-            self.throttles.next_time(),
-            self.throttles.tokens.as_ref().and_then(|it| it.next_time()),
+            self.core.agenda().next_timer(),
+            self.core.state().keyspaces.next_time(),
+            self.core.consumers.budgets.waiters.next_deadline(),
+            self.core.throttles.next_time(),
+            self.core
+                .throttles
+                .tokens
+                .as_ref()
+                .and_then(|it| it.next_time()),
             self.grace.next_time(),
             self.declarations.next_time(),
             self.directory.next_time(),
             self.moves.next_time(),
             self.transfers.outgoing.next_time(),
-            self.transfers.discarder.next_time(&self.store),
+            self.transfers.discarder.next_time(&self.core.store),
             self.sharing.next_time(),
             self.grantor.next_time(),
             self.orphans.next_time(),
@@ -244,8 +253,8 @@ impl Engine {
             journal,
             out: &mut Vec::new(),
         };
-        self.requeuer().on_undelivered(cx, conn, batch);
-        self.flow().run_handovers();
+        Requeuer::new(&mut self.core).on_undelivered(cx, conn, batch);
+        self.core.flow().run_handovers();
     }
 
     /// Reports that a delivery is being sent, which is when its throttles count it. Call once for
@@ -255,8 +264,8 @@ impl Engine {
         if core::mem::replace(&mut batch.throttled, false) {
             let permits = batch.items.iter_mut();
             let permits = permits.map(|item| core::mem::take(&mut item.permit));
-            let buckets = self.throttles.end_permits(now, permits, Outcome::Sent);
-            self.throttles.follow_buckets(now, buckets);
+            let buckets = self.core.throttles.end_permits(now, permits, Outcome::Sent);
+            self.core.throttles.follow_buckets(now, buckets);
         }
     }
 
@@ -269,7 +278,7 @@ impl Engine {
         shared_bytes: u64,
         out: &mut Vec<Output>,
     ) {
-        self.store.pressure.shared_bytes = usize::try_from(shared_bytes).unwrap_or(usize::MAX);
+        self.core.pressure_mut().shared_bytes = usize::try_from(shared_bytes).unwrap_or(usize::MAX);
         self.admitter()
             .update_pressure(&mut Cx { now, journal, out });
     }
@@ -285,7 +294,7 @@ impl Engine {
         items: &[PublishItem],
         steps_max: usize,
     ) -> usize {
-        Router::new(&self.store.state, &self.watches, &mut self.routes)
+        Router::new(self.core.state(), &self.watches, &mut self.routes)
             .items_within(batch, items, steps_max)
     }
 
@@ -300,26 +309,25 @@ impl Engine {
             .chain(of_scripts)
             .chain(of_jobs)
             .chain(of_deletions)
-            .chain(self.store.agenda.gets.replies())
+            .chain(self.core.agenda().gets.replies())
     }
 
     /// Approximate memory used by queues and messages. Cheap.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {
-        let config = self.store.state.catalog_bytes() + self.watches.memory_bytes();
-        let records = self.store.record.capacity() + self.inbound.open.record.capacity();
-        let scratch = records + self.store.atomic.memory_bytes();
-        let statistics = self.routes.traffic.memory_bytes() + self.store.histories.memory_bytes();
-        let throttles = self.throttles.memory_bytes() + self.policies.memory_bytes();
-        let parts = self.store.queue_bytes + config + scratch + self.replies.memory_bytes();
+        let config = self.core.state().catalog_bytes() + self.watches.memory_bytes();
+        let records = self.core.record().capacity() + self.inbound.open.record.capacity();
+        let scratch = records + self.core.atomic().memory_bytes();
+        let statistics = self.routes.traffic.memory_bytes() + self.core.histories().memory_bytes();
+        let throttles = self.core.throttles.memory_bytes() + self.policies.memory_bytes();
+        let parts = self.core.queue_bytes() + config + scratch + self.replies.memory_bytes();
         (parts + throttles + statistics + self.orphans.memory_bytes()) as u64
     }
 
     /// Frees the scratch buffers, which grow to the largest recent record.
     pub fn release_buffers(&mut self) {
-        self.store.record = Vec::new();
+        self.core.release_buffers();
         self.inbound.open.record = Vec::new();
-        self.store.atomic.release_buffer();
     }
 
     /// Begins a snapshot of the state at the end of the journal, and returns that position.
@@ -331,7 +339,7 @@ impl Engine {
         assert!(self.snapshot.is_none(), "one snapshot at a time");
         let now = now.max(self.inbound.ids.newest());
         self.snapshot = Some(SnapshotProgress::begin(
-            &self.store.state,
+            self.core.state(),
             now,
             journal.order(),
         ));
@@ -344,18 +352,17 @@ impl Engine {
     /// Replaying all its records, and then the log from its position, gives the current state.
     pub fn snapshot_slice(&mut self, budget: usize, out: &mut Vec<Vec<u8>>) -> bool {
         let snapshot = self.snapshot.take();
-        self.snapshot =
-            snapshot.and_then(|it| it.advance(&mut self.store.state, &self.throttles, budget, out));
+        self.snapshot = snapshot.and_then(|it| {
+            self.core
+                .store
+                .advance_snapshot(it, &self.core.throttles, budget, out)
+        });
         self.snapshot.is_none()
     }
 
     /// Borrows what relocating contents needs.
     pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
-        Relocator {
-            queues: &mut self.store.state.queues,
-            storage: &mut self.store.storage,
-            journal,
-        }
+        self.core.store.relocator(journal)
     }
 
     /// Checks internal consistency, for tests and the simulator.
@@ -364,9 +371,7 @@ impl Engine {
     /// If an invariant is violated.
     pub fn assert_invariants(&self) {
         Consistency {
-            store: &self.store,
-            consumers: &self.consumers,
-            throttles: &self.throttles,
+            core: &self.core,
             inbound: &self.inbound,
             routes: &self.routes,
             watches: &self.watches,
@@ -387,11 +392,11 @@ impl Engine {
                     refuse_overloaded(cx, reply, batch.items.len());
                 }
                 QueueRequest::Publish(batch) => self.publisher().on_publish(cx, reply, &batch),
-                QueueRequest::Settle(batch) => self.settlements().on_settle(cx, reply, &batch),
-                QueueRequest::Get(spec) => {
-                    Gets::new(&mut self.store, &mut self.consumers, &mut self.throttles)
-                        .on_get(cx, reply, spec)
+                QueueRequest::Settle(batch) => {
+                    Settlements::new(&mut self.core, &mut self.replies, &mut self.settle_scratch)
+                        .on_settle(cx, reply, &batch)
                 }
+                QueueRequest::Get(spec) => Gets::new(&mut self.core).on_get(cx, reply, spec),
                 QueueRequest::Transaction(publish, settle) => {
                     self.transaction()
                         .on_transaction(cx, reply, (&publish, &settle));
@@ -399,14 +404,13 @@ impl Engine {
             },
             Request::Sub(sub, request) => match request {
                 SubRequest::Subscribe(spec) => {
-                    Subscriptions::new(&mut self.store, &mut self.consumers, &mut self.throttles)
-                        .on_subscribe(cx, sub, &spec)
+                    self.core.subscriptions().on_subscribe(cx, sub, &spec)
                 }
-                SubRequest::Grant(credit) => self.flow().on_grant(sub, credit),
+                SubRequest::Grant(credit) => self.core.flow().on_grant(sub, credit),
                 SubRequest::Unsubscribe(held) => {
-                    let consumer = self.consumers.find(sub);
-                    let abandoned =
-                        consumer.and_then(|it| self.requeuer().end_consumer(cx, it, held));
+                    let consumer = self.core.consumers.find(sub);
+                    let abandoned = consumer
+                        .and_then(|it| Requeuer::new(&mut self.core).end_consumer(cx, it, held));
                     self.delete_queues(cx, abandoned);
                 }
             },
@@ -418,7 +422,7 @@ impl Engine {
             },
             Request::Watch(sub, request) => match request {
                 WatchRequest::Start(spec) => self.watch_admin().on_watch(cx, sub, &spec),
-                WatchRequest::Stop => self.watches.unwatch(&mut self.consumers, sub),
+                WatchRequest::Stop => self.watches.unwatch(&mut self.core.consumers, sub),
                 WatchRequest::Drained(events) => self.watches.on_drained(sub, events),
             },
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
@@ -435,24 +439,24 @@ impl Engine {
 
     fn run_timers(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..CLIENT_TIMERS_MAX {
-            let Some(consumer) = self.store.agenda.pop_ack_timer(cx.now) else {
+            let Some(consumer) = self.core.agenda_mut().pop_ack_timer(cx.now) else {
                 break;
             };
-            let abandoned = self.requeuer().on_ack_timer(cx, consumer);
+            let abandoned = Requeuer::new(&mut self.core).on_ack_timer(cx, consumer);
             self.delete_queues(cx, abandoned);
         }
         for index in self.timers().take_due(cx) {
             let unused = self.timers().run_queue_timers(cx, index);
             self.delete_queues(cx, unused);
-            self.flow().run_handovers();
+            self.core.flow().run_handovers();
         }
         self.timers().trim_emptied(cx);
-        self.store.ledgers().write_due(cx);
+        self.core.ledgers().write_due(cx);
         for _ in 0..CLIENT_TIMERS_MAX {
             match self.graces().end_next_grace(cx) {
                 Some(Abandoned::Exclusive(ids)) => {
                     self.closed
-                        .close(&mut self.store, ids.into_iter().collect(), None)
+                        .close(&mut self.core, ids.into_iter().collect(), None)
                 }
                 Some(Abandoned::AutoDelete(queue)) => _ = self.delete_queues(cx, queue),
                 None => break,

@@ -11,8 +11,10 @@ use crate::leader::attach::timers::Grace;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::departures::Departures;
 use crate::leader::deferred::DeferredReplies;
+use crate::leader::delivery::trim::Trimmer;
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::message_ids::MessageIds;
 use crate::leader::groups::calls::Calls;
@@ -59,12 +61,11 @@ impl Engine {
         let (throttles, granted) = replica.throttles.finish(now, journal.order(), is_grantor);
         let out = &mut Vec::new();
         let cx = &mut Cx { now, journal, out };
+        let config = replica.config;
         let mut engine = Self {
-            consumers: Consumers::new(&replica.config, numbers_used),
-            throttles,
             inbound: Inbound::new(ids),
             routes: RouteScratch::default(),
-            watches: Watches::new(replica.config.hasher()),
+            watches: Watches::new(config.hasher()),
             policies: Policies::compile(&replica.state.parameters),
             scripts: Scripts::default(),
             replies: DeferredReplies::default(),
@@ -88,24 +89,23 @@ impl Engine {
             grantor: Grantor::default(),
             departures: Departures::default(),
             orphans: OrphanSchedule::resume(&replica.state.orphans),
-            store: QueueStore::new(
-                cx,
-                replica.config,
-                replica.state.into_role(),
-                replica.storage,
-            ),
+            core: LeaderCore {
+                consumers: Consumers::new(&config, numbers_used),
+                throttles,
+                store: QueueStore::new(cx, config, replica.state.into_role(), replica.storage),
+            },
         };
         // Their messages may change from now on, and a later replay may manage to write them.
         for (queue, page) in skipped_pages {
-            encode_page_loaded(&mut engine.store.record, queue, now, page);
-            engine.store.append(cx);
+            encode_page_loaded(engine.core.record_mut(), queue, now, page);
+            engine.core.append(cx);
         }
         engine.calls.epoch = cx.journal.order().0;
         engine.granting().start_tokens(cx, granted);
         engine.reconfigurer().match_exchanges();
-        for index in 0..engine.store.state.queues.end() {
-            if engine.store.state.queues.get(index).is_some() {
-                Placements::new(&mut engine.store, &mut engine.directory).on_queue_added(index);
+        for index in 0..engine.core.queues().end() {
+            if engine.core.queues().get(index).is_some() {
+                Placements::new(&mut engine.core, &mut engine.directory).on_queue_added(index);
                 engine.activator().start_queue(cx, index)?;
             }
         }
@@ -113,7 +113,7 @@ impl Engine {
             cx.journal.free_page(slot);
         }
         engine
-            .store
+            .core
             .lease_log()
             .write_journaled(cx, replica.journaled);
         engine.run_overdue(cx);
@@ -122,29 +122,29 @@ impl Engine {
 
     /// Does the work that became due while no engine ran.
     fn run_overdue(&mut self, cx: &mut Cx<'_>) {
-        if !self.store.config.is_replicated {
+        if !self.core.config().is_replicated {
             for index in self.remover().delete_transient_exchanges(cx) {
                 // A dead-letter queue is already deleted with its source.
-                if self.store.state.queues.get(index).is_some() {
+                if self.core.queues().get(index).is_some() {
                     self.delete_with(cx, index, Vec::new());
                 }
             }
         }
-        if !self.store.is_data_group() {
-            for id in marked_vhosts(&self.store) {
+        if !self.core.is_data_group() {
+            for id in marked_vhosts(&self.core) {
                 self.delete_in_vhost(cx, VhostSlice::Vhost(id, Vec::new()));
             }
         }
         // A backup can hold a dead letter in its queue too, which then finds it in the targets.
-        if !self.store.config.has_groups {
+        if !self.core.config().has_groups {
             self.run_orphans(cx);
         }
-        if !self.store.is_suspended(cx.now) {
+        if !self.core.is_suspended(cx.now) {
             self.run_timers(cx);
         }
         self.kv().run_kv(cx);
-        self.trimmer().drop_overflows(cx);
-        self.store.run_paging(cx, u32::MAX);
+        Trimmer::new(&mut self.core).drop_overflows(cx);
+        self.core.run_paging(cx, u32::MAX);
     }
 }
 

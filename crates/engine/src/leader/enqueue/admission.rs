@@ -52,7 +52,7 @@ impl Admitter<'_> {
         batch: &PublishBatch,
         targets: &[QueueIndex],
     ) -> Result<(), PublishError> {
-        if self.store.pressure.is_active() {
+        if self.store.pressure().is_active() {
             self.apply_restrictions(cx, batch, targets)?;
         }
         Ok(())
@@ -65,7 +65,7 @@ impl Admitter<'_> {
         batch: &PublishBatch,
         targets: &[QueueIndex],
     ) -> Result<(), PublishError> {
-        let (pressure, queues) = (&self.store.pressure, &self.store.state.queues);
+        let (pressure, queues) = (self.store.pressure(), self.store.queues());
         for limit in targets.iter().flat_map(|it| pressure.on_queue(queues, *it)) {
             if let Some(conn) = batch.blockable {
                 self.inbound
@@ -87,11 +87,11 @@ impl Admitter<'_> {
         new: &Incoming<'_>,
     ) -> Result<(), PublishError> {
         self.store.intake(index).check_capacity(new)?;
-        let queue = self.store.state.queues.at_mut(index);
+        let queue = self.store.queue(index);
         self.inbound.key_limits.check(queue, new, None)?;
         self.store
-            .quotas
-            .check_bytes(queue, new.stored_bytes(), None)
+            .accounting()
+            .check_bytes(index, new.stored_bytes(), None)
     }
 
     /// Adds the text for a message that a limit refused.
@@ -106,13 +106,11 @@ impl Admitter<'_> {
     fn describe_limit(&self, limit: Limit) -> String {
         match limit {
             Limit::QueueMemory(_) | Limit::KeyspaceMemory(_) | Limit::VhostMemory(_) => {
-                self.store.pressure.describe(limit)
+                self.store.pressure().describe(limit)
             }
-            Limit::StoredBytes(account) => self.store.quotas.describe_stored_bytes(account),
+            Limit::StoredBytes(account) => self.store.quotas().describe_stored_bytes(account),
             Limit::PublishRate => "a publish rate limit is reached".to_owned(),
-            Limit::KeyLength(queue, lane) => {
-                KeyLimits::describe(&self.store.state.queues, queue, lane)
-            }
+            Limit::KeyLength(queue, lane) => KeyLimits::describe(self.store.queues(), queue, lane),
         }
     }
 
@@ -123,7 +121,7 @@ impl Admitter<'_> {
         id: QueueId,
         new: &Incoming<'_>,
     ) -> Result<(QueueIndex, Option<MessageKeys>), PublishError> {
-        if self.store.space.is_full {
+        if self.store.space().is_full {
             return Err(PublishError::Storage);
         }
         let index = self.store.index_of(id);
@@ -153,7 +151,7 @@ impl Admitter<'_> {
         new: &Incoming<'_>,
         planned: &mut Planned,
     ) -> Result<Target, PublishError> {
-        if self.store.space.is_full {
+        if self.store.space().is_full {
             return Err(PublishError::Storage);
         }
         let target = self.keyed_target(index, new)?;
@@ -178,7 +176,7 @@ impl Admitter<'_> {
     ) -> Result<Target, PublishError> {
         let mut target = self.keyed_target(index, new)?;
         self.plan_room(index, new, planned)?;
-        let queues = &self.store.state.queues;
+        let queues = self.store.queues();
         // A message can return while its letter still waits here, and has the key.
         let may_be_holder = is_return && queues.at(index).pending_dead_letters.waiting.len() > 0;
         target.keys.dedup.take_if(|key| {
@@ -186,7 +184,7 @@ impl Admitter<'_> {
             queues.at(owner).dedup.is_held(key) && !may_be_holder
         });
         // Without a `dedup-key`, release 0.1.2 would take the exemption for a key.
-        let may_exempt = self.store.config.supports(Feature::Receipts)
+        let may_exempt = self.store.config().supports(Feature::Receipts)
             || queues.at(index).settings().dedup_key.is_some();
         if let Some(parked) = target.parked.as_mut().filter(|_| may_exempt) {
             parked.known = Unclassified::exempt();
@@ -215,13 +213,13 @@ impl Admitter<'_> {
         planned: &mut Planned,
     ) -> Result<(), PublishError> {
         self.store.intake(index).check_capacity(new)?;
-        let (queue, bytes) = (self.store.state.queues.at_mut(index), new.stored_bytes());
+        let (queue, bytes) = (self.store.queue(index), new.stored_bytes());
         self.inbound
             .key_limits
             .check(queue, new, Some(&mut planned.keys))?;
         self.store
-            .quotas
-            .check_bytes(queue, bytes, Some(&mut planned.bytes))
+            .accounting()
+            .check_bytes(index, bytes, Some(&mut planned.bytes))
     }
 
     /// Detects a duplicate before running the script, if the script cannot affect the key.
@@ -254,10 +252,10 @@ impl Admitter<'_> {
                 1,
             );
         }
-        let queue = self.store.state.queues.at_mut(index);
         self.store
-            .metrics
-            .on_dead_letters(queue, Reason::MaxLength.public(), 1);
+            .accounting()
+            .on_dead_letters(index, Reason::MaxLength.public(), 1);
+        let queue = self.store.queue(index);
         // Share the content when several queues reject the same message.
         let last = self.inbound.refused.back().map(|it| &it.content);
         let same = last.filter(|it| it.strip_suffix(new.attributes) == Some(new.content));
@@ -279,19 +277,16 @@ impl Admitter<'_> {
     pub(crate) fn follow_pressure(&mut self, cx: &mut Cx<'_>) {
         if self
             .store
-            .queue_bytes
-            .abs_diff(self.store.pressure.queue_bytes)
-            > self.store.pressure.step_bytes
+            .queue_bytes()
+            .abs_diff(self.store.pressure().queue_bytes)
+            > self.store.pressure().step_bytes
         {
             self.update_pressure(cx);
         }
     }
 
     pub(crate) fn update_pressure(&mut self, cx: &mut Cx<'_>) {
-        let ended = self
-            .store
-            .pressure
-            .update(&self.store.state, self.store.queue_bytes);
+        let ended = self.store.accounting().update_pressure();
         if !ended.is_empty() {
             self.inbound
                 .blocked

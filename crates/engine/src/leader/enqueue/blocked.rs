@@ -13,7 +13,8 @@ pub(crate) struct Blocked {
 }
 
 impl Blocked {
-    /// Blocks a [`tanda_model::PublishBatch::blockable`] connection. Its peer is told the first reason.
+    /// Blocks a [`tanda_model::PublishBatch::blockable`] connection. Its peer is told the first
+    /// reason.
     pub(crate) fn block(
         &mut self,
         cx: &mut Cx<'_>,

@@ -8,18 +8,14 @@ use tanda_model::{PublishBatch, PublishError, PublishResult, ReplyTo, VhostId};
 use super::Inbound;
 use super::admission::Admitter;
 use super::writer::Writer;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
-use crate::leader::store::QueueStore;
-use crate::throttle::registry::Throttles;
 
 /// Answers the requests of an import.
 #[derive(derive_more::Constructor)]
 pub(crate) struct MessageImporter<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
 }
 
@@ -39,12 +35,12 @@ impl MessageImporter<'_> {
                         self.append(cx, index, new).map(|()| stored += 1)
                     })
                 });
-                self.writer().finish_store(cx);
+                Writer::new(self.core, self.inbound).finish_store(cx);
                 if result.is_err()
-                    && let Some(index) = self.store.find_in(batch.vhost, &it.name)
+                    && let Some(index) = self.core.find_in(batch.vhost, &it.name)
                 {
                     // The rest of the batch was not tried.
-                    self.store.ledgers().on_refused(&[index], 1);
+                    self.core.ledgers().on_refused(&[index], 1);
                 }
                 Reply::ImportMessages(self.outcome(batch.vhost, &it.name, stored, result))
             }
@@ -60,23 +56,23 @@ impl MessageImporter<'_> {
         name: &str,
         bytes: usize,
     ) -> Result<QueueIndex, PublishError> {
-        let index = self.store.find_in(vhost, name);
+        let index = self.core.find_in(vhost, name);
         let index = index.ok_or(PublishError::QueueNotFound)?;
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         if queue.consumers.owner().is_some() {
             return Err(PublishError::Forbidden);
         }
-        self.store.note_use_until(index, cx.now);
-        let queue = self.store.queue(index);
+        self.core.note_use_until(index, cx.now);
+        let queue = self.core.queue(index);
         // The script's result could make a message a duplicate after it has been confirmed.
         if queue.holds_publishes() && queue.settings().dedup_needs_script() {
             return Err(PublishError::ScriptFailed);
         }
-        if self.store.space.is_full || !cx.journal.has_room_for(bytes) {
+        if self.core.space().is_full || !cx.journal.has_room_for(bytes) {
             return Err(PublishError::Storage);
         }
         let unblockable = PublishBatch::default();
-        self.admitter().check_pressure(cx, &unblockable, &[index])?;
+        Admitter::new(self.core, self.inbound).check_pressure(cx, &unblockable, &[index])?;
         Ok(index)
     }
 
@@ -84,12 +80,14 @@ impl MessageImporter<'_> {
         let bounded = |bytes| u32::try_from(bytes).unwrap_or(u32::MAX);
         let content_bytes = bounded(it.content_bytes);
         let index = self.open(cx, it.vhost, &it.name, content_bytes as usize)?;
-        let queue = self.store.state.queues.at_mut(index);
+        let queue = self.core.queue(index);
         let (messages, bytes) = (1, bounded(it.body_bytes).into());
         if !queue.limits().has_room_for(Load { messages, bytes }) {
             return Err(PublishError::QueueFull);
         }
-        (self.store.quotas).check_bytes(queue, content_bytes.into(), None)
+        self.core
+            .accounting()
+            .check_bytes(index, content_bytes.into(), None)
     }
 
     fn append(
@@ -98,28 +96,28 @@ impl MessageImporter<'_> {
         index: QueueIndex,
         mut new: Incoming<'_>,
     ) -> Result<(), PublishError> {
-        self.writer().store_into(cx, index);
+        Writer::new(self.core, self.inbound).store_into(cx, index);
         let mut keys = self.keys(index, &mut new)?;
         if self
-            .store
+            .core
             .queue(index)
             .limits()
             .is_full_for(new.form, new.content, 0)
         {
             return Err(PublishError::QueueFull);
         }
-        self.admitter().check_room(index, &new)?;
+        Admitter::new(self.core, self.inbound).check_room(index, &new)?;
         // The other broker has confirmed both messages that have this key.
-        if self.store.remembered(cx, index, keys.dedup).is_some() {
+        if self.core.remembered(cx, index, keys.dedup).is_some() {
             keys.dedup = None;
         }
-        self.writer().store_message(cx, index, &new, &keys, None);
+        Writer::new(self.core, self.inbound).store_message(cx, index, &new, &keys, None);
         Ok(())
     }
 
     /// A queue with `on_enqueue` stores the message unclassified, as it does in a transaction.
     fn keys(&self, index: QueueIndex, new: &mut Incoming<'_>) -> Result<MessageKeys, PublishError> {
-        let intake = self.store.intake(index);
+        let intake = self.core.intake(index);
         if intake.queue.holds_publishes() {
             let (keys, parked) = intake.keys_before_script(new)?;
             new.parked = Some(parked);
@@ -139,10 +137,7 @@ impl MessageImporter<'_> {
         stored: u64,
         result: Result<(), PublishError>,
     ) -> ImportOutcome {
-        let queue = self
-            .store
-            .find_in(vhost, name)
-            .map(|it| self.store.queue(it));
+        let queue = self.core.find_in(vhost, name).map(|it| self.core.queue(it));
         let mut outcome = ImportOutcome {
             stored,
             refusal: result.err(),
@@ -151,16 +146,8 @@ impl MessageImporter<'_> {
         };
         if let Err(error) = result {
             let refused = PublishResult::Refused(error);
-            self.admitter().add_reason(&mut outcome.reasons, refused);
+            Admitter::new(self.core, self.inbound).add_reason(&mut outcome.reasons, refused);
         }
         outcome
-    }
-
-    fn admitter(&mut self) -> Admitter<'_> {
-        Admitter::new(self.store, self.inbound)
-    }
-
-    fn writer(&mut self) -> Writer<'_> {
-        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
     }
 }

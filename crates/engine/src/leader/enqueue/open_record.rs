@@ -19,7 +19,7 @@ pub(crate) struct OpenRecord {
     pub(crate) head: StoredHead,
     /// Of those, transient messages that spilled to the log.
     pub(crate) spilled: u64,
-    /// The queue received transient messages and needs a `touch` when the record is finished.
+    /// The queue received transient messages and needs its bookkeeping when the record is finished.
     pub(crate) transient: bool,
     /// Messages with their content offsets, resolved once the record is appended.
     pub(crate) contents: Vec<(Slot, StoredAt)>,

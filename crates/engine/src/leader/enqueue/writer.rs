@@ -3,24 +3,22 @@
 use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
-use tanda_model::manage::monitor::Counter;
 use tanda_model::{Lsn, MessageId, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
 use super::open_record::SharedBody;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::store::RECORD_BYTES;
 use crate::leader::store::atomic::AtomicStep;
+use crate::leader::store::guard::ChangesQueues;
 use crate::leader::store::recorder::Recorder;
-use crate::leader::store::{QueueStore, RECORD_BYTES};
-use crate::record::atomic::{absolute, is_relative};
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{NIL, Slot};
-use crate::throttle::registry::Throttles;
 
 /// The result of storing a message in its targets.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,9 +32,7 @@ pub(crate) struct Placed {
 /// Stores messages. When a record is complete, it has the queue trimmed to its limits.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Writer<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
 }
 
@@ -49,12 +45,12 @@ impl Writer<'_> {
         incoming: &Incoming<'_>,
     ) -> Result<PublishResult, PublishError> {
         self.store_into(cx, index);
-        let keys = self.store.intake(index).message_keys(incoming)?;
-        if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
+        let keys = self.core.intake(index).message_keys(incoming)?;
+        if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
-        if let Err(error) = self.admitter().check_room(index, incoming) {
-            self.admitter().refuse(index, incoming, error);
+        if let Err(error) = Admitter::new(self.core, self.inbound).check_room(index, incoming) {
+            Admitter::new(self.core, self.inbound).refuse(index, incoming, error);
             return Err(error);
         }
         let id = self.store_message(cx, index, incoming, &keys, None);
@@ -86,7 +82,7 @@ impl Writer<'_> {
             // The message takes a position, and the positions of a record are consecutive.
             self.finish_store(cx);
         }
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let (id, position) = (self.inbound.ids.next(cx.now), queue.next_position());
         let due = (new.delay_ms > 0).then(|| id.enqueued_at().after_ms(new.delay_ms));
         let (key, ttl_ms) = (new.fairness_key_in(queue), new.ttl_ms_in(queue));
@@ -105,7 +101,7 @@ impl Writer<'_> {
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
             expires: queue
                 .expiry
-                .lifetime_of(queue, id, ttl_ms, due, &self.store.config),
+                .lifetime_of(queue, id, ttl_ms, due, self.core.config()),
             form: new.form,
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
@@ -113,24 +109,21 @@ impl Writer<'_> {
         };
         let may_record = Recorder::may_record_all(queue);
         if new.delay_ms == 0 && [ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
-            self.store.agenda.note_instant(index, id.enqueued_at());
+            self.core.agenda_mut().note_instant(index, id.enqueued_at());
         }
-        let slot = self.store.apply(
-            index,
-            MessageChange::Stored {
-                id,
-                position,
-                message,
-                is_transient,
-            },
-        );
+        let change = MessageChange::Stored {
+            id,
+            position,
+            message,
+            is_transient,
+        };
+        let slot = self.core.apply(index, change);
         if may_record {
-            self.store
-                .history(index)
-                .record(&[slot], EventKind::Published);
+            let mut history = self.core.history(index);
+            history.record(&[slot], EventKind::Published);
         }
-        self.count(index, new);
-        let queue = self.store.state.queues.at_mut(index);
+        self.core.accounting().on_stored(index, new);
+        let queue = self.core.queue_mut(index);
         match &new.parked {
             None => queue.admit(slot, due),
             Some(parked) => queue.park(slot, due, parked.next, &parked.error),
@@ -152,15 +145,6 @@ impl Writer<'_> {
         id
     }
 
-    #[inline]
-    fn count(&mut self, index: QueueIndex, new: &Incoming<'_>) {
-        let queue = self.store.state.queues.at_mut(index);
-        self.store.metrics.count(queue, Counter::Enqueue, 1);
-        if self.store.config.samples_body_bytes {
-            self.store.overheads.of(index, queue).on_stored(queue, new);
-        }
-    }
-
     /// Whether a new message stays in memory only, and whether it is transient but goes to the log
     /// to save memory.
     #[inline]
@@ -170,16 +154,16 @@ impl Writer<'_> {
         new: &Incoming<'_>,
         queues: usize,
     ) -> (bool, bool) {
-        let queue = self.store.queue(index);
-        if !new.is_transient_in(queue) || self.store.config.is_replicated {
+        let queue = self.core.queue(index);
+        if !new.is_transient_in(queue) || self.core.config().is_replicated {
             return (false, false);
         }
         let len = new.content.len();
         let total = self
-            .store
-            .queue_bytes
+            .core
+            .queue_bytes()
             .saturating_add(len.saturating_mul(queues));
-        let spills = self.store.config.is_hot(queue.memory_counted + len, total);
+        let spills = self.core.config().is_hot(queue.memory_counted + len, total);
         self.inbound.open.spilled += u64::from(spills);
         (!spills, spills)
     }
@@ -199,8 +183,8 @@ impl Writer<'_> {
                 keys,
                 parked,
             } = target;
-            if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
-                self.store.ledgers().on_duplicate(index);
+            if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
+                self.core.ledgers().on_duplicate(index);
                 placed.duplicate = placed.duplicate.or(Some(id));
                 continue;
             }
@@ -239,10 +223,8 @@ impl Writer<'_> {
         let id = self.store_message(cx, index, new, keys, Some(body));
         let at = self.finish_store(cx);
         body.at = body.at.or(at);
-        // The queue is touched only after the step, which may check the same quota again.
-        self.store
-            .quotas
-            .count_bytes(self.store.state.queues.at_mut(index));
+        // The bookkeeping runs only after the step, which may check the same quota again.
+        self.core.accounting().count_bytes(index);
         id
     }
 
@@ -253,23 +235,20 @@ impl Writer<'_> {
         let index = core::mem::replace(&mut open.queue, NIL);
         let transient = core::mem::take(&mut open.transient);
         if transient {
-            self.store.queue_mut(index).state.close_bodies();
-            self.store.ledgers().write_later(index);
+            self.core.queue_mut(index).state.close_bodies();
+            self.core.ledgers().write_later(index);
         }
         let last = self.append_stored(cx, index);
         if last.is_none() && !transient {
             return None;
         }
         // The source holds the deduplication keys of its dead-letter queue.
-        if let Some(source) = self.store.state.queues.source_of(index) {
-            self.store.touch(source);
-        }
-        if self.store.atomic.is_open() {
-            self.store.atomic.note_stored(index);
+        self.core.on_dedup_keys_changed(index);
+        if self.core.atomic().is_open() {
+            self.core.atomic_mut().note_stored(index);
             return last;
         }
-        self.trimmer().drop_overflow(cx, index);
-        self.store.touch(index);
+        Trimmer::new(&mut self.core.changing(index)).drop_overflow(cx, index);
         last
     }
 
@@ -285,7 +264,7 @@ impl Writer<'_> {
                 .journal
                 .append_parts(&[Bytes::copy_from_slice(&open.record), large]),
         };
-        let queue = self.store.state.queues.at_mut(index);
+        let queue = self.core.queue_mut(index);
         queue.last_lsn = cx.journal.end();
         queue.stored_lsn = queue.last_lsn;
         let mut last = None;
@@ -295,16 +274,9 @@ impl Writer<'_> {
                 StoredAt::Log(at) => at,
             };
             last = Some(at);
-            if is_relative(at) {
-                queue.state.locate_relative(slot, at);
-                self.store.atomic.note_placed(index, slot);
-            } else {
-                queue
-                    .state
-                    .locate(slot, at, &mut self.store.storage.segments);
-            }
+            self.core.locate(index, slot, at);
         }
-        self.store.stored += u64::from(open.head.count);
+        self.core.on_logged(open.head.count);
         open.head.count = 0;
         if open.record.capacity() > 4 * RECORD_BYTES {
             open.record = Vec::new();
@@ -322,7 +294,7 @@ impl Writer<'_> {
         new: &Incoming<'_>,
         shared: Option<&mut SharedBody>,
     ) {
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         let copy = || Bytes::from([new.content, new.attributes].concat());
         match (shared, new.buffer.filter(|_| new.attributes.is_empty())) {
             (Some(shared), _) => queue
@@ -345,45 +317,16 @@ impl Writer<'_> {
     /// limits. Register queues that change without receiving messages with `Atomic::note_touched`.
     pub(crate) fn begin_atomic<'c>(&mut self, cx: &'c mut Cx<'_>) -> AtomicStep<'c> {
         self.finish_store(cx);
-        self.store.atomic.begin(cx)
+        self.core.atomic_mut().begin(cx)
     }
 
     pub(crate) fn commit_atomic(&mut self, mut step: AtomicStep<'_>) {
         self.finish_store(&mut step.cx());
-        let (ref mut cx, base) = self.store.atomic.end(step);
-        let end = cx.journal.end();
-        let mut placed = core::mem::take(&mut self.store.atomic.placed);
-        for (index, slot) in placed.drain(..) {
-            let queue = &mut self.store.state.queues.at_mut(index).state;
-            let at = absolute(queue.entries.at(slot).at, base.unwrap_or(Lsn::ZERO));
-            queue.locate(slot, at, &mut self.store.storage.segments);
-        }
-        self.store.atomic.placed = placed;
-        let mut touched = core::mem::take(&mut self.store.atomic.touched);
-        for index in touched.drain(..) {
-            let queue = self.store.queue_mut(index);
-            (queue.last_lsn, queue.stored_lsn) = (end, end);
-            self.store.touch(index);
-        }
-        self.store.atomic.touched = touched;
-        let mut stored_in = core::mem::take(&mut self.store.atomic.stored_in);
-        // A step that wrote no record has nothing to wait for.
-        for index in stored_in.iter().filter(|_| base.is_some()) {
-            let queue = self.store.queue_mut(*index);
-            (queue.last_lsn, queue.stored_lsn) = (end, end);
-        }
+        let cx = &mut self.core.commit_atomic(step);
+        let mut stored_in = core::mem::take(&mut self.core.atomic_mut().stored_in);
         for index in stored_in.drain(..) {
-            self.trimmer().drop_overflow(cx, index);
-            self.store.touch(index);
+            Trimmer::new(&mut self.core.changing(index)).drop_overflow(cx, index);
         }
-        self.store.atomic.stored_in = stored_in;
-    }
-
-    fn admitter(&mut self) -> Admitter<'_> {
-        Admitter::new(self.store, self.inbound)
-    }
-
-    fn trimmer(&mut self) -> Trimmer<'_> {
-        Trimmer::new(self.store, self.consumers, self.throttles)
+        self.core.atomic_mut().stored_in = stored_in;
     }
 }

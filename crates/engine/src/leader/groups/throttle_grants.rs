@@ -135,7 +135,7 @@ impl Granting<'_> {
             self.throttles.withdraw_remote(spec, now);
         }
         if names(&old.unwrap_or_default()) != new {
-            self.store.shared.version += 1;
+            self.store.shared_mut().version += 1;
         }
     }
 
@@ -176,7 +176,7 @@ impl Granting<'_> {
         };
         let permits: Vec<_> = (0..count).map(&mut take).collect();
         let (log, charged) = (
-            &mut cx.writer(&mut self.store.record),
+            &mut cx.writer(self.store.record_mut()),
             &mut vec![bucket; permits.len()],
         );
         self.throttles.write_charges(log, charged, count);
@@ -198,7 +198,7 @@ impl Granting<'_> {
         let sent = permits.by_ref().take(used as usize);
         let mut buckets = throttles.end_permits(cx.now, sent, Outcome::Sent);
         let mut unused = throttles.end_permits(cx.now, permits, Outcome::Refunded);
-        throttles.write_refunded(&mut cx.writer(&mut self.store.record), &mut unused);
+        throttles.write_refunded(&mut cx.writer(self.store.record_mut()), &mut unused);
         buckets.append(&mut unused);
         throttles.follow_buckets(cx.now, buckets);
     }
@@ -219,7 +219,7 @@ impl Granting<'_> {
     pub(crate) fn run_tokens(&mut self, cx: &mut Cx<'_>) {
         if let Some(request) = self
             .throttles
-            .take_token_request(cx.now, self.store.config.group)
+            .take_token_request(cx.now, self.store.config().group)
         {
             self.calls.call(
                 cx,
@@ -237,6 +237,6 @@ impl Granting<'_> {
             None
         };
         self.throttles.on_granted(now, answer);
-        self.store.agenda.gets.on_tokens();
+        self.store.agenda_mut().gets.on_tokens();
     }
 }

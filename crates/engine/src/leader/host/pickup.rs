@@ -43,7 +43,7 @@ impl<'a> Pickup<'a> {
     /// durable up to its current end.
     #[must_use]
     pub fn take_api_keys(&mut self) -> Option<Arc<ApiKeyTable>> {
-        let keys = &self.store.state.api_keys;
+        let keys = &self.store.state().api_keys;
         let taken = core::mem::replace(&mut self.taken.api_keys, keys.version());
         (taken != keys.version()).then(|| Arc::new(keys.table().clone()))
     }
@@ -52,14 +52,16 @@ impl<'a> Pickup<'a> {
     /// durable up to its current end.
     #[must_use]
     pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
-        self.taken.users.take(&self.store.state, &self.store.config)
+        self.taken
+            .users
+            .take(self.store.state(), self.store.config())
     }
 
     /// Returns the quotas if they changed since the last call. Use them only once the journal is
     /// durable up to its current end.
     #[must_use]
     pub fn take_quotas(&mut self) -> Option<Arc<QuotaTable>> {
-        self.store.quotas.take_table()
+        self.store.quotas_mut().take_table()
     }
 
     /// Appends the pending script jobs to `out`. Call after each request and each pass. Every job
@@ -71,7 +73,7 @@ impl<'a> Pickup<'a> {
     /// The dead letters that were dropped or began to wait since the last call.
     #[must_use]
     pub fn take_dead_letter_reports(&mut self) -> DeadLetterReports {
-        core::mem::take(&mut self.store.dead_letter_reports)
+        core::mem::take(self.store.dead_letter_reports_mut())
     }
 
     /// Takes the memory of cleaned-up queues, if any. Drop it on a background thread.
@@ -84,6 +86,6 @@ impl<'a> Pickup<'a> {
     /// Appends to `out` the segments that have become unreferenced, each once. Check
     /// `Status::segment_use` before freeing one later, since the newest may be referenced again.
     pub fn take_unreferenced(&mut self, out: &mut Vec<u64>) {
-        self.store.storage.segments.take_unreferenced(out);
+        self.store.storage_mut().segments.take_unreferenced(out);
     }
 }

@@ -19,13 +19,13 @@ impl<'a> RouteState<'a> {
     /// A number that grows with every change that can affect a route.
     #[must_use]
     pub const fn revision(self) -> u64 {
-        self.store.state.topology.revision() + self.watches.revision()
+        self.store.topology().revision() + self.watches.revision()
     }
 
     /// The part that followers have too.
     #[must_use]
     pub fn tables(self) -> &'a dyn RouteTables {
-        &self.store.state
+        self.store.state()
     }
 
     /// The routes that [`Self::tables`] alone do not determine.

@@ -60,7 +60,7 @@ impl<'a> Status<'a> {
     /// Messages stored since startup, excluding moves between queues.
     #[must_use]
     pub const fn stored(self) -> u64 {
-        self.store.stored
+        self.store.stored()
     }
 
     /// The large contents that connections are sending, each counted once. They are not part of
@@ -73,13 +73,13 @@ impl<'a> Status<'a> {
     /// The part of `Engine::memory_bytes` that belongs to virtual hosts.
     #[must_use]
     pub fn tenant_memory_bytes(self) -> u64 {
-        tenant_bytes(&self.store.state, self.store.queue_bytes) as u64
+        tenant_bytes(self.store.state(), self.store.queue_bytes()) as u64
     }
 
     /// The users of memory that are restricted now.
     pub fn restrictions(self) -> impl Iterator<Item = &'a Restriction> {
         self.store
-            .pressure
+            .pressure()
             .restricted
             .values()
             .map(|it| &it.restriction)
@@ -88,7 +88,7 @@ impl<'a> Status<'a> {
     /// A number that changes whenever a restriction begins or ends.
     #[must_use]
     pub const fn restriction_changes(self) -> u64 {
-        self.store.pressure.changes
+        self.store.pressure().changes
     }
 
     /// Whether a limit blocks the connection's publishes.
@@ -100,13 +100,13 @@ impl<'a> Status<'a> {
     /// The counters of this engine since its start.
     #[must_use]
     pub fn readings(self) -> BrokerReadings {
-        self.store.metrics.read()
+        self.store.metrics().read()
     }
 
     /// The departures, refusals and duplicates since this engine's start.
     #[must_use]
     pub const fn ledger_totals(&self) -> &tanda_model::Ledger {
-        &self.store.metrics.totals
+        &self.store.metrics().totals
     }
 
     /// The sum of the counters of all exchanges since startup, deleted ones included.
@@ -131,26 +131,26 @@ impl<'a> Status<'a> {
     /// Number of keys in a virtual host, including expired ones not yet removed.
     #[must_use]
     pub fn key_count(self, vhost: VhostId) -> u64 {
-        self.store.state.keyspaces.count(vhost) as u64
+        self.store.state().keyspaces.count(vhost) as u64
     }
 
     /// The virtual host with this name. Its creation may not be durable yet.
     #[must_use]
     pub fn find_vhost(self, name: &str) -> Option<VhostId> {
-        self.store.state.topology.find_vhost(name)
+        self.store.topology().find_vhost(name)
     }
 
     /// All virtual hosts, including changes that are not durable yet.
     pub fn vhosts(self) -> impl ExactSizeIterator<Item = VhostId> {
-        self.store.state.topology.vhosts().keys().copied()
+        self.store.topology().vhosts().keys().copied()
     }
 
     /// Whether rebalancing is neither disabled nor paused.
     #[must_use]
     pub fn is_rebalancing(self, now: Millis) -> bool {
         ClusterAdmin {
-            settings: &self.store.state.settings,
-            queues: &self.store.state.queues,
+            settings: &self.store.state().settings,
+            queues: self.store.queues(),
         }
         .mode(now)
         .0 == Rebalancing::Enabled
@@ -174,7 +174,7 @@ impl<'a> Status<'a> {
     pub fn remaining_graces(self, now: Millis) -> RemainingGraces {
         RemainingGraces {
             owners: self.grace.remaining_of_owners(now),
-            ..graces_of_queues(self.store.state.queues.iter().map(|it| it.1), now)
+            ..graces_of_queues(self.store.queues().iter().map(|it| it.1), now)
         }
     }
 
@@ -186,15 +186,14 @@ impl<'a> Status<'a> {
     /// Whether `Pickup::take_dead_letter_reports` would return any reports.
     #[must_use]
     pub fn has_dead_letter_reports(self) -> bool {
-        !self.store.dead_letter_reports.is_empty()
+        !self.store.dead_letter_reports().is_empty()
     }
 
     /// The receipts that all queues keep for letters of other queues. This visits every queue.
     #[must_use]
     pub fn receipts(self) -> usize {
         self.store
-            .state
-            .queues
+            .queues()
             .iter()
             .map(|(_, queue)| queue.transit.receipt_count())
             .sum()
@@ -203,24 +202,24 @@ impl<'a> Status<'a> {
     /// Failed page reads since startup.
     #[must_use]
     pub const fn page_errors(self) -> PageErrors {
-        self.store.storage.page_errors
+        self.store.storage().page_errors
     }
 
     /// The slots of all pages that the engine needs, unordered.
     pub fn page_slots(self) -> impl Iterator<Item = PageSlot> {
-        let queues = self.store.state.queues.iter().map(|(_, queue)| queue);
+        let queues = self.store.queues().iter().map(|(_, queue)| queue);
         let queues = queues.chain(self.deleted_queues.queues());
         queues.flat_map(|queue| queue.page_slots())
     }
 
     /// The segments referenced by queued messages, in order, with their usage.
     pub fn segments(self) -> impl Iterator<Item = (u64, SegmentUse)> {
-        self.store.storage.segments.iter()
+        self.store.storage().segments.iter()
     }
 
     /// The usage of one segment; zero if it is unknown.
     #[must_use]
     pub fn segment_use(self, segment: u64) -> SegmentUse {
-        self.store.storage.segments.needed_of(segment)
+        self.store.storage().segments.needed_of(segment)
     }
 }

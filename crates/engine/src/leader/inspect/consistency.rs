@@ -4,20 +4,16 @@ use tanda_model::ids::QueueIndex;
 
 use super::Inspector;
 use crate::leader::cleanup::DeletedQueues;
-use crate::leader::consumers::Consumers;
+use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::{Queue, invariants};
 use crate::leader::routing::RouteScratch;
-use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::throttle::registry::Throttles;
 
 /// Compares counters and schedules with the queues.
 pub(crate) struct Consistency<'a> {
-    pub(crate) store: &'a QueueStore,
-    pub(crate) consumers: &'a Consumers,
-    pub(crate) throttles: &'a Throttles,
+    pub(crate) core: &'a LeaderCore,
     pub(crate) inbound: &'a Inbound,
     pub(crate) routes: &'a RouteScratch,
     pub(crate) watches: &'a Watches,
@@ -26,68 +22,67 @@ pub(crate) struct Consistency<'a> {
 
 impl Consistency<'_> {
     pub(crate) fn assert_all(&self) {
-        self.store.state.assert_invariants();
-        self.store
-            .quotas
-            .assert_invariants(&self.store.state, self.store.is_data_group());
-        self.watches.assert_invariants(&self.store.state.topology);
-        self.routes
-            .traffic
-            .assert_invariants(&self.store.state.topology);
+        self.core.state().assert_invariants();
+        self.core
+            .quotas()
+            .assert_invariants(self.core.state(), self.core.is_data_group());
+        self.watches.assert_invariants(self.core.topology());
+        self.routes.traffic.assert_invariants(self.core.topology());
         let mut needed = self
             .deleted_queues
             .queues()
             .map(|queue| queue.segment_refs())
             .sum::<u64>();
-        for (index, queue) in self.store.state.queues.iter() {
+        for (index, queue) in self.core.queues().iter() {
             needed += queue.segment_refs();
             if !queue.placement().is_here() {
                 assert!(
                     queue.placement().is_frozen()
                         || queue.messages() == 0
-                        || self.store.agenda.discards.contains(&queue.identity().id),
+                        || self.core.agenda().discards.contains(&queue.identity().id),
                     "messages of another group"
                 );
                 continue;
             }
             self.assert_queue(index, queue);
         }
-        self.inspector().assert_waiters();
-        let all = self.store.state.queues.iter().map(|(_, queue)| queue);
-        self.consumers.assert_invariants();
-        self.store
-            .leases
+        Inspector::new(self.core, self.inbound, self.routes, self.deleted_queues).assert_waiters();
+        let all = self.core.queues().iter().map(|(_, queue)| queue);
+        self.core.consumers.assert_invariants();
+        self.core
+            .leases()
             .assert_invariants(all.chain(self.deleted_queues.queues()));
         assert_eq!(
             needed,
-            self.store.storage.segments.total(),
+            self.core.storage().segments.total(),
             "references to the log"
         );
-        let all = self.store.state.queues.iter().map(|(_, queue)| queue);
+        let all = self.core.queues().iter().map(|(_, queue)| queue);
         let counted = all
             .chain(self.deleted_queues.queues())
             .map(|it| it.memory_counted);
         assert_eq!(
             counted.sum::<usize>(),
-            self.store.queue_bytes,
+            self.core.queue_bytes(),
             "memory of queues"
         );
-        self.store
-            .pressure
+        self.core
+            .pressure()
             .usage
-            .assert_invariants(&self.store.state.queues);
+            .assert_invariants(self.core.queues());
         let left = (
-            self.consumers.pass.positions.len(),
-            self.consumers.pass.untimed.len(),
+            self.core.consumers.pass.positions.len(),
+            self.core.consumers.pass.untimed.len(),
         );
         assert_eq!(left, (0, 0), "unwritten leases remain after a turn");
     }
 
     fn assert_queue(&self, index: QueueIndex, queue: &Queue) {
         invariants::assert_all(queue);
-        self.inspector().assert_consumers(index, queue);
+        Inspector::new(self.core, self.inbound, self.routes, self.deleted_queues)
+            .assert_consumers(index, queue);
         // The end of the read schedules the queue.
-        let awaits_read = self.store.read_wait(index) != ReadWait::None;
+        let awaits_read = self.core.read_wait(index) != ReadWait::None;
         let waiting = queue.can_deliver() && !awaits_read;
         let name = &queue.identity().name;
         assert!(
@@ -96,7 +91,7 @@ impl Consistency<'_> {
         );
         assert_eq!(
             queue.runnable,
-            self.store.agenda.runnable.contains(&index),
+            self.core.agenda().runnable.contains(&index),
             "{name}: scheduling state"
         );
         let awaits_page = awaits_read || queue.awaits_page || !queue.groups.wants_page();
@@ -108,22 +103,11 @@ impl Consistency<'_> {
         );
         let armed = queue.next_deadline().is_none_or(|next| {
             next == tanda_model::Millis::NEVER
-                || queue.armed <= next && self.store.agenda.timers.contains(&(queue.armed, index))
+                || queue.armed <= next && self.core.agenda().timers.contains(&(queue.armed, index))
         });
         assert!(
             armed || awaits_read,
             "{name} has a deadline without a timer"
         );
-    }
-
-    fn inspector(&self) -> Inspector<'_> {
-        Inspector::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.inbound,
-            self.routes,
-            self.deleted_queues,
-        )
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct ConsumerQueries<'a> {
 
 impl ConsumerQueries<'_> {
     fn consumer_slice(&self, describer: &mut Describer<'_>, list: &ListConsumers) -> ConsumerSlice {
-        let (queues, from) = (&self.store.state.queues, list.from);
+        let (queues, from) = (self.store.queues(), list.from);
         let stop = from.queue.saturating_add(SLICE_QUEUES).min(queues.end());
         let number_of = |consumer: &u32| self.consumers.at(*consumer).map_or(0, |it| it.number);
         let mut consumers = Vec::new();
@@ -83,7 +83,7 @@ impl ConsumerQueries<'_> {
     }
 
     pub(crate) fn on_consumer_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
-        let mut describer = Describer::new(&self.store.state.queues, self.consumers);
+        let mut describer = Describer::new(self.store.queues(), self.consumers);
         let reply = match request {
             Request::ListConsumers(it) => {
                 Reply::ListConsumers(self.consumer_slice(&mut describer, &it))
@@ -104,7 +104,7 @@ impl ConsumerQueries<'_> {
         let (token, reply) = (to.token, Box::new(reply.into()));
         cx.emit(
             to.conn,
-            self.store.catalog_lsn,
+            self.store.catalog_lsn(),
             Event::Admin { token, reply },
         );
     }

@@ -7,6 +7,7 @@ use super::sampler::{Sampler, Scope, ledger_of};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::Readable;
 
 /// Answers requests for metrics.
 #[derive(derive_more::Constructor)]
@@ -17,28 +18,35 @@ pub(crate) struct MetricQueries<'a> {
 
 impl MetricQueries<'_> {
     fn served_keys(&self, request: &ServedKeys) -> Vec<Served> {
-        let queues = &self.store.state.queues;
+        let queues = self.store.queues();
         let of = |id| {
             let activity = queues.at(queues.index_of(id)?).activity.as_ref()?;
-            Some(activity.served(self.store.metrics.now, request.top))
+            Some(activity.served(self.store.metrics().now, request.top))
         };
         let ids = request.queues.iter().take(SERVED_QUEUES_MAX);
         ids.map(|id| of(*id).unwrap_or_default()).collect()
     }
 
     pub(crate) fn on_metrics_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
+        let group = self.store.config().group;
+        let Readable {
+            queues,
+            storage,
+            metrics,
+            overheads,
+        } = self.store.readable();
         let mut sampler = Sampler {
-            queues: &self.store.state.queues,
-            monitor: &self.store.metrics,
-            group: self.store.config.group,
-            overheads: (self.store.config.samples_body_bytes).then_some(&mut self.store.overheads),
-            storage: &mut self.store.storage,
+            queues,
+            monitor: metrics,
+            group,
+            overheads,
+            storage,
             journal: cx.journal,
             spent: 0,
         };
         let (reply, is_last) = match request {
             Request::ReadBroker(_) => (
-                Reply::ReadBroker(Box::new(self.store.metrics.read())),
+                Reply::ReadBroker(Box::new(self.store.metrics().read())),
                 false,
             ),
             Request::SumQueues(it) => (Reply::SumQueues(sampler.sum(it.from)), false),
@@ -75,7 +83,7 @@ impl MetricQueries<'_> {
                 false,
             ),
             Request::ReadLedgerTotals(_) => (
-                Reply::ReadLedgerTotals(self.store.metrics.ledger_totals()),
+                Reply::ReadLedgerTotals(self.store.metrics().ledger_totals()),
                 false,
             ),
             Request::ServedKeys(it) => (Reply::ServedKeys(self.served_keys(&it)), false),

@@ -20,6 +20,7 @@ use tanda_routing::Topology;
 use crate::leader::agenda::Agenda;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
+use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::key_limits::KeyLimits;
 use crate::leader::pressure::Pressure;
@@ -27,7 +28,6 @@ use crate::leader::queue::Queue;
 use crate::leader::quota::Quotas;
 use crate::leader::routing::RouteScratch;
 use crate::leader::routing::traffic::Traffic;
-use crate::leader::store::QueueStore;
 use crate::leader::store::lease_budget::LeaseBudget;
 use crate::state::queues::Queues;
 use crate::throttle::registry::Throttles;
@@ -49,26 +49,29 @@ pub(crate) struct Inspector<'a> {
 
 impl<'a> Inspector<'a> {
     pub(crate) const fn new(
-        store: &'a QueueStore,
-        consumers: &'a Consumers,
-        throttles: &'a Throttles,
+        core: &'a LeaderCore,
         inbound: &'a Inbound,
         routes: &'a RouteScratch,
         deleted_queues: &'a DeletedQueues,
     ) -> Self {
-        Self {
-            config: &store.config,
-            queues: &store.state.queues,
+        let LeaderCore {
+            store,
             consumers,
             throttles,
-            quotas: &store.quotas,
+        } = core;
+        Self {
+            config: store.config(),
+            queues: store.queues(),
+            consumers,
+            throttles,
+            quotas: store.quotas(),
             key_limits: &inbound.key_limits,
-            topology: &store.state.topology,
+            topology: store.topology(),
             traffic: &routes.traffic,
-            agenda: &store.agenda,
-            pressure: &store.pressure,
+            agenda: store.agenda(),
+            pressure: store.pressure(),
             deleted_queues,
-            leases: &store.leases,
+            leases: store.leases(),
         }
     }
 }

@@ -20,8 +20,8 @@ pub(crate) struct RouteQueries<'a> {
 impl RouteQueries<'_> {
     pub(crate) fn on_route_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
         let lister = Lister {
-            topology: &self.store.state.topology,
-            queues: &self.store.state.queues,
+            topology: self.store.topology(),
+            queues: self.store.queues(),
             watches: self.watches,
             traffic: &self.routes.traffic,
             now: cx.now,
@@ -37,14 +37,14 @@ impl RouteQueries<'_> {
                 Reply::ReadBindings(lister.bindings(&it.filter, it.cursor))
             }
             Request::TestRoute(it) => Reply::TestRoute(
-                Router::new(&self.store.state, self.watches, self.routes).trace(&it.batch),
+                Router::new(self.store.state(), self.watches, self.routes).trace(&it.batch),
             ),
         };
         // A reply must not show what a crash would undo, but need not wait for messages.
         let (token, reply) = (to.token, Box::new(reply.into()));
         cx.emit(
             to.conn,
-            self.store.catalog_lsn,
+            self.store.catalog_lsn(),
             Event::Admin { token, reply },
         );
     }

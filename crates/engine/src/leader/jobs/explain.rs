@@ -6,16 +6,15 @@ use tanda_model::{AdminReply, MessageId, MessageStatus, QueueNotFound, ReplyTo, 
 use super::search::{Search, Searched};
 use super::{Job, Work};
 use crate::leader::cleanup::DeletedQueues;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::inspect::Inspector;
 use crate::leader::inspect::details::{cause_in_memory, cause_in_page};
 use crate::leader::queue::browse::found::{Found, PageReader};
 use crate::leader::routing::RouteScratch;
-use crate::leader::store::QueueStore;
+use crate::leader::store::access::Readable;
 use crate::state::queue::entries::Location;
-use crate::throttle::registry::Throttles;
 
 /// The search for a message to explain.
 #[derive(Debug)]
@@ -28,9 +27,7 @@ pub(crate) struct Explaining {
 /// Explains why a queue or one of its messages waits.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Explainer<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a Consumers,
-    throttles: &'a Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a Inbound,
     routes: &'a RouteScratch,
     deleted_queues: &'a DeletedQueues,
@@ -46,14 +43,14 @@ impl Explainer<'_> {
         (vhost, name): (VhostId, &str),
         message: Option<MessageId>,
     ) -> Option<Job> {
-        let Some(index) = self.store.find_in(vhost, name) else {
+        let Some(index) = self.core.find_in(vhost, name) else {
             cx.answer(reply, AdminReply::Explained(Err(QueueNotFound)));
             return None;
         };
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let leased = message.and_then(|id| queue.leases.find(id));
         if let (Some(id), None) = (message, leased) {
-            let queue = self.store.queue_mut(index);
+            let queue = self.core.queue_mut(index);
             let search = Search::open(queue, reply, id);
             let work = Work::Explain(Explaining {
                 search,
@@ -82,16 +79,16 @@ impl Explainer<'_> {
         work: &mut Explaining,
     ) -> Option<AdminReply> {
         let (id, searched) = (work.search.id, work.searched);
-        let found = match work.search.slice(cx, self.store, searched) {
+        let found = match work.search.slice(cx, self.core, searched) {
             Searched::More => return None,
             Searched::Found(found) => Some(found),
             Searched::Absent | Searched::Unreadable => None,
         };
-        work.search.close(self.store.queue_mut(searched));
+        work.search.close(self.core.queue_mut(searched));
         if found.is_none()
-            && let Some(next) = self.store.dead_letters_of(searched)
+            && let Some(next) = self.core.dead_letters_of(searched)
         {
-            work.search = Search::open(self.store.queue_mut(next), reply, id);
+            work.search = Search::open(self.core.queue_mut(next), reply, id);
             work.searched = next;
             return None;
         }
@@ -99,12 +96,12 @@ impl Explainer<'_> {
             None => MessageStatus::Unknown,
             Some(found) if searched == index => self.status(cx, index, found),
             Some(_) => MessageStatus::DeadLettered {
-                queue: self.store.queue(searched).identity().name.to_string(),
+                queue: self.core.queue(searched).identity().name.to_string(),
             },
         };
         let mut explanation = self.inspector().explanation(cx, index, Some(status));
         if let Some(found) = found {
-            let (queue, details) = (self.store.queue(searched), &mut explanation.details);
+            let (queue, details) = (self.core.queue(searched), &mut explanation.details);
             let cause = match found.slot {
                 Some(slot) => cause_in_memory(cx, queue, slot),
                 None => cause_in_page(cx, queue, &found.message),
@@ -123,9 +120,11 @@ impl Explainer<'_> {
         if let Some(slot) = found.slot {
             return self.inspector().status_of(cx, index, slot);
         }
-        let queue = self.store.state.queues.at(index);
+        let Readable {
+            queues, storage, ..
+        } = self.core.readable();
+        let (queue, journal) = (queues.at(index), &mut *cx.journal);
         let page = found.page(queue);
-        let (storage, journal) = (&mut self.store.storage, &mut *cx.journal);
         let others =
             page.and_then(|it| PageReader { storage, journal }.read(queue, found.lane, it));
         self.inspector()
@@ -133,13 +132,6 @@ impl Explainer<'_> {
     }
 
     fn inspector(&self) -> Inspector<'_> {
-        Inspector::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.inbound,
-            self.routes,
-            self.deleted_queues,
-        )
+        Inspector::new(self.core, self.inbound, self.routes, self.deleted_queues)
     }
 }

@@ -22,14 +22,14 @@ use super::{Candidates, SliceResult};
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
 use crate::leader::dead_letter::source::Source;
-use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::{QueueParts, Readable};
+use crate::leader::store::guard::ChangesQueues;
 use crate::leader::x_death::origin::Origins;
 use crate::state::queue::entries::{Flags, Location};
-use crate::state::queues::Queues;
 
 #[derive(Debug)]
 pub(crate) struct Redriving {
@@ -67,11 +67,12 @@ enum Stay {
 
 impl Redriving {
     pub(crate) fn start(
-        queues: &mut Queues<Queue>,
+        store: &mut QueueStore,
         from: QueueIndex,
         owner: ReplyTo,
         request: RedriveStep,
     ) -> Self {
+        let queues = store.queues();
         let parent = queues.source_of(from);
         let positions = request.positions.clone();
         Self {
@@ -82,7 +83,7 @@ impl Redriving {
                 ..RedriveProgress::default()
             },
             to_parent: Redrive::new(positions.end, request.count, request.reclassify),
-            scan: Scan::open(queues.at_mut(from), owner, positions, WINDOW_MESSAGES),
+            scan: Scan::open(store.queue_mut(from), owner, positions, WINDOW_MESSAGES),
             request,
             taker: Taker::new(from, owner),
             batch: Candidates::default(),
@@ -94,9 +95,10 @@ impl Redriving {
 
     pub(crate) fn slice(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
         if self.request.dry_run.is_none() {
-            parts.store.note_job_step(self.from, cx.now);
+            parts.core.note_job_step(self.from, cx.now);
         }
-        let queue = parts.store.queue_mut(self.from);
+        let parts = &mut *parts.changing(self.from);
+        let queue = parts.core.queue_mut(self.from);
         while let Some(slot) = self.to_parent.held_for_redrive.pop_front() {
             queue.put_back(slot);
         }
@@ -104,7 +106,6 @@ impl Redriving {
             true => self.finish(parts, cx),
             false => self.move_some(parts, cx),
         };
-        parts.store.touch(self.from);
         result
     }
 
@@ -126,9 +127,9 @@ impl Redriving {
     }
 
     fn move_some(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
-        let queue = parts.store.state.queues.at_mut(self.from);
+        let QueueParts { queue, storage, .. } = parts.core.queue_parts(self.from);
         // The window holds every message, so that `examined` shows the progress.
-        match (self.scan).begin_slice(cx, queue, &mut parts.store.storage, &Filter::default()) {
+        match (self.scan).begin_slice(cx, queue, storage, &Filter::default()) {
             Ok(true) => {}
             Ok(false) => return SliceResult::More,
             Err(error) => {
@@ -138,15 +139,11 @@ impl Redriving {
         }
         self.is_over = self.visit_some(parts, cx);
         let batch = core::mem::take(&mut self.batch);
-        let result = Redriver::new(parts.store, parts.throttles).move_or_classify(
-            cx,
-            self.from,
-            batch,
-            &mut self.to_parent,
-        );
+        let result =
+            Redriver::new(parts.core).move_or_classify(cx, self.from, batch, &mut self.to_parent);
         // A step has either a parent or other destinations.
         self.relayed
-            .take_batch(parts.store, cx, self.from)
+            .take_batch(parts.core, cx, self.from)
             .map_or(result, SliceResult::Relay)
     }
 
@@ -154,7 +151,7 @@ impl Redriving {
     fn visit_some(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> bool {
         while self.moved + self.to_parent.done.redriven + self.batch.len() + self.relayed.len()
             < self.request.count
-            && let Some(found) = self.scan.current(parts.store.queue_mut(self.from))
+            && let Some(found) = self.scan.current(parts.core.queue_mut(self.from))
         {
             if self.scan.is_slice_over() || self.batch.is_full() || self.relayed.is_full() {
                 return self.scan.is_last_slice();
@@ -170,7 +167,7 @@ impl Redriving {
                 Err(Stay::EndOfStep) => return true,
             }
             self.progress.examined += 1;
-            self.scan.advance(parts.store.queue_mut(self.from));
+            self.scan.advance(parts.core.queue_mut(self.from));
         }
         true
     }
@@ -181,7 +178,10 @@ impl Redriving {
         cx: &mut Cx<'_>,
         found: &Found,
     ) -> Result<(), Stay> {
-        let (queues, filter) = (&parts.store.state.queues, &self.request.filter);
+        let Readable {
+            queues, storage, ..
+        } = parts.core.readable();
+        let filter = &self.request.filter;
         let queue = queues.at(self.from);
         if !Matcher(filter).matches_metadata(
             queue,
@@ -198,7 +198,7 @@ impl Redriving {
             .is_none_or(|it| queues.at(it.0).limits().counts_bytes())
             || Matcher(filter).needs_content()
         {
-            if !self.scan.fetch(cx, queue, &mut parts.store.storage, found) {
+            if !self.scan.fetch(cx, queue, storage, found) {
                 return Err(Stay::Fetching);
             }
             let read = self.scan.read(cx, queue, found);
@@ -227,7 +227,7 @@ impl Redriving {
         content: Content<'_>,
     ) -> Result<(), Stay> {
         let load = load_of(content);
-        self.check_destination(parts.store, to, load)?;
+        self.check_destination(parts.core, to, load)?;
         let is_unclassified = Flags::from_bits(found.message.flags).has(Flags::UNCLASSIFIED);
         if is_unclassified && self.request.reclassify == Reclassify::None {
             return Err(Stay::Skipped(Skip::Unclassified, None));
@@ -237,10 +237,10 @@ impl Redriving {
             return Ok(());
         }
         let slot = self.take(parts, cx, found)?;
-        let queue = parts.store.queue_mut(self.from);
+        let queue = parts.core.queue_mut(self.from);
         let is_delayed = queue.entries.at(slot).location == Location::Delayed;
         queue.hold_for_redrive(slot, queue.due(slot).filter(|_| is_delayed));
-        let queues = &parts.store.state.queues;
+        let queues = parts.core.queues();
         let (from, to) = (queues.at(self.from), queues.at(to.0));
         self.batch.body_bytes += load.bytes;
         self.batch.push(from, to, slot, self.request.reclassify);
@@ -258,19 +258,19 @@ impl Redriving {
         let name = self.request.to.clone().or_else(latest);
         let name = name.ok_or(Stay::Skipped(Skip::NoDestination, None))?;
         let skipped = |reason| Stay::Skipped(reason, Some(name.clone()));
-        let queue = parts.store.queue(self.from);
+        let queue = parts.core.queue(self.from);
         let vhost = queue.identity().vhost;
-        let index = parts.store.lookup().find_open(vhost, &name);
-        if parts.store.lookup().is_elsewhere(index) {
+        let index = parts.core.lookup().find_open(vhost, &name);
+        if parts.core.lookup().is_elsewhere(index) {
             return self.relay(parts, cx, found, content, name);
         }
         let to = (index.ok_or_else(|| skipped(Skip::Missing))?, name.as_str());
         let load = load_of(content);
-        self.check_destination(parts.store, to, load)?;
+        self.check_destination(parts.core, to, load)?;
         self.scan.charge_transfer();
         let arrival = &Arrival {
             message: Outgoing(queue).redriven(cx.now, found, content, &name),
-            queues: vec![(parts.store.queue(to.0).identity().id, false)],
+            queues: vec![(parts.core.queue(to.0).identity().id, false)],
             is_redrive: true,
         };
         let is_persistent = content.header(b"amqp.delivery_mode").as_deref() == Some(b"2");
@@ -280,12 +280,7 @@ impl Redriving {
             origin: Origin::Local(self.from),
             is_transient: found.is_transient && !is_persistent,
         };
-        let plan = parts.plan(
-            cx,
-            offer,
-            &BTreeSet::new(),
-            &mut parts.store.atomic_budget(),
-        );
+        let plan = parts.plan(cx, offer, &BTreeSet::new(), &mut parts.core.atomic_budget());
         if let Some(reason) = skip_of(&plan.outcome) {
             return Err(skipped(reason));
         }
@@ -295,7 +290,7 @@ impl Redriving {
                 return Err(Stay::EndOfStep);
             }
             let slot = self.take(parts, cx, found)?;
-            let waiter = Waiter::new(parts.store.queue(self.from), slot, LetterKind::Redrive);
+            let waiter = Waiter::new(parts.core.queue(self.from), slot, LetterKind::Redrive);
             parts.commit(cx, offer, plan, |store, cx, outcome| {
                 Source::new(store, self.from).finish_one(cx, waiter, &outcome)
             });
@@ -327,7 +322,7 @@ impl Redriving {
             Some(_) => None,
             None => Some(self.take(parts, cx, found)?),
         };
-        let queue = parts.store.queue_mut(self.from);
+        let queue = parts.core.queue_mut(self.from);
         let message = slot.map(|_| Outgoing(queue).redriven(cx.now, found, content, &name));
         let letter = Outgoing(queue).to_queue(message, &name);
         self.relayed
@@ -372,7 +367,9 @@ impl Redriving {
         cx: &mut Cx<'_>,
         found: &Found,
     ) -> Result<u32, Stay> {
-        let taken = self.taker.take(cx, parts.store, parts.throttles, found);
+        let taken = self
+            .taker
+            .take(cx, &mut parts.core.store, &mut parts.core.throttles, found);
         taken.map_err(|why| {
             self.scan.charge(why);
             match why {
@@ -395,10 +392,10 @@ impl Redriving {
     }
 
     fn finish(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
-        if !self.taker.finish(cx, parts.store) {
+        if !self.taker.finish(cx, parts.core) {
             return SliceResult::More;
         }
-        self.progress.next = self.scan.close(parts.store.queue_mut(self.from));
+        self.progress.next = self.scan.close(parts.core.queue_mut(self.from));
         SliceResult::done(self.reply(None))
     }
 
@@ -416,11 +413,11 @@ impl Redriving {
                 added.add(moved.get(name).copied().unwrap_or_default());
             }
         }
-        let queue = store.state.queues.at(index);
+        let queue = store.queue(index);
         // A queue and its dead-letter queue are one user of memory.
-        let queues = &store.state.queues;
+        let queues = store.queues();
         let may_move =
-            queues.dedup_owner(self.from) == index || store.pressure.allows_move(queues, index);
+            queues.dedup_owner(self.from) == index || store.pressure().allows_move(queues, index);
         let reason = if !is_permitted {
             Skip::Forbidden
         } else if index == self.from || queue.is_dead_letter() {

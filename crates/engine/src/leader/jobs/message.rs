@@ -13,16 +13,15 @@ use super::peek::describe;
 use super::removal::cancel;
 use super::search::{Search, Searched};
 use super::taker::{NotTaken, Taker};
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::lease_log::Timed;
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location};
-use crate::throttle::registry::Throttles;
 
 /// An [`OnMessage`] in progress.
 #[derive(Debug)]
@@ -59,42 +58,44 @@ fn id_of_key(
     index: QueueIndex,
     key: &str,
 ) -> Result<MessageId, MessageError> {
-    let source = store.state.queues.dedup_owner(index);
+    let source = store.queues().dedup_owner(index);
     let parts = store.queue(source).settings().dedup_key.as_deref();
     if parts.is_some_and(|it| !matches!(it, [only] if only.kind == KeyKind::IdempotencyKey)) {
         return Err(MessageError::KeysNotIndexed);
     }
     let hash = Some(idempotency_hash(key.as_bytes()));
+    let store = &mut *store.changing(source);
     let id = [index, source]
         .into_iter()
         .find_map(|it| store.remembered(cx, it, hash));
-    store.touch(source);
     id.ok_or(MessageError::NotFound)
 }
 
 /// Runs a [`MessageJob`] on its queue.
 #[derive(derive_more::Constructor)]
 pub(super) struct MessageActions<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     index: QueueIndex,
 }
+
+changes_queues!(MessageActions, core);
 
 impl MessageActions<'_> {
     /// Runs one slice, and returns the reply after the last.
     pub(super) fn slice(&mut self, cx: &mut Cx<'_>, job: &mut MessageJob) -> Option<AdminReply> {
-        let result = self.advance(cx, job);
+        let index = self.index;
+        let mut this = self.changing(index);
+        let result = this.advance(cx, job);
         if result.is_some() {
-            job.taker.finish(cx, self.store);
-            job.search.close(self.store.queue_mut(self.index));
+            job.taker.finish(cx, this.core);
+            job.search.close(this.core.queue_mut(index));
         }
-        self.store.touch(self.index);
+        drop(this);
         let id = job.search.id;
         let report = result?.map(|message| MessageReport {
             id,
             message: message.map(Box::new),
-            history: self.store.history(self.index).read(id),
+            history: self.core.history(self.index).read(id),
         });
         Some(Reply::OnMessage(report).into())
     }
@@ -107,7 +108,7 @@ impl MessageActions<'_> {
         const UNREADABLE: MessageError = MessageError::Queue(BrowseError::Unreadable);
         // The second round follows the loading of a page, before paging can undo that.
         loop {
-            let found = match (job.search.slice(cx, self.store, self.index), job.action) {
+            let found = match (job.search.slice(cx, self.core, self.index), job.action) {
                 (Searched::Found(found), _) => found,
                 (Searched::More, _) => return None,
                 (Searched::Unreadable, _) => return Some(Err(UNREADABLE)),
@@ -120,7 +121,7 @@ impl MessageActions<'_> {
                 Action::Release => self.release(cx, &mut job.taker, &found),
             };
             let state = || {
-                let queue = self.store.queue(self.index);
+                let queue = self.core.queue(self.index);
                 state_of(queue, found.lane, found.location_in(queue))
             };
             return Some(match acted {
@@ -140,27 +141,34 @@ impl MessageActions<'_> {
         found: &Found,
         force: bool,
     ) -> Result<Peeked, NotTaken> {
-        let lease = self.store.queue(self.index).leases.find(found.message.id);
+        let lease = self
+            .core
+            .store
+            .queue(self.index)
+            .leases
+            .find(found.message.id);
         let slot = match lease.filter(|_| force) {
             Some(lease) => lease.slot,
-            None => taker.take(cx, self.store, self.throttles, found)?,
+            None => taker.take(cx, &mut self.core.store, &mut self.core.throttles, found)?,
         };
         let before = self.copy(cx, found, 0);
-        if let Some(lease) = self.store.queue_mut(self.index).end_lease(before.id)
+        if let Some(lease) = self.core.store.queue_mut(self.index).end_lease(before.id)
             && lease.consumer != 0
         {
             let holder = self
+                .core
                 .consumers
                 .index_of(lease.consumer)
-                .and_then(|it| self.consumers.at(it));
+                .and_then(|it| self.core.consumers.at(it));
             if holder.is_some_and(|it| it.options.lease == LeaseMode::Connection) {
-                self.consumers
+                self.core
+                    .consumers
                     .cancelled
                     .insert(lease.consumer, before.id, lease.since);
             }
-            FlowControl::new(self.store, self.consumers).on_settled(lease.consumer, slot);
+            self.core.flow().on_settled(lease.consumer, slot);
         }
-        cancel(cx, self.store, self.index, &[slot]);
+        cancel(cx, &mut self.core.store, self.index, &[slot]);
         Ok(before)
     }
 
@@ -176,24 +184,30 @@ impl MessageActions<'_> {
             Location::Behind | Location::Parked | Location::Stopped
         );
         let slot = if is_delayed {
-            taker.take(cx, self.store, self.throttles, found)?
+            taker.take(cx, &mut self.core.store, &mut self.core.throttles, found)?
         } else if waits && found.due.is_some_and(|due| due > cx.now) {
-            taker.load(cx, self.store, found)?
+            taker.load(cx, &mut self.core.store, found)?
         } else {
             return Err(NotTaken::InUse);
         };
         let before = self.copy(cx, found, 0);
         let mut released = Timed::default();
-        released.push(self.store.queue(self.index).logged_position(slot), cx.now);
-        self.store
+        released.push(
+            self.core.store.queue(self.index).logged_position(slot),
+            cx.now,
+        );
+        self.core
+            .store
             .change_lease(self.index, slot, LeaseChange::Postponed(cx.now));
-        self.store
+        self.core
+            .store
             .lease_log()
             .write_timed(cx, self.index, Kind::Postponed, &mut released);
-        self.store
+        self.core
+            .store
             .history(self.index)
             .record(&[slot], EventKind::Released);
-        let queue = self.store.queue_mut(self.index);
+        let queue = self.core.store.queue_mut(self.index);
         // No delivery may show a release that a crash can undo.
         queue.stored_lsn = queue.last_lsn;
         match is_delayed {
@@ -205,10 +219,10 @@ impl MessageActions<'_> {
 
     fn copy(&self, cx: &mut Cx<'_>, found: &Found, payload_bytes_max: usize) -> Peeked {
         let (mut bytes, form) = (Vec::new(), Flags::from_bits(found.message.flags).form());
-        let read = found.read(cx, self.store.queue(self.index), &mut bytes);
+        let read = found.read(cx, self.core.queue(self.index), &mut bytes);
         let content = read.is_read().then(|| Content::new(form, &bytes));
         describe(
-            &self.store.state.queues,
+            self.core.queues(),
             self.index,
             found,
             content,

@@ -31,8 +31,8 @@ use self::purge::{Purge, Purger};
 use self::redrive::{Redrive, Redriver};
 use self::removal::Removing;
 use crate::leader::cleanup::DeletedQueues;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::receiver::Receiver;
 use crate::leader::enqueue::Inbound;
 use crate::leader::inspect::Inspector;
@@ -42,8 +42,8 @@ use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::storage::fetches::Waiter;
-use crate::throttle::registry::Throttles;
 
 /// A long operation and the destination of its reply.
 #[derive(Debug)]
@@ -94,9 +94,7 @@ impl SliceResult {
 /// Runs one slice of a job.
 #[derive(derive_more::Constructor)]
 pub(crate) struct JobRunner<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     routes: &'a RouteScratch,
     deleted_queues: &'a DeletedQueues,
@@ -113,33 +111,27 @@ impl JobRunner<'_> {
         if let Work::Buckets(walk) = &mut job.work {
             return SliceResult::of(self.inspector().bucket_slice(cx.now, walk));
         }
-        let Some(index) = job.queue.and_then(|id| self.store.index_of(id)) else {
+        let Some(index) = job.queue.and_then(|id| self.core.store.index_of(id)) else {
             return SliceResult::done(job.abandoned());
         };
         let reads = &mut PageReads::new(Waiter::job(job.reply));
         let reply = match &mut job.work {
             Work::Redrive(work) => {
-                let result =
-                    Redriver::new(self.store, self.throttles).redrive_slice(cx, index, work, reads);
-                self.store.touch(index);
+                let result = Redriver::new(&mut self.core.changing(index))
+                    .redrive_slice(cx, index, work, reads);
                 return result;
             }
-            Work::RedriveStep(step) => return step.slice(&mut self.receiver(), cx),
-            Work::Peek(peek) => peek.slice(
-                cx,
-                &mut self.store.state.queues,
-                &mut self.store.storage,
-                index,
-            ),
-            Work::Purge(work) => {
-                Purger::new(self.store, self.throttles).purge_slice(cx, index, work, reads)
+            Work::RedriveStep(step) => {
+                return step.slice(&mut Receiver::new(self.core, self.inbound), cx);
             }
-            Work::Explain(work) => self.explainer().slice(cx, job.reply, index, work),
-            Work::Message(work) => {
-                MessageActions::new(self.store, self.consumers, self.throttles, index)
-                    .slice(cx, work)
+            Work::Peek(peek) => peek.slice(cx, &mut self.core.store, index),
+            Work::Purge(work) => Purger::new(self.core).purge_slice(cx, index, work, reads),
+            Work::Explain(work) => {
+                Explainer::new(self.core, self.inbound, self.routes, self.deleted_queues)
+                    .slice(cx, job.reply, index, work)
             }
-            Work::Removal(step) => step.slice(cx, self.store, self.throttles),
+            Work::Message(work) => MessageActions::new(self.core, index).slice(cx, work),
+            Work::Removal(step) => step.slice(cx, &mut self.core.store, &mut self.core.throttles),
             Work::Stats(walk) => self.inspector().stats_slice(index, walk),
             Work::List(walk) => self.inspector().list_slice(walk),
             Work::ListOf(walk) => self.inspector().list_of_slice(walk),
@@ -149,36 +141,14 @@ impl JobRunner<'_> {
     }
 
     fn inspector(&self) -> Inspector<'_> {
-        Inspector::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.inbound,
-            self.routes,
-            self.deleted_queues,
-        )
-    }
-
-    fn receiver(&mut self) -> Receiver<'_> {
-        Receiver::new(self.store, self.consumers, self.throttles, self.inbound)
-    }
-
-    fn explainer(&mut self) -> Explainer<'_> {
-        Explainer::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.inbound,
-            self.routes,
-            self.deleted_queues,
-        )
+        Inspector::new(self.core, self.inbound, self.routes, self.deleted_queues)
     }
 }
 
 impl Job {
     /// False while the job waits for a background read.
     pub(crate) fn can_run(&self, store: &QueueStore) -> bool {
-        !store.storage.fetches.is_waiting(Waiter::job(self.reply))
+        !store.storage().fetches.is_waiting(Waiter::job(self.reply))
     }
 
     /// The reply of a job whose queue was deleted. Completed work is not undone.

@@ -9,10 +9,11 @@ use super::scan::{Scan, WINDOW_MESSAGES};
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::Found;
+use crate::leader::store::QueueStore;
+use crate::leader::store::access::{QueueParts, Readable};
 use crate::record::put_long;
 use crate::state::queue::entries::Flags;
 use crate::state::queues::Queues;
-use crate::storage::Storage;
 
 /// A page ends with the message that reaches this size.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -47,16 +48,16 @@ impl Peeking {
     pub(crate) fn slice(
         &mut self,
         cx: &mut Cx<'_>,
-        queues: &mut Queues<Queue>,
-        storage: &mut Storage,
+        store: &mut QueueStore,
         index: QueueIndex,
     ) -> Option<AdminReply> {
         let filter = &self.request.filter;
-        let filled = (self.scan).begin_slice(cx, queues.at_mut(index), storage, filter);
-        if filled == Ok(false) || (filled.is_ok() && !self.visit_some(cx, queues, storage, index)) {
+        let QueueParts { queue, storage, .. } = store.queue_parts(index);
+        let filled = self.scan.begin_slice(cx, queue, storage, filter);
+        if filled == Ok(false) || (filled.is_ok() && !self.visit_some(cx, store, index)) {
             return None;
         }
-        let next = self.scan.close(queues.at_mut(index));
+        let next = self.scan.close(store.queue_mut(index));
         let page = filled.map(|_| Page {
             messages: core::mem::take(&mut self.messages),
             next: (next < self.end).then_some(next),
@@ -65,20 +66,17 @@ impl Peeking {
     }
 
     /// Returns true when the page is complete.
-    fn visit_some(
-        &mut self,
-        cx: &mut Cx<'_>,
-        queues: &mut Queues<Queue>,
-        storage: &mut Storage,
-        index: QueueIndex,
-    ) -> bool {
+    fn visit_some(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex) -> bool {
         while self.messages.len() < self.request.limit
             && self.bytes < PAGE_BYTES_MAX
-            && let Some(found) = self.scan.current(queues.at_mut(index))
+            && let Some(found) = self.scan.current(store.queue_mut(index))
         {
             if self.scan.is_slice_over() {
                 return self.scan.is_last_slice();
             }
+            let Readable {
+                queues, storage, ..
+            } = store.readable();
             if !self.scan.fetch(cx, queues.at(index), storage, &found) {
                 return false;
             }
@@ -86,7 +84,7 @@ impl Peeking {
                 self.bytes += message.weight_bytes();
                 self.messages.push(message);
             }
-            self.scan.advance(queues.at_mut(index));
+            self.scan.advance(store.queue_mut(index));
         }
         true
     }

@@ -4,6 +4,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{AdminReply, DepartureReason};
 
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::PageReads;
@@ -12,9 +13,8 @@ use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::lanes::extract::{Extracted, Extractor};
 use crate::leader::queue::lanes::picks::LaneWalk;
 use crate::leader::queue::ordering::PurgeCursor;
-use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::state::queue::entries::Slot;
-use crate::throttle::registry::Throttles;
 
 /// Maximum lanes, groups and delayed messages (each) visited per slice.
 const VISITS_MAX: u32 = 16 * 1024;
@@ -66,8 +66,7 @@ impl Purge {
 /// Removes the messages of a [`Purge`].
 #[derive(derive_more::Constructor)]
 pub(crate) struct Purger<'a> {
-    store: &'a mut QueueStore,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
 
 impl Purger<'_> {
@@ -84,10 +83,10 @@ impl Purger<'_> {
         let is_over = self.find_purged(cx, index, work, reads, &mut slots);
         work.round.found += slots.len() as u64;
         work.done += slots.len() as u64;
-        self.store
+        self.core
+            .changing(index)
             .messages()
             .remove_all(cx, index, &slots, DepartureReason::Purged);
-        self.store.touch(index);
         if !is_over {
             return None;
         }
@@ -110,8 +109,8 @@ impl Purger<'_> {
         }
         let (round, limit) = (&mut work.round, work.limit);
         (round.groups.visits, round.lanes.visits) = (VISITS_MAX, VISITS_MAX);
-        let most = self.store.config.slice();
-        let queue = self.store.queue_mut(index);
+        let most = self.core.config().slice();
+        let queue = self.core.queue_mut(index);
         while slots.len() < most
             && let Some(slot) =
                 queue
@@ -122,16 +121,14 @@ impl Purger<'_> {
         }
         let mut next = Next::Any(&mut round.lanes);
         while slots.len() < most {
-            match Evictor::new(self.store, self.throttles)
-                .take_ready(cx, index, limit, &mut next, reads)
-            {
+            match Evictor::new(self.core).take_ready(cx, index, limit, &mut next, reads) {
                 TakeResult::Message(slot) => slots.push(slot),
                 TakeResult::Nothing => break,
                 TakeResult::OutOfReads => return false,
             }
         }
         let mut visits = VISITS_MAX;
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         while slots.len() < most
             && let Some(slot) = queue.delayed.take_after(
                 &queue.state.entries,
@@ -172,23 +169,18 @@ impl Purger<'_> {
     ) -> bool {
         let (round, limit) = (&mut work.round, work.limit);
         for _ in 0..READS_MAX {
-            let next = self
-                .store
-                .queue(index)
-                .mixed
-                .after(round.pages_after)
-                .next();
+            let next = self.core.queue(index).mixed.after(round.pages_after).next();
             let Some((id, first)) = next.map(|page| (page.id, page.first)) else {
                 return true;
             };
-            if slots.len() >= self.store.config.slice()
-                || first < limit && !self.store.pager().fetch_mixed(cx, index, id, reads)
+            if slots.len() >= self.core.config().slice()
+                || first < limit && !self.core.pager(index).fetch_mixed(cx, index, id, reads)
             {
                 break;
             }
             round.pages_after = id;
-            let loaded = (first < limit).then(|| self.store.pager().load_mixed(cx, index, id));
-            let queue = self.store.queue_mut(index);
+            let loaded = (first < limit).then(|| self.core.pager(index).load_mixed(cx, index, id));
+            let queue = self.core.queue_mut(index);
             slots.extend(loaded.flatten().into_iter().flatten().filter(|slot| {
                 queue.entries.at(*slot).position < limit
                     && Extractor::default().take(queue, *slot) == Extracted::Taken

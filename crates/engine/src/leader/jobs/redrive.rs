@@ -20,6 +20,7 @@ use crate::leader::classify::{
     ClassifiedRecord, Classifier, Faulted, MessageRef, NewValues, no_result, with_content,
 };
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::delivery::evict::{Evictor, Next, TakeResult};
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::paging::reads::PageReads;
@@ -27,12 +28,12 @@ use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::queue::scripts::hooks::ScriptCalls;
-use crate::leader::store::QueueStore;
+use crate::leader::store::access::Readable;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::messages::Move;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::{Flags, Slot};
-use crate::throttle::registry::Throttles;
 
 /// A finished job and its results.
 #[derive(Debug)]
@@ -89,9 +90,10 @@ struct Rerun<'a> {
 /// Moves the messages of a [`Redrive`].
 #[derive(derive_more::Constructor)]
 pub(crate) struct Redriver<'a> {
-    store: &'a mut QueueStore,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
+
+changes_queues!(Redriver, core);
 
 impl Redriver<'_> {
     pub(super) fn redrive_slice(
@@ -101,7 +103,7 @@ impl Redriver<'_> {
         work: &mut Redrive,
         reads: &mut PageReads,
     ) -> SliceResult {
-        let Some(to) = self.store.state.queues.source_of(from) else {
+        let Some(to) = self.core.queues().source_of(from) else {
             return SliceResult::done(AdminReply::Redriven(Ok(work.done)));
         };
         if work.is_over {
@@ -114,7 +116,7 @@ impl Redriver<'_> {
                 break;
             }
             // Overfilling a drop-head queue would drop confirmed messages.
-            let source = self.store.queue(to);
+            let source = self.core.queue(to);
             let max = source.settings().max_messages;
             if max.is_some_and(|max| source.depth() + candidates.len() >= max) {
                 finished = true;
@@ -131,7 +133,7 @@ impl Redriver<'_> {
                     break;
                 }
             };
-            let queue = self.store.queue_mut(from);
+            let queue = self.core.queue_mut(from);
             queue.hold_for_redrive(slot, due);
             let unclassified = queue.entries.at(slot).flags.has(Flags::UNCLASSIFIED);
             if unclassified && work.reclassify == Reclassify::None {
@@ -139,7 +141,7 @@ impl Redriver<'_> {
                 work.held_for_redrive.push_back(slot);
                 continue;
             }
-            let queues = &self.store.state.queues;
+            let queues = self.core.queues();
             let (queue, mut content) = (queues.at(from), Vec::new());
             if queues.at(to).limits().counts_bytes()
                 && queue.read_whole(cx, slot, &mut content).is_read()
@@ -179,7 +181,7 @@ impl Redriver<'_> {
         if candidates.calls > 0 {
             return SliceResult::Ask(candidates);
         }
-        if let Some(to) = self.store.state.queues.source_of(from) {
+        if let Some(to) = self.core.queues().source_of(from) {
             let reason = MoveReason::Redrive;
             self.redrive(cx, Move { from, to, reason }, candidates.list, None, work);
         }
@@ -188,17 +190,24 @@ impl Redriver<'_> {
 
     /// Whether the content of the oldest ready dead letter can be read now.
     fn fetch_oldest(&mut self, cx: &mut Cx<'_>, from: QueueIndex, reads: &mut PageReads) -> bool {
-        while let Some((lane, slot)) = self.store.queue_mut(from).oldest_ready() {
+        while let Some((lane, slot)) = self.core.queue_mut(from).oldest_ready() {
             if let Some(slot) = slot {
-                let (journal, queue) = (&mut *cx.journal, self.store.state.queues.at(from));
-                let (fetches, read) = (&mut self.store.storage.fetches, queue.content_read(slot));
+                let Readable {
+                    queues, storage, ..
+                } = self.core.readable();
+                let (journal, queue) = (&mut *cx.journal, queues.at(from));
+                let (fetches, read) = (&mut storage.fetches, queue.content_read(slot));
                 if read.is_none_or(|read| fetches.fetch(journal, read, reads.waiter)) {
                     break;
                 }
                 Prefetcher { journal, queue }.deliveries();
                 return false;
             }
-            if !(self.store.pager()).load_next(cx, from, lane, Subset::All, reads) {
+            if !self
+                .core
+                .pager(from)
+                .load_next(cx, from, lane, Subset::All, reads)
+            {
                 return false;
             }
         }
@@ -214,17 +223,11 @@ impl Redriver<'_> {
         reads: &mut PageReads,
         visits: &mut u32,
     ) -> TakeResult<(Slot, Option<Millis>)> {
-        match Evictor::new(self.store, self.throttles).take_ready(
-            cx,
-            from,
-            work.limit,
-            &mut Next::Oldest,
-            reads,
-        ) {
+        match Evictor::new(self.core).take_ready(cx, from, work.limit, &mut Next::Oldest, reads) {
             TakeResult::Message(slot) => TakeResult::Message((slot, None)),
             TakeResult::OutOfReads => TakeResult::OutOfReads,
             TakeResult::Nothing => {
-                let (queue, cursor) = (self.store.queue_mut(from), &mut work.delayed_cursor);
+                let (queue, cursor) = (self.core.queue_mut(from), &mut work.delayed_cursor);
                 match queue
                     .delayed
                     .take_after(&queue.state.entries, cursor, work.limit, visits)
@@ -246,7 +249,7 @@ impl Redriver<'_> {
         candidates: Vec<Candidate>,
         ran: FinishedJob<'_>,
     ) -> Option<Job> {
-        let from = job.queue.and_then(|id| self.store.index_of(id))?;
+        let from = job.queue.and_then(|id| self.core.index_of(id))?;
         let work = if let Work::RedriveStep(step) = &mut job.work {
             Some(&mut step.to_parent)
         } else if let Work::Redrive(work) = &mut job.work {
@@ -254,8 +257,9 @@ impl Redriver<'_> {
         } else {
             None
         };
-        if let (Some(work), Some(to)) = (work, self.store.state.queues.source_of(from)) {
-            self.redrive(
+        let this = &mut *self.changing(from);
+        if let (Some(work), Some(to)) = (work, this.core.queues().source_of(from)) {
+            this.redrive(
                 cx,
                 Move {
                     from,
@@ -269,7 +273,6 @@ impl Redriver<'_> {
         }
         // The next slice checks whether more remains.
 
-        self.store.touch(from);
         Some(job)
     }
 
@@ -285,7 +288,7 @@ impl Redriver<'_> {
         let Move { from, to, .. } = how;
         let (results, version, calls) = match ran {
             Some(FinishedJob { job, results }) => {
-                let version = classify::version_of(self.store.queue(to), &job.scripts);
+                let version = classify::version_of(self.core.queue(to), &job.scripts);
                 let calls: &[EnqueueCall] = match &job.task {
                     ScriptTask::Enqueue(calls) => calls,
                     ScriptTask::Check | ScriptTask::Failure(_) => &[],
@@ -312,16 +315,16 @@ impl Redriver<'_> {
                 self.classify_unchanged(cx, from, it.slot, &mut record);
                 true
             };
-            debug_assert_eq!(self.store.queue(from).entries.at(it.slot).id, it.id);
+            debug_assert_eq!(self.core.queue(from).entries.at(it.slot).id, it.id);
             if should_move {
                 moved.push(it.slot);
             } else {
                 work.held_for_redrive.push_back(it.slot);
             }
         }
-        Classifier::new(self.store).finish_classified(cx, from, &mut record);
+        Classifier::new(self.core).finish_classified(cx, from, &mut record);
 
-        self.store
+        self.core
             .messages()
             .move_all(cx, how, &moved, DepartureReason::Redriven);
         let moved = moved.len() as u64;
@@ -337,7 +340,7 @@ impl Redriver<'_> {
         slot: Slot,
         record: &mut ClassifiedRecord,
     ) {
-        let queue = self.store.queue(from);
+        let queue = self.core.queue(from);
         if !queue.entries.at(slot).flags.has(Flags::UNCLASSIFIED) {
             return;
         }
@@ -349,7 +352,7 @@ impl Redriver<'_> {
             dedup: None,
             attributes: &[],
         };
-        Classifier::new(self.store).record_classified(
+        Classifier::new(self.core).record_classified(
             cx,
             MessageRef { index: from, slot },
             new,
@@ -372,12 +375,11 @@ impl Redriver<'_> {
         record: &mut ClassifiedRecord,
         work: &mut Redrive,
     ) -> bool {
-        let queue = self.store.queue(from);
+        let queue = self.core.queue(from);
         let (key, weight) = ScriptCalls(queue).producers_values(slot);
         let outcome = result.and_then(|it| {
             let (key, weight, attributes) = reclassified(it, content, (&key, weight));
-            let keys =
-                Classifier::new(self.store).late_keys(to, &key, &attributes, content, &[])?;
+            let keys = Classifier::new(self.core).late_keys(to, &key, &attributes, content, &[])?;
             Ok((key, weight, keys.group, attributes))
         });
         let fault = match outcome {
@@ -389,7 +391,7 @@ impl Redriver<'_> {
                     dedup: None,
                     attributes: &attributes,
                 };
-                Classifier::new(self.store).record_classified(
+                Classifier::new(self.core).record_classified(
                     cx,
                     MessageRef { index: from, slot },
                     new,
@@ -404,8 +406,8 @@ impl Redriver<'_> {
         if fault.unreadable {
             return false;
         }
-        Classifier::new(self.store).note_script_error(to, &fault.error);
-        match self.store.queue(to).settings().script_failure {
+        Classifier::new(self.core).note_script_error(to, &fault.error);
+        match self.core.queue(to).settings().script_failure {
             ScriptFailure::Reject => {
                 work.done.rejected_by_script += 1;
                 false
@@ -415,7 +417,7 @@ impl Redriver<'_> {
                     version,
                     timed_out: fault.timed_out,
                 };
-                Classifier::new(self.store).record_try(cx, from, slot, failed, record);
+                Classifier::new(self.core).record_try(cx, from, slot, failed, record);
                 true
             }
         }
@@ -423,13 +425,13 @@ impl Redriver<'_> {
 
     /// Restores one slice of the skipped dead letters.
     fn end_redrive(&mut self, from: QueueIndex, work: &mut Redrive) -> SliceResult {
-        for _ in 0..self.store.config.slice() {
+        let core = &mut *self.core.changing(from);
+        for _ in 0..core.config().slice() {
             let Some(slot) = work.held_for_redrive.pop_front() else {
                 break;
             };
-            self.store.queue_mut(from).put_back(slot);
+            core.queue_mut(from).put_back(slot);
         }
-        self.store.touch(from);
         if !work.held_for_redrive.is_empty() {
             return SliceResult::More;
         }

@@ -87,7 +87,7 @@ impl Relayed {
         if self.letters.is_empty() {
             return None;
         }
-        self.is_logged = store.config.supports(Feature::Receipts);
+        self.is_logged = store.config().supports(Feature::Receipts);
         for run in self.held.chunk_by(|a, b| a.destination == b.destination) {
             let (entries, waiters) = (
                 &store.queue(from).entries,

@@ -13,6 +13,8 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::{QueueParts, Readable};
+use crate::leader::store::guard::ChangesQueues;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::throttle::registry::Throttles;
 
@@ -56,11 +58,12 @@ impl Removing {
         if !self.request.dry_run {
             store.note_job_step(self.index, cx.now);
         }
-        let queue = store.state.queues.at_mut(self.index);
+        let store = &mut *store.changing(self.index);
+        let QueueParts { queue, storage, .. } = store.queue_parts(self.index);
         // The window holds every message, so that `examined` shows the progress.
         let filled = self
             .scan
-            .begin_slice(cx, queue, &mut store.storage, &Filter::default());
+            .begin_slice(cx, queue, storage, &Filter::default());
         if filled == Ok(true) && !self.is_over {
             self.is_over = self.visit_some(cx, store, throttles);
             cancel(cx, store, self.index, &core::mem::take(&mut self.taken));
@@ -69,7 +72,6 @@ impl Removing {
         if is_done {
             self.progress.next = self.scan.close(store.queue_mut(self.index));
         }
-        store.touch(self.index);
         is_done.then(|| Reply::RemovalStep(filled.map(|_| self.progress)).into())
     }
 
@@ -111,10 +113,10 @@ impl Removing {
         throttles: &mut Throttles,
         found: &Found,
     ) -> Result<bool, NotTaken> {
-        let (queue, matcher) = (
-            store.state.queues.at(self.index),
-            Matcher(&self.request.filter),
-        );
+        let Readable {
+            queues, storage, ..
+        } = store.readable();
+        let (queue, matcher) = (queues.at(self.index), Matcher(&self.request.filter));
         if !matcher.matches_metadata(
             queue,
             found.lane,
@@ -123,7 +125,7 @@ impl Removing {
             return Ok(false);
         }
         if matcher.needs_content() {
-            if !self.scan.fetch(cx, queue, &mut store.storage, found) {
+            if !self.scan.fetch(cx, queue, storage, found) {
                 return Err(NotTaken::Fetching);
             }
             let bytes = self
@@ -131,7 +133,7 @@ impl Removing {
                 .read(cx, queue, found)
                 .ok_or(NotTaken::Unreadable)?;
             let content = Content::new(Flags::from_bits(found.message.flags).form(), &bytes);
-            if !matcher.matches_content(&store.state.queues, self.index, content) {
+            if !matcher.matches_content(queues, self.index, content) {
                 return Ok(false);
             }
         }

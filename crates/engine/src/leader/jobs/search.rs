@@ -9,6 +9,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::{Found, PageReader};
 use crate::leader::queue::browse::windows::Place;
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::storage::Storage;
@@ -66,17 +67,17 @@ impl Search {
         store: &mut QueueStore,
         index: QueueIndex,
     ) -> Searched {
-        let queue = store.state.queues.at_mut(index);
+        let QueueParts { queue, storage, .. } = store.queue_parts(index);
         if let Stage::Memory(from) = self.stage {
             self.stage = self.in_memory(queue, from);
         }
         if let Stage::Pages(cursor) = self.stage {
-            self.stage = self.in_pages(cx, queue, &mut store.storage, cursor);
+            self.stage = self.in_pages(cx, queue, storage, cursor);
         }
         let window = queue.windows.of(self.owner);
         match (window.and_then(|it| it.first(&queue.state)), self.stage) {
             (Some(found), _) => {
-                let (fetches, waiter) = (&mut store.storage.fetches, Waiter::job(self.owner));
+                let (fetches, waiter) = (&mut storage.fetches, Waiter::job(self.owner));
                 match found.content_read(queue) {
                     Some(read) if !fetches.fetch(cx.journal, read, waiter) => Searched::More,
                     _ => Searched::Found(found),

@@ -18,20 +18,16 @@ use super::purge::{Purge, PurgedFor, Round};
 use super::redrive::Redrive;
 use super::removal::Removing;
 use super::{Job, Work};
-use crate::leader::consumers::Consumers;
 use crate::leader::context::{Cx, reply_after};
+use crate::leader::core::LeaderCore;
 use crate::leader::delivery::Scheduler;
 use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::FairnessKeyWalk;
-use crate::leader::store::QueueStore;
-use crate::throttle::registry::Throttles;
 
 /// Checks a request, and creates its job.
 #[derive(derive_more::Constructor)]
 pub(crate) struct JobStarter<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     jobs: &'a mut VecDeque<Job>,
 }
 
@@ -40,14 +36,14 @@ impl JobStarter<'_> {
         let (index, work) = match request {
             Request::Peek(peek) => match self.find_browsed(to, peek.vhost, &peek.name) {
                 Ok(index) => {
-                    let peeking = Peeking::start(self.store.queue_mut(index), to, peek);
+                    let peeking = Peeking::start(self.core.queue_mut(index), to, peek);
                     (index, Work::Peek(Box::new(peeking)))
                 }
                 Err(error) => return cx.answer(to, Reply::Peek(Err(error)).into()),
             },
             Request::OpenRedrive(open) => {
                 let source = self.find_browsed(to, open.vhost, &open.name).map(|index| {
-                    let queue = self.store.queue(index);
+                    let queue = self.core.queue(index);
                     RedriveSource {
                         queue: queue.identity().id,
                         end: queue.next_position(),
@@ -57,18 +53,18 @@ impl JobStarter<'_> {
                 return cx.answer(to, Reply::OpenRedrive(source).into());
             }
             Request::RedriveStep(step) => {
-                let Some(index) = self.store.index_of(step.queue) else {
+                let Some(index) = self.core.index_of(step.queue) else {
                     let reply = Reply::RedriveStep(Err(BrowseError::NotFound));
                     return cx.answer(to, reply.into());
                 };
-                let redriving = Redriving::start(&mut self.store.state.queues, index, to, step);
+                let redriving = Redriving::start(self.core, index, to, step);
                 (index, Work::RedriveStep(Box::new(redriving)))
             }
         };
         // Queued, so that a pass runs one slice however many requests arrive together.
         self.jobs.push_back(Job {
             reply: to,
-            queue: Some(self.store.queue(index).identity().id),
+            queue: Some(self.core.queue(index).identity().id),
             work,
         });
     }
@@ -84,15 +80,15 @@ impl JobStarter<'_> {
                 .find_browsed(to, it.vhost, &it.name)
                 .map_err(MessageError::Queue)
                 .and_then(|index| {
-                    let job = MessageJob::start(cx, self.store, index, to, &it)?;
+                    let job = MessageJob::start(cx, self.core, index, to, &it)?;
                     Ok((index, Work::Message(Box::new(job))))
                 })
                 .map_err(|error| messages::Reply::OnMessage(Err(error))),
             messages::Request::RemovalStep(it) => self
-                .store
+                .core
                 .index_of(it.queue)
                 .map(|index| {
-                    let step = Removing::start(self.store.queue_mut(index), index, to, it);
+                    let step = Removing::start(self.core.queue_mut(index), index, to, it);
                     (index, Work::Removal(Box::new(step)))
                 })
                 .ok_or(messages::Reply::RemovalStep(Err(BrowseError::NotFound))),
@@ -100,7 +96,7 @@ impl JobStarter<'_> {
         match started {
             Ok((index, work)) => self.jobs.push_back(Job {
                 reply: to,
-                queue: Some(self.store.queue(index).identity().id),
+                queue: Some(self.core.queue(index).identity().id),
                 work,
             }),
             Err(reply) => cx.answer(to, reply.into()),
@@ -113,9 +109,9 @@ impl JobStarter<'_> {
         vhost: VhostId,
         name: &str,
     ) -> Result<QueueIndex, BrowseError> {
-        let found = self.store.find_in(vhost, name);
+        let found = self.core.find_in(vhost, name);
         let index = found.ok_or(BrowseError::NotFound)?;
-        let owned = self.store.lookup().check_owner(index, to.conn);
+        let owned = self.core.lookup().check_owner(index, to.conn);
         owned.map_err(|_locked| BrowseError::Exclusive)?;
         Ok(index)
     }
@@ -128,11 +124,11 @@ impl JobStarter<'_> {
         to: ReplyTo,
         (vhost, name): (VhostId, &str),
     ) -> Option<Job> {
-        let Some(index) = self.store.find_in(vhost, name) else {
+        let Some(index) = self.core.find_in(vhost, name) else {
             cx.answer(to, AdminReply::Stats(Err(QueueNotFound)));
             return None;
         };
-        let queue = Some(self.store.queue(index).identity().id);
+        let queue = Some(self.core.queue(index).identity().id);
         let work = Work::Stats(FairnessKeyWalk::default());
         Some(Job {
             reply: to,
@@ -149,7 +145,7 @@ impl JobStarter<'_> {
         reply: ReplyTo,
         vhost: VhostId,
     ) -> Option<Job> {
-        if self.store.state.topology.vhost_name(vhost).is_none() {
+        if self.core.topology().vhost_name(vhost).is_none() {
             let text = "the virtual host no longer exists".to_owned();
             let error = TopologyError::new(TopologyCode::NotFound, text);
             cx.answer(reply, AdminReply::QueuesOf(Err(error)));
@@ -162,9 +158,9 @@ impl JobStarter<'_> {
 
     /// Purges a queue for Fila or an operator.
     pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
-        match self.store.find_in(vhost, name) {
+        match self.core.find_in(vhost, name) {
             None => cx.answer(to, AdminReply::Purged(Err(PurgeQueueError::NotFound))),
-            Some(index) if self.store.lookup().check_owner(index, to.conn).is_err() => {
+            Some(index) if self.core.lookup().check_owner(index, to.conn).is_err() => {
                 cx.answer(to, AdminReply::Purged(Err(PurgeQueueError::Exclusive)));
             }
             Some(index) => {
@@ -182,14 +178,14 @@ impl JobStarter<'_> {
         to: ReplyTo,
         name: (VhostId, &str),
     ) -> Option<Job> {
-        match self.store.lookup().named_queue(to.conn, name) {
+        match self.core.lookup().named_queue(to.conn, name) {
             Err(error) => {
-                let after = self.store.catalog_lsn;
+                let after = self.core.catalog_lsn();
                 reply_after(cx, to, after, AdminReply::QueuePurged(Err(error)));
                 None
             }
             Ok(index) => {
-                Scheduler::new(self.store, self.consumers, self.throttles).catch_up(cx, index);
+                Scheduler::new(self.core).catch_up(cx, index);
                 let job = self.purge_job(to, index, PurgedFor::Amqp);
                 Some(job)
             }
@@ -198,7 +194,7 @@ impl JobStarter<'_> {
 
     /// Messages published later are not purged.
     fn purge_job(&self, reply: ReplyTo, index: QueueIndex, purged_for: PurgedFor) -> Job {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let work = Work::Purge(Purge {
             limit: queue.next_position(),
             done: 0,
@@ -219,13 +215,13 @@ impl JobStarter<'_> {
         (vhost, name): (VhostId, &str),
         (count, reclassify): (u64, Reclassify),
     ) {
-        let error = match self.store.find_in(vhost, name) {
+        let error = match self.core.find_in(vhost, name) {
             None => RedriveError::NotFound,
-            Some(index) if !self.store.queue(index).is_dead_letter() => {
+            Some(index) if !self.core.queue(index).is_dead_letter() => {
                 RedriveError::NotDeadLetterQueue
             }
             Some(index) => {
-                let queue = self.store.queue(index);
+                let queue = self.core.queue(index);
                 let left = if count == 0 { u64::MAX } else { count };
                 let limit = queue.next_position();
                 let work = Work::Redrive(Redrive::new(limit, left, reclassify));

@@ -10,6 +10,7 @@ use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::lanes::extract::{Extracted, Extractor};
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::Readable;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::state::queue::entries::{Location, Slot};
 use crate::storage::fetches::Waiter;
@@ -105,17 +106,17 @@ impl Taker {
         if self.loaded.len() >= LOADED_PAGES_MAX {
             return Err(NotTaken::PageLimit);
         }
-        let (queue, fetches) = (
-            store.state.queues.at(self.index),
-            &mut store.storage.fetches,
-        );
+        let Readable {
+            queues, storage, ..
+        } = store.readable();
+        let (queue, fetches) = (queues.at(self.index), &mut storage.fetches);
         let mut reads = PageReads::new(Waiter::job(self.owner));
         if let Some(page) = found.page(queue)
             && !reads.take(cx.journal, fetches, queue, found.lane, page)
         {
             return Err(NotTaken::Fetching);
         }
-        let mut pager = store.pager();
+        let mut pager = store.pager(self.index);
         let loaded = match found.mixed_page {
             Some(page) => pager.load_mixed(cx, self.index, page).map(drop),
             None => pager
@@ -131,7 +132,7 @@ impl Taker {
             let Some(page) = self.loaded.pop() else {
                 return true;
             };
-            store.pager().page_out_rest(cx, self.index, &page);
+            store.pager(self.index).page_out_rest(cx, self.index, &page);
         }
         false
     }

@@ -31,7 +31,7 @@ const RETRY_MS: u64 = 1_000;
 /// Deliveries wait for the pages of at most this many ordering groups.
 const AWAITED_GROUPS_MAX: usize = 1024;
 
-/// The caller touches the queue afterwards.
+/// The store does the bookkeeping for the queue afterwards.
 pub(crate) struct Pager<'a> {
     pub(crate) config: &'a EngineConfig,
     pub(crate) state: &'a mut State<Queue>,

@@ -7,17 +7,15 @@ use tanda_model::{Content, Event, PublishBatch, PublishItem, QueueEvent, ReplyTo
 use tanda_routing::WatchMatch;
 
 use super::BatchItem;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::routing::RouteScratch;
-use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
 
 /// Handles the receivers of a message other than local queues.
 #[derive(derive_more::Constructor)]
 pub(crate) struct RouteEffects<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
+    core: &'a mut LeaderCore,
     routes: &'a mut RouteScratch,
     watches: &'a mut Watches,
 }
@@ -25,7 +23,7 @@ pub(crate) struct RouteEffects<'a> {
 impl RouteEffects<'_> {
     /// Notes that another group must store the item at index `at`, if that group has the queue.
     pub(crate) fn divert(&mut self, batch: &PublishBatch, at: usize, index: QueueIndex) -> bool {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         // After a failed move, a publish that is stored at once could overtake a diverted one.
         let has_returned = batch.as_of.is_none() && queue.placement() != QueuePlacement::default();
         // A publish to a dead-letter queue without a binding is refused here.
@@ -83,6 +81,6 @@ impl RouteEffects<'_> {
         let extra = batch.extra_keys_of(item);
         keys.extend(extra.iter().map(|span| span.text(&batch.data)));
         self.watches
-            .notify(cx, self.consumers, content, &keys, seen)
+            .notify(cx, &mut self.core.consumers, content, &keys, seen)
     }
 }

@@ -4,8 +4,8 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{Overflow, PublishError, PublishItem, PublishResult, QueueId, Span};
 
 use super::BatchItem;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::deferred::{DIVERTED, DeferredReplies, ReplyBuilder, UNDECIDED};
 use crate::leader::delivery::Scheduler;
 use crate::leader::enqueue::Inbound;
@@ -14,15 +14,12 @@ use crate::leader::enqueue::open_record::SharedBody;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::scripts::hooks::UnscriptedPublish;
-use crate::leader::store::QueueStore;
-use crate::throttle::registry::Throttles;
+use crate::leader::store::guard::ChangesQueues;
 
 /// Stores a message in the queues that were found for it, or passes it to their scripts.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Fanout<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     replies: &'a mut DeferredReplies,
 }
@@ -37,7 +34,7 @@ impl Fanout<'_> {
     ) -> Result<PublishResult, PublishError> {
         let BatchItem { item, batch, .. } = new;
         for index in queues {
-            let queue = self.store.queue(*index);
+            let queue = self.core.queue(*index);
             // Deliver first, since messages that consumers can take do not count against the limit.
             if queue.settings().overflow() == Some(Overflow::Reject)
                 && queue.can_deliver()
@@ -45,14 +42,14 @@ impl Fanout<'_> {
                     .limits()
                     .is_full_for(item.form, item.content.of(&batch.data), 0)
             {
-                self.writer().finish_store(cx);
-                Scheduler::new(self.store, self.consumers, self.throttles).catch_up(cx, *index);
+                Writer::new(self.core, self.inbound).finish_store(cx);
+                Scheduler::new(self.core).catch_up(cx, *index);
             }
         }
         Ok(match queues {
             [] => PublishResult::Unroutable,
-            _ if self.store.space.is_full => {
-                self.store.ledgers().on_refused(queues, 1);
+            _ if self.core.space().is_full => {
+                self.core.ledgers().on_refused(queues, 1);
                 return Err(PublishError::Storage);
             }
 
@@ -69,7 +66,7 @@ impl Fanout<'_> {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let result = self.offer(cx, index, new, answer);
-        self.store.ledgers().on_publish(index, &result);
+        self.core.ledgers().on_publish(index, &result);
         result
     }
 
@@ -82,13 +79,15 @@ impl Fanout<'_> {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let BatchItem { item, batch, .. } = new;
-        self.admitter().check_pressure(cx, batch, &[index])?;
+        Admitter::new(self.core, self.inbound).check_pressure(cx, batch, &[index])?;
         let incoming = Incoming::new(item, &batch.data);
-        if !self.store.queue(index).holds_publishes() {
-            return self.writer().store_one(cx, index, &incoming);
+        if !self.core.queue(index).holds_publishes() {
+            return Writer::new(self.core, self.inbound).store_one(cx, index, &incoming);
         }
-        self.store.intake(index).check_message(&incoming)?;
-        if let Some(id) = self.admitter().early_duplicate(cx, index, &incoming) {
+        self.core.intake(index).check_message(&incoming)?;
+        if let Some(id) =
+            Admitter::new(self.core, self.inbound).early_duplicate(cx, index, &incoming)
+        {
             return Ok(PublishResult::Duplicate(id));
         }
         self.wait_for_script(index, new, answer);
@@ -108,11 +107,11 @@ impl Fanout<'_> {
         let incoming = Incoming::new(item, &batch.data);
         let mut targets = Vec::with_capacity(ids.len());
         for id in ids {
-            let checked = self.admitter().check_target(cx, *id, &incoming);
+            let checked = Admitter::new(self.core, self.inbound).check_target(cx, *id, &incoming);
             if checked.is_err()
-                && let Some(index) = self.store.index_of(*id)
+                && let Some(index) = self.core.index_of(*id)
             {
-                self.store.ledgers().on_refused(&[index], 1);
+                self.core.ledgers().on_refused(&[index], 1);
             }
             targets.push(checked?.0);
         }
@@ -134,18 +133,18 @@ impl Fanout<'_> {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let BatchItem { item, batch, .. } = new;
-        self.admitter()
+        Admitter::new(self.core, self.inbound)
             .check_pressure(cx, batch, queues)
-            .inspect_err(|_| self.store.ledgers().on_refused(queues, 1))?;
+            .inspect_err(|_| self.core.ledgers().on_refused(queues, 1))?;
         let incoming = Incoming::new(item, &batch.data);
-        let mut room = self.store.atomic_budget();
-        room.take_message(&incoming, &self.store.state.queues, queues.iter().copied())
-            .inspect_err(|_| self.store.ledgers().on_refused(queues, 1))?;
+        let mut room = self.core.atomic_budget();
+        room.take_message(&incoming, self.core.queues(), queues.iter().copied())
+            .inspect_err(|_| self.core.ledgers().on_refused(queues, 1))?;
         // Use one record: recovery may relocate the newest records, which would break references
         // between them.
-        let mut step = self.writer().begin_atomic(cx);
+        let mut step = Writer::new(self.core, self.inbound).begin_atomic(cx);
         let result = self.store_in_several(&mut step.cx(), queues, new, answer);
-        self.writer().commit_atomic(step);
+        Writer::new(self.core, self.inbound).commit_atomic(step);
         result
     }
 
@@ -163,31 +162,31 @@ impl Fanout<'_> {
         let (mut waits, mut refused) = (false, None);
         answer.stored_in = 0;
         for index in queues {
-            let id = self.store.queue(*index).identity().id;
-            let (index, keys) = match self.admitter().check_target(cx, id, &incoming) {
-                Ok(taken) => taken,
-                Err(error) => {
-                    self.admitter().refuse(*index, &incoming, error);
-                    self.store.ledgers().on_refused(&[*index], 1);
-                    refused = refused.or(Some(error));
-                    continue;
-                }
-            };
-            self.writer().finish_store(cx);
+            let id = self.core.queue(*index).identity().id;
+            let (index, keys) =
+                match Admitter::new(self.core, self.inbound).check_target(cx, id, &incoming) {
+                    Ok(taken) => taken,
+                    Err(error) => {
+                        Admitter::new(self.core, self.inbound).refuse(*index, &incoming, error);
+                        self.core.ledgers().on_refused(&[*index], 1);
+                        refused = refused.or(Some(error));
+                        continue;
+                    }
+                };
+            Writer::new(self.core, self.inbound).finish_store(cx);
             let Some(keys) = keys else {
                 self.wait_for_script(index, new, answer);
                 waits = true;
                 answer.stored_in += 1;
                 continue;
             };
-            if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
-                self.store.ledgers().on_duplicate(index);
+            if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
+                self.core.ledgers().on_duplicate(index);
                 duplicate = duplicate.or(Some(id));
                 answer.has_duplicate = true;
                 continue;
             }
-            let id = self
-                .writer()
+            let id = Writer::new(self.core, self.inbound)
                 .store_shared(cx, index, &keys, &incoming, &mut body);
             stored = stored.or(Some(id));
             answer.stored_in += 1;
@@ -210,7 +209,8 @@ impl Fanout<'_> {
         answer: &mut ReplyBuilder,
     ) {
         let pending_item = self.replies.defer(answer, at);
-        let Some(hooks) = &mut self.store.queue_mut(index).hooks else {
+        let core = &mut *self.core.changing(index);
+        let Some(hooks) = &mut core.queue_mut(index).hooks else {
             return;
         };
         let bytes = item.content.len as usize + WAITING_BYTES;
@@ -228,15 +228,6 @@ impl Fanout<'_> {
             data,
             bytes,
         });
-        self.store.touch(index);
-    }
-
-    fn writer(&mut self) -> Writer<'_> {
-        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
-    }
-
-    fn admitter(&mut self) -> Admitter<'_> {
-        Admitter::new(self.store, self.inbound)
     }
 }
 

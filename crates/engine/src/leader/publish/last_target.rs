@@ -54,9 +54,9 @@ impl LastTarget {
             .find_open(batch.vhost, name.text(&batch.data));
         self.name = Some(name);
         self.index = match found {
-            _ if store.space.is_full => Err(PublishError::Storage),
+            _ if store.space().is_full => Err(PublishError::Storage),
             None => Err(PublishError::QueueNotFound),
-            Some(index) if store.state.queues.at(index).is_dead_letter() => {
+            Some(index) if store.queue(index).is_dead_letter() => {
                 Err(PublishError::ReservedQueueName)
             }
             Some(index) => Ok(index),

@@ -17,8 +17,8 @@ use self::effects::RouteEffects;
 use self::fanout::{Fanout, WAITING_BYTES, watched};
 use self::last_target::LastTarget;
 use crate::leader::catalog::Catalog;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::deferred::{DIVERTED, DeferredReplies, ReplyBuilder, UNDECIDED};
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::Admitter;
@@ -26,15 +26,11 @@ use crate::leader::enqueue::import::MessageImporter;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::policy::Policies;
 use crate::leader::routing::{RouteScratch, Router};
-use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::throttle::registry::Throttles;
 
 /// Finds the queues of each message in a batch, and replies with the results.
 pub(crate) struct Publisher<'a> {
-    pub(crate) store: &'a mut QueueStore,
-    pub(crate) consumers: &'a mut Consumers,
-    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) core: &'a mut LeaderCore,
     pub(crate) inbound: &'a mut Inbound,
     pub(crate) routes: &'a mut RouteScratch,
     pub(crate) watches: &'a mut Watches,
@@ -45,7 +41,7 @@ pub(crate) struct Publisher<'a> {
 impl Publisher<'_> {
     pub(crate) fn on_publish(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &PublishBatch) {
         let begin = cx.journal.end();
-        let before = (self.store.stored, self.inbound.open.spilled);
+        let before = (self.core.stored(), self.inbound.open.spilled);
         let mut results = Vec::with_capacity(batch.items.len());
         let mut answer = ReplyBuilder::new(reply);
         let mut after = Lsn::ZERO;
@@ -57,22 +53,22 @@ impl Publisher<'_> {
                 PublishTarget::Route | PublishTarget::Topic => {
                     let stored = self.publish_routed(cx, new, &mut route, &mut answer);
                     for index in route.queues().unwrap_or_default() {
-                        after = after.max(self.store.queue(*index).last_lsn);
+                        after = after.max(self.core.queue(*index).last_lsn);
                     }
                     if item.target == PublishTarget::Topic {
                         // The exchange may have just been created.
-                        after = after.max(self.store.catalog_lsn);
+                        after = after.max(self.core.catalog_lsn());
                     }
                     stored.unwrap_or_else(PublishResult::Refused)
                 }
                 PublishTarget::Name(name) => {
-                    let index = target.admit(self.store, name, batch);
+                    let index = target.admit(self.core, name, batch);
                     if index.is_ok_and(|it| self.route_effects().divert(batch, at, it)) {
                         results.push(DIVERTED);
                         continue;
                     }
                     if let Ok(index) = index {
-                        after = after.max(self.store.queue(index).last_lsn);
+                        after = after.max(self.core.queue(index).last_lsn);
                     }
                     let stored =
                         index.and_then(|index| self.fanout().take_one(cx, index, new, &mut answer));
@@ -80,8 +76,8 @@ impl Publisher<'_> {
                 }
                 PublishTarget::Queues(routes) => {
                     let ids = routes_of(batch, routes);
-                    for index in ids.iter().filter_map(|id| self.store.index_of(*id)) {
-                        after = after.max(self.store.queue(index).last_lsn);
+                    for index in ids.iter().filter_map(|id| self.core.index_of(*id)) {
+                        after = after.max(self.core.queue(index).last_lsn);
                     }
                     let stored = match batch.as_of {
                         Some(as_of) => self.store_placed(cx, (ids, as_of), new, &mut answer),
@@ -91,26 +87,26 @@ impl Publisher<'_> {
                 }
             };
             if matches!(result, PublishResult::Refused(_)) {
-                after = after.max(self.store.catalog_lsn);
-                Admitter::new(self.store, self.inbound).add_reason(&mut answer.reasons, result);
+                after = after.max(self.core.catalog_lsn());
+                Admitter::new(self.core, self.inbound).add_reason(&mut answer.reasons, result);
             }
             results.push(result);
         }
-        self.writer().finish_store(cx);
-        self.store.metrics.on_publish(batch, &results);
+        Writer::new(self.core, self.inbound).finish_store(cx);
+        self.core.metrics_mut().on_publish(batch, &results);
         self.route_effects().emit_diverted(cx, reply);
         if results.iter().any(is_taken) {
             // Transient messages write no record.
             let end = cx.journal.end();
             after = if end == begin { after } else { end };
         }
-        let stored = self.store.stored - before.0;
+        let stored = self.core.stored() - before.0;
         let spilled = self.inbound.open.spilled - before.1;
         let is_stored = |result: &PublishResult| matches!(result, PublishResult::Stored(_));
         let is_all_spilled = spilled > 0 && spilled == stored && !answer.has_duplicate;
         if is_all_spilled && results.iter().all(is_stored) {
             // A restart removes spilled messages, so their confirms need no sync.
-            after = self.store.catalog_lsn;
+            after = self.core.catalog_lsn();
         }
         let after = if batch.confirm { after } else { Lsn::ZERO };
         self.replies.reply_to_publish(cx, answer, results, after);
@@ -127,17 +123,17 @@ impl Publisher<'_> {
         let is_topic = item.target == PublishTarget::Topic;
         if is_topic {
             let content = Content::new(item.form, item.content.of(&batch.data));
-            self.catalog()
+            Catalog::new(self.core, self.routes, self.watches, self.policies)
                 .open_published_topic(cx, batch.vhost, content.exchange())?;
         }
-        self.router().find_route(batch, item, route);
+        Router::new(self.core.state(), self.watches, self.routes).find_route(batch, item, route);
         self.routes.charge_copies(route.copies());
         if let Some(exchange) = route.exchange {
             self.route_effects()
                 .count_publish(cx, new, exchange, route.copies());
         }
         let (mut queues, own) = (route.queues()?, &mut Vec::new());
-        if self.store.config.has_groups {
+        if self.core.config().has_groups {
             own.extend(
                 queues
                     .iter()
@@ -188,12 +184,12 @@ impl Publisher<'_> {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         if let [id] = ids {
-            let index = self.store.lookup().placed(*id, as_of)?;
+            let index = self.core.lookup().placed(*id, as_of)?;
             return self.fanout().store_routed(cx, &[index], new, answer);
         }
         let (mut queues, mut missing) = (Vec::with_capacity(ids.len()), Vec::new());
         for id in ids {
-            match self.store.lookup().placed(*id, as_of) {
+            match self.core.lookup().placed(*id, as_of) {
                 Err(PublishError::QueueNotFound) => missing.push(*id),
                 found => queues.push(found?),
             }
@@ -222,27 +218,28 @@ impl Publisher<'_> {
             match item.target {
                 PublishTarget::Refused(_) => {}
                 PublishTarget::Route | PublishTarget::Topic => {
-                    self.router().find_route(batch, item, &mut route);
+                    Router::new(self.core.state(), self.watches, self.routes)
+                        .find_route(batch, item, &mut route);
                     for index in route.queues().unwrap_or_default() {
                         count(*index, bytes);
                     }
                 }
                 PublishTarget::Name(name) => {
-                    if let Ok(index) = target.find(self.store, name, batch) {
+                    if let Ok(index) = target.find(self.core, name, batch) {
                         count(index, bytes);
                     }
                 }
                 PublishTarget::Queues(routes) => {
                     let ids = routes_of(batch, routes).iter();
-                    for index in ids.filter_map(|id| self.store.index_of(*id)) {
+                    for index in ids.filter_map(|id| self.core.index_of(*id)) {
                         count(index, bytes);
                     }
                 }
             }
         }
-        let limits = &self.store.config.limits;
+        let limits = &self.core.config().limits;
         let has_capacity = more.iter().all(|(&index, &(messages, bytes))| {
-            let Some(hooks) = &self.store.queue(index).hooks else {
+            let Some(hooks) = &self.core.queue(index).hooks else {
                 return true;
             };
             let held = hooks.held;
@@ -252,39 +249,21 @@ impl Publisher<'_> {
                     && held.bytes + bytes <= limits.script_waiting_bytes_max)
         });
         for (index, (messages, _)) in more.into_iter().filter(|_| !has_capacity) {
-            self.store.ledgers().on_refused(&[index], messages);
+            self.core.ledgers().on_refused(&[index], messages);
         }
         has_capacity
     }
 
     pub(crate) fn importer(&mut self) -> MessageImporter<'_> {
-        MessageImporter::new(self.store, self.consumers, self.throttles, self.inbound)
-    }
-
-    fn route_effects(&mut self) -> RouteEffects<'_> {
-        RouteEffects::new(self.store, self.consumers, self.routes, self.watches)
+        MessageImporter::new(self.core, self.inbound)
     }
 
     fn fanout(&mut self) -> Fanout<'_> {
-        Fanout::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.inbound,
-            self.replies,
-        )
+        Fanout::new(self.core, self.inbound, self.replies)
     }
 
-    fn writer(&mut self) -> Writer<'_> {
-        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
-    }
-
-    fn catalog(&mut self) -> Catalog<'_> {
-        Catalog::new(self.store, self.routes, self.watches, self.policies)
-    }
-
-    fn router(&mut self) -> Router<'_> {
-        Router::new(&self.store.state, self.watches, self.routes)
+    fn route_effects(&mut self) -> RouteEffects<'_> {
+        RouteEffects::new(self.core, self.routes, self.watches)
     }
 }
 

@@ -11,32 +11,31 @@ use super::reclassify::Reclassifier;
 use super::{ScriptJobs, ScriptPurpose, Scripts};
 use crate::leader::classify;
 use crate::leader::classify::{Classifier, Faulted, JOB_BYTES, JOB_CALLS, no_result};
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::Admitter;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::scripts::hooks::{UnscriptedPublish, next_try};
-use crate::leader::store::QueueStore;
-use crate::throttle::registry::Throttles;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 
 /// Handles `on_enqueue` for new messages.
 #[derive(derive_more::Constructor)]
 pub(crate) struct EnqueueHook<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     scripts: &'a mut Scripts,
     replies: &'a mut DeferredReplies,
 }
 
+changes_queues!(EnqueueHook, core);
+
 impl EnqueueHook<'_> {
     /// Sends the next new messages to the host, or stores them unchanged if there is no script.
     pub(super) fn begin_enqueue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         let id = queue.identity().id;
         let Some(hooks) = &mut queue.hooks else {
             return;
@@ -61,7 +60,7 @@ impl EnqueueHook<'_> {
         hooks.out.publish = true;
         let calls = items.iter().map(call_of).collect();
         let purpose = ScriptPurpose::Publish(id, items);
-        ScriptJobs::new(self.store, self.scripts).send_job_of(
+        ScriptJobs::new(self.core, self.scripts).send_job_of(
             index,
             ScriptTask::Enqueue(calls),
             purpose,
@@ -76,10 +75,10 @@ impl EnqueueHook<'_> {
         job: &ScriptJob,
         results: Vec<Result<Classification, ScriptFault>>,
     ) {
-        let Some(index) = self.store.index_of(queue) else {
+        let Some(index) = self.core.index_of(queue) else {
             return;
         };
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         let version = classify::version_of(queue, &job.scripts);
         if let Some(hooks) = &mut queue.hooks {
             hooks.out.publish = false;
@@ -97,34 +96,34 @@ impl EnqueueHook<'_> {
         results: Vec<Result<Classification, ScriptFault>>,
         version: u64,
     ) {
-        if let Some(hooks) = &mut self.store.queue_mut(index).hooks {
+        if let Some(hooks) = &mut self.core.queue_mut(index).hooks {
             for item in &items {
                 hooks.held.messages -= 1;
                 hooks.held.bytes -= item.bytes;
             }
         }
+        let this = &mut *self.changing(index);
         let mut results = results.into_iter();
         let mut decided = Vec::with_capacity(items.len());
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
-            let stored = self.store_as_decided(cx, index, &item, result, version);
-            self.store.ledgers().on_publish(index, &stored);
+            let stored = this.store_as_decided(cx, index, &item, result, version);
+            this.core.ledgers().on_publish(index, &stored);
             decided.push((
                 item.pending_item,
                 stored.unwrap_or_else(PublishResult::Refused),
             ));
         }
-        self.writer().finish_store(cx);
-        Reclassifier::new(self.store, self.scripts).dead_letter_unclassified(cx, index);
+        Writer::new(this.core, this.inbound).finish_store(cx);
+        Reclassifier::new(this.core, this.scripts).dead_letter_unclassified(cx, index);
         let after = cx.journal.end();
         for (pending_item, result) in decided {
             let mut reasons = Reasons::default();
-            self.admitter().add_reason(&mut reasons, result);
-            let replies = &mut self.replies;
+            Admitter::new(this.core, this.inbound).add_reason(&mut reasons, result);
+            let replies = &mut this.replies;
             replies.note_limits(pending_item, reasons);
             replies.decide_publish(cx, pending_item, result, after);
         }
-        self.store.touch(index);
     }
 
     fn store_as_decided(
@@ -135,7 +134,7 @@ impl EnqueueHook<'_> {
         result: Result<Classification, ScriptFault>,
         version: u64,
     ) -> Result<PublishResult, PublishError> {
-        if self.store.space.is_full {
+        if self.core.space().is_full {
             return Err(PublishError::Storage);
         }
         let mut new = Incoming::new(&waiting.item, &waiting.data);
@@ -148,12 +147,12 @@ impl EnqueueHook<'_> {
                     new.key = key;
                 }
                 new.weight = classification.weight.unwrap_or(new.weight);
-                self.writer().store_one(cx, index, &new)
+                Writer::new(self.core, self.inbound).store_one(cx, index, &new)
             }
             Err(fault) => {
                 let faulted = Faulted::of(fault);
-                Classifier::new(self.store).note_script_error(index, &faulted.error);
-                match self.store.queue(index).settings().script_failure {
+                Classifier::new(self.core).note_script_error(index, &faulted.error);
+                match self.core.queue(index).settings().script_failure {
                     ScriptFailure::Reject if faulted.timed_out => Err(PublishError::ScriptTimedOut),
                     ScriptFailure::Reject => {
                         if waiting.item.form != Form::Fila {
@@ -178,20 +177,20 @@ impl EnqueueHook<'_> {
         faulted: Faulted,
         version: u64,
     ) -> Result<PublishResult, PublishError> {
-        self.writer().store_into(cx, index);
-        let (keys, mut parked) = self.store.intake(index).keys_before_script(&new)?;
-        if let Some(id) = self.store.remembered(cx, index, keys.dedup) {
+        Writer::new(self.core, self.inbound).store_into(cx, index);
+        let (keys, mut parked) = self.core.intake(index).keys_before_script(&new)?;
+        if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
-        self.admitter().check_room(index, &new)?;
+        Admitter::new(self.core, self.inbound).check_room(index, &new)?;
         let timeouts = u32::from(faulted.timed_out);
         (parked.known.tries, parked.known.timeouts) = (1, timeouts);
         parked.known.version = version;
-        parked.next = next_try(self.store.queue(index), version, timeouts, cx.now);
+        parked.next = next_try(self.core.queue(index), version, timeouts, cx.now);
         parked.error = faulted.error;
         new.parked = Some(parked);
-        let id = self.writer().store_message(cx, index, &new, &keys, None);
-        let queue = self.store.queue(index);
+        let id = Writer::new(self.core, self.inbound).store_message(cx, index, &new, &keys, None);
+        let queue = self.core.queue(index);
         let after = queue.settings().park_dead_letter_after;
         if after == 1
             && let Some(slot) = queue.parking.newest()
@@ -199,14 +198,6 @@ impl EnqueueHook<'_> {
             self.scripts.too_many_tries.push(slot);
         }
         Ok(PublishResult::Stored(id))
-    }
-
-    fn writer(&mut self) -> Writer<'_> {
-        Writer::new(self.store, self.consumers, self.throttles, self.inbound)
-    }
-
-    fn admitter(&mut self) -> Admitter<'_> {
-        Admitter::new(self.store, self.inbound)
     }
 }
 

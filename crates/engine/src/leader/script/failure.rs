@@ -8,20 +8,19 @@ use tanda_model::{
 
 use super::{ScriptJobs, ScriptPurpose, Scripts};
 use crate::leader::classify::{Classifier, Faulted, JOB_BYTES, JOB_CALLS, no_result};
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::queue::scripts::hooks::{Failing, ScriptCalls};
 use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
-use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::leader::store::messages::Retry;
 use crate::state::queue::entries::{Flags, Location};
 
 /// Handles `on_failure`.
 #[derive(derive_more::Constructor)]
 pub(crate) struct FailureHook<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
+    core: &'a mut LeaderCore,
     scripts: &'a mut Scripts,
     replies: &'a mut DeferredReplies,
 }
@@ -29,7 +28,7 @@ pub(crate) struct FailureHook<'a> {
 impl FailureHook<'_> {
     /// Sends the next failures to the host, or applies the retry policy if there is no script.
     pub(super) fn begin_failure(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
         let Some(hooks) = &mut queue.hooks else {
             return;
         };
@@ -57,7 +56,7 @@ impl FailureHook<'_> {
             .map(|it| ScriptCalls(queue).failure_call(it))
             .collect();
         let purpose = ScriptPurpose::Failure(queue.identity().id, items);
-        ScriptJobs::new(self.store, self.scripts).send_job_of(
+        ScriptJobs::new(self.core, self.scripts).send_job_of(
             index,
             ScriptTask::Failure(calls),
             purpose,
@@ -71,10 +70,10 @@ impl FailureHook<'_> {
         items: Vec<Failing>,
         outcome: ScriptOutcome,
     ) {
-        let Some(index) = self.store.index_of(queue) else {
+        let Some(index) = self.core.index_of(queue) else {
             return;
         };
-        if let Some(hooks) = &mut self.store.queue_mut(index).hooks {
+        if let Some(hooks) = &mut self.core.queue_mut(index).hooks {
             hooks.out.failure = false;
         }
         let results = match outcome {
@@ -98,7 +97,7 @@ impl FailureHook<'_> {
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let decision = result.unwrap_or_else(|fault| {
-                Classifier::new(self.store).note_script_error(index, &Faulted::of(fault).error);
+                Classifier::new(self.core).note_script_error(index, &Faulted::of(fault).error);
                 None
             });
             let is_here = self.decide(cx.now, index, &item, decision, &mut scratch);
@@ -107,13 +106,10 @@ impl FailureHook<'_> {
                     .map(|pending_item| (pending_item, is_here)),
             );
         }
-        self.outcomes().finish_settle(cx, index, &mut scratch);
-        self.store
-            .agenda
-            .check_overflow_later(self.store.state.queues.at_mut(index));
+        LeaseOutcomes::new(self.core).finish_settle(cx, index, &mut scratch);
+        self.core.changing(index).check_overflow_later(index);
 
-        self.store.touch(index);
-        let after = self.store.queue(index).last_lsn;
+        let after = self.core.queue(index).last_lsn;
         for (pending_item, is_here) in deferred_replies {
             let gone = SettleError::MessageNotFound;
             let result = if is_here { Ok(Millis(0)) } else { Err(gone) };
@@ -130,7 +126,7 @@ impl FailureHook<'_> {
         decision: Option<Decision>,
         scratch: &mut SettleScratch,
     ) -> bool {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let slot = failing.slot;
         let entry = queue.entries.live(slot);
         let Some(entry) =
@@ -142,13 +138,13 @@ impl FailureHook<'_> {
         let delay_ms = failing.retry_after_ms;
         let due = match decision {
             None => self
-                .store
+                .core
                 .messages()
                 .fail(index, slot, Retry { now, delay_ms }),
             Some(Decision::Retry { delay_ms: wanted }) => {
                 let delay_ms = delay_ms.or(wanted);
                 Some(
-                    self.store
+                    self.core
                         .messages()
                         .retry(index, slot, Retry { now, delay_ms }),
                 )
@@ -162,14 +158,10 @@ impl FailureHook<'_> {
         };
         match due {
             Some(due) => scratch.push_failed(position, due),
-            None => self
-                .outcomes()
-                .set_dead(index, slot, reason, &failing.error, scratch),
+            None => {
+                LeaseOutcomes::new(self.core).set_dead(index, slot, reason, &failing.error, scratch)
+            }
         }
         true
-    }
-
-    fn outcomes(&mut self) -> LeaseOutcomes<'_> {
-        LeaseOutcomes::new(self.store, self.consumers)
     }
 }

@@ -39,6 +39,7 @@ use crate::leader::jobs::Job;
 use crate::leader::jobs::candidates::{Candidate, Candidates};
 use crate::leader::queue::scripts::hooks::{Failing, ScriptCalls, UnscriptedPublish};
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::state::queue::entries::Slot;
 
 /// Messages handled without a script in one step.
@@ -104,11 +105,13 @@ pub(crate) struct ScriptJobs<'a> {
     scripts: &'a mut Scripts,
 }
 
+changes_queues!(ScriptJobs, store);
+
 impl ScriptJobs<'_> {
     /// Applies the scripts in a queue's configuration.
     pub(crate) fn set_scripts(&mut self, index: QueueIndex) {
         let id = self.store.queue(index).identity().id;
-        self.store.agenda.policies.new_scripts.remove(&id);
+        self.store.agenda_mut().policies.new_scripts.remove(&id);
         let queue = self.store.queue_mut(index);
         let (on_enqueue, on_failure) = (&queue.settings().on_enqueue, &queue.settings().on_failure);
         let needed = on_enqueue.is_some() || on_failure.is_some();
@@ -137,18 +140,18 @@ impl ScriptJobs<'_> {
 
     /// Installs changed scripts. A new `on_enqueue` tries the parked messages again.
     pub(crate) fn replace_scripts(&mut self, index: QueueIndex, has_new_on_enqueue: bool) {
-        self.set_scripts(index);
+        let this = &mut *self.changing(index);
+        this.set_scripts(index);
         if has_new_on_enqueue {
-            let queue = self.store.queue_mut(index);
+            let queue = this.store.queue_mut(index);
             queue.parking.try_all_soon(queue.state.next_position());
         }
-        self.store.touch(index);
     }
 
     /// Installs the scripts that policies have changed.
     #[inline]
     pub(super) fn follow_policies(&mut self) {
-        while let Some(id) = self.store.agenda.policies.new_scripts.pop_first() {
+        while let Some(id) = self.store.agenda_mut().policies.new_scripts.pop_first() {
             if let Some(index) = self.store.index_of(id) {
                 let queue = self.store.queue(index);
                 let running = queue
@@ -183,7 +186,7 @@ impl ScriptJobs<'_> {
         };
         let config = self
             .store
-            .state
+            .state()
             .runtime_config
             .table(self.store.config_scope(vhost));
         self.scripts.newest_ticket += 1;
@@ -232,7 +235,10 @@ impl ScriptJobs<'_> {
             self.scripts.hooked -= 1;
         }
         if listed {
-            self.store.agenda.scripts.retain(|other| *other != index);
+            self.store
+                .agenda_mut()
+                .scripts
+                .retain(|other| *other != index);
         }
         let of_queue = |purpose: &ScriptPurpose| match purpose {
             ScriptPurpose::Publish(queue, _)
@@ -252,7 +258,7 @@ impl ScriptJobs<'_> {
                 ScriptPurpose::Reclassify(..) | ScriptPurpose::Check(..) => {}
             }
         }
-        let after = self.store.catalog_lsn;
+        let after = self.store.catalog_lsn();
         for it in waiting {
             let gone = PublishResult::Refused(PublishError::QueueNotFound);
             replies.decide_publish(cx, it.pending_item, gone, after);
@@ -293,7 +299,7 @@ impl ScriptJobs<'_> {
         let candidates = candidates.list;
         let from = job.queue.and_then(|id| self.store.index_of(id));
         let Some((from, to)) =
-            from.and_then(|from| Some((from, self.store.state.queues.source_of(from)?)))
+            from.and_then(|from| Some((from, self.store.queues().source_of(from)?)))
         else {
             return;
         };

@@ -19,6 +19,7 @@ use crate::leader::context::Cx;
 use crate::leader::queue::scripts::hooks::{ScriptCalls, next_try};
 use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::messages::Move;
 use crate::leader::x_death::death::Reason;
 use crate::record::MoveReason;
@@ -40,11 +41,13 @@ pub(crate) struct Reclassifier<'a> {
     scripts: &'a mut Scripts,
 }
 
+changes_queues!(Reclassifier, store);
+
 impl Reclassifier<'_> {
     /// Sends the next due unclassified messages to the host, or applies the producer's values if
     /// there is no script.
     pub(super) fn begin_reclassify(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let slice = self.store.config.slice();
+        let slice = self.store.config().slice();
         let queue = self.store.queue_mut(index);
         let Some(hooks) = &queue.hooks else { return };
         if hooks.out.reclassify || !queue.parking.has_soon() {
@@ -239,20 +242,18 @@ impl Reclassifier<'_> {
     }
 
     fn finish_tries(&mut self, cx: &mut Cx<'_>, index: QueueIndex, mut tried: Tried) {
-        Classifier::new(self.store).finish_classified(cx, index, &mut tried.record);
-        self.dead_letter_unclassified(cx, index);
-        let queue = self.store.queue_mut(index);
+        let this = &mut *self.changing(index);
+        Classifier::new(this.store).finish_classified(cx, index, &mut tried.record);
+        this.dead_letter_unclassified(cx, index);
+        let queue = this.store.queue_mut(index);
         queue.parking.late_duplicates += tried.duplicates.len() as u64;
-        self.store.messages().remove_all(
+        this.store.messages().remove_all(
             cx,
             index,
             &tried.duplicates,
             DepartureReason::LateDuplicate,
         );
-        self.store
-            .agenda
-            .check_overflow_later(self.store.state.queues.at_mut(index));
-        self.store.touch(index);
+        this.store.check_overflow_later(index);
     }
 
     /// Dead-letters unclassified messages with too many failed attempts.
@@ -274,11 +275,10 @@ impl Reclassifier<'_> {
                 causes.push(*slot, DeadLetterReason::Unclassified, error.as_bytes());
             }
             Classifier::new(self.store).store_causes(cx, index, &mut causes);
-            let (queue, why) = (
-                self.store.state.queues.at_mut(index),
-                DeadLetterReason::Unclassified,
-            );
-            self.store.metrics.on_dead_letters(queue, why, slots.len());
+            let why = DeadLetterReason::Unclassified;
+            self.store
+                .accounting()
+                .on_dead_letters(index, why, slots.len());
             self.store
                 .history(index)
                 .record(&slots, EventKind::DeadLettered(why));

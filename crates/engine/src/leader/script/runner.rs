@@ -7,14 +7,13 @@ use super::enqueue::EnqueueHook;
 use super::failure::FailureHook;
 use super::reclassify::Reclassifier;
 use super::{AfterCheck, STEP_MESSAGES, ScriptPurpose, Scripts, enqueue_results};
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::jobs::Job;
 use crate::leader::jobs::redrive::{FinishedJob, Redriver};
-use crate::leader::store::QueueStore;
-use crate::throttle::registry::Throttles;
+use crate::leader::store::guard::ChangesQueues;
 
 /// Queues served per step.
 const STEP_QUEUES: usize = 64;
@@ -32,9 +31,7 @@ pub(crate) enum AfterScript {
 /// Passes waiting work and results to the handler of each hook.
 #[derive(derive_more::Constructor)]
 pub(crate) struct ScriptRunner<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     scripts: &'a mut Scripts,
     replies: &'a mut DeferredReplies,
@@ -43,19 +40,20 @@ pub(crate) struct ScriptRunner<'a> {
 impl ScriptRunner<'_> {
     /// Starts the queues' pending script work, and completes work whose script was removed.
     pub(crate) fn run_scripts(&mut self, cx: &mut Cx<'_>) {
-        super::ScriptJobs::new(self.store, self.scripts).follow_policies();
-        for _ in 0..STEP_QUEUES.min(self.store.agenda.scripts.len()) {
-            let Some(index) = self.store.agenda.scripts.pop_front() else {
+        super::ScriptJobs::new(self.core, self.scripts).follow_policies();
+        for _ in 0..STEP_QUEUES.min(self.core.agenda().scripts.len()) {
+            let Some(index) = self.core.agenda_mut().scripts.pop_front() else {
                 break;
             };
-            if let Some(hooks) = &mut self.store.queue_mut(index).hooks {
+            let core = &mut *self.core.changing(index);
+            if let Some(hooks) = &mut core.queue_mut(index).hooks {
                 hooks.listed = false;
             }
-            self.enqueue_hook().begin_enqueue(cx, index);
-            self.failure_hook().begin_failure(cx, index);
-            self.reclassifier().begin_reclassify(cx, index);
-            self.store.queue_mut(index).release_stopped(STEP_MESSAGES);
-            self.store.touch(index);
+            EnqueueHook::new(core, self.inbound, self.scripts, self.replies)
+                .begin_enqueue(cx, index);
+            FailureHook::new(core, self.scripts, self.replies).begin_failure(cx, index);
+            Reclassifier::new(core, self.scripts).begin_reclassify(cx, index);
+            core.queue_mut(index).release_stopped(STEP_MESSAGES);
         }
     }
 
@@ -85,16 +83,11 @@ impl ScriptRunner<'_> {
                 }
             }
             ScriptPurpose::Publish(queue, items) => {
-                self.enqueue_hook().on_enqueue_done(
-                    cx,
-                    queue,
-                    items,
-                    &job,
-                    enqueue_results(outcome),
-                );
+                EnqueueHook::new(self.core, self.inbound, self.scripts, self.replies)
+                    .on_enqueue_done(cx, queue, items, &job, enqueue_results(outcome));
             }
             ScriptPurpose::Reclassify(queue, tried) => {
-                self.reclassifier().on_reclassified(
+                Reclassifier::new(self.core, self.scripts).on_reclassified(
                     cx,
                     queue,
                     tried,
@@ -102,36 +95,17 @@ impl ScriptRunner<'_> {
                     enqueue_results(outcome),
                 );
             }
-            ScriptPurpose::Failure(queue, items) => self
-                .failure_hook()
-                .on_failure_done(cx, queue, items, outcome),
+            ScriptPurpose::Failure(queue, items) => {
+                FailureHook::new(self.core, self.scripts, self.replies)
+                    .on_failure_done(cx, queue, items, outcome)
+            }
             ScriptPurpose::Redrive(work, candidates) => {
                 let results = enqueue_results(outcome);
                 let ran = FinishedJob { job: &job, results };
-                let job = Redriver::new(self.store, self.throttles)
-                    .on_redrive_done(cx, *work, candidates, ran)?;
+                let job = Redriver::new(self.core).on_redrive_done(cx, *work, candidates, ran)?;
                 return Some(AfterScript::Resume(Box::new(job)));
             }
         }
         None
-    }
-
-    fn enqueue_hook(&mut self) -> EnqueueHook<'_> {
-        EnqueueHook::new(
-            self.store,
-            self.consumers,
-            self.throttles,
-            self.inbound,
-            self.scripts,
-            self.replies,
-        )
-    }
-
-    fn failure_hook(&mut self) -> FailureHook<'_> {
-        FailureHook::new(self.store, self.consumers, self.scripts, self.replies)
-    }
-
-    fn reclassifier(&mut self) -> Reclassifier<'_> {
-        Reclassifier::new(self.store, self.scripts)
     }
 }

@@ -13,19 +13,18 @@ use tanda_model::{
 };
 
 use self::outcome::{LeaseOutcomes, SettleScratch};
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::deferred::{DeferredReplies, PendingItem, ReplyBuilder};
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::queue::scripts::hooks::Failing;
-use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::messages::Retry;
 use crate::record::POSITIONS_MAX;
-use crate::throttle::registry::Throttles;
 
 /// The reply to a settle request, while it is built.
 struct SettleReplies {
@@ -38,18 +37,18 @@ struct SettleReplies {
 /// Settles the leases that a client names, and those that time out.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Settlements<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     replies: &'a mut DeferredReplies,
     settle_scratch: &'a mut SettleScratch,
 }
 
+changes_queues!(Settlements, core);
+
 impl Settlements<'_> {
     pub(crate) fn on_settle(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &SettleBatch) {
-        let sender = self.consumers.conn(reply.conn).map(|it| it.holder);
+        let sender = self.core.consumers.conn(reply.conn).map(|it| it.holder);
         let mut replies = SettleReplies {
-            sender: sender.filter(|_| self.store.config.supports(Feature::ExtendedSettlements)),
+            sender: sender.filter(|_| self.core.config().supports(Feature::ExtendedSettlements)),
             results: Vec::with_capacity(batch.items.len()),
             answer: ReplyBuilder::new(reply),
         };
@@ -60,8 +59,8 @@ impl Settlements<'_> {
             let same = |item: &&SettleItem| batch.is_same_queue(first.queue, item.queue);
             let run = rest.iter().take_while(same).count();
             let (items, others) = rest.split_at(run);
-            let index = self.store.lookup().settle_queue(first, batch);
-            if index.is_some_and(|it| self.store.lookup().is_locked_for(first, it, reply.conn)) {
+            let index = self.core.lookup().settle_queue(first, batch);
+            if index.is_some_and(|it| self.core.lookup().is_locked_for(first, it, reply.conn)) {
                 let refusals = items.iter().map(|item| {
                     if let Settlement::Refused(error) = item.settlement {
                         return Err(error);
@@ -92,7 +91,7 @@ impl Settlements<'_> {
             results,
             answer,
         } = replies;
-        let missing = self.store.lookup().missing_lease(index);
+        let missing = self.core.lookup().missing_lease(index);
         let Some(index) = index.filter(|_| missing != SettleError::Elsewhere) else {
             results.extend(items.iter().map(|item| match item.settlement {
                 // Do not reveal to an unauthorized client whether the queue exists.
@@ -109,39 +108,43 @@ impl Settlements<'_> {
                 | Settlement::Nack { .. }
                 | Settlement::Extend { .. } => Err(missing),
             }));
-            return self.store.catalog_lsn;
+            return self.core.catalog_lsn();
         };
-        let mut scratch = core::mem::take(self.settle_scratch);
+        let mut this = self.changing(index);
+        let mut scratch = core::mem::take(this.settle_scratch);
         for items in items.chunks(POSITIONS_MAX) {
             for item in items {
-                let (queue, holders) = (self.store.queue(index), &self.consumers.holders);
+                let (queue, holders) = (this.core.store.queue(index), &this.core.consumers.holders);
                 if sender.is_some_and(|it| holders.is_superseded(it, queue, item)) {
                     results.push(Err(SettleError::Superseded));
                     continue;
                 }
                 let item = &RetryRules(queue).interpret(item);
-                if let Some(lease) = self.lease_for_script(index, item) {
-                    let pending_item = self.replies.defer(answer, results.len());
-                    self.outcomes().record(index, lease, item.settlement, data);
-                    self.defer_nack_to_script(index, lease, pending_item, item, data);
+                if let Some(lease) = this.lease_for_script(index, item) {
+                    let pending_item = this.replies.defer(answer, results.len());
+                    LeaseOutcomes::new(this.core).record(index, lease, item.settlement, data);
+                    this.defer_nack_to_script(index, lease, pending_item, item, data);
                     // Placeholder until the script decides.
                     results.push(Ok(Millis(0)));
                     continue;
                 }
-                results.push(
-                    self.outcomes()
-                        .settle_one(cx.now, index, item, data, &mut scratch),
-                );
+                results.push(LeaseOutcomes::new(this.core).settle_one(
+                    cx.now,
+                    index,
+                    item,
+                    data,
+                    &mut scratch,
+                ));
             }
-            self.outcomes().finish_settle(cx, index, &mut scratch);
+            LeaseOutcomes::new(this.core).finish_settle(cx, index, &mut scratch);
         }
         let any_requeued = core::mem::take(&mut scratch.any_requeued);
-        *self.settle_scratch = scratch;
+        *this.settle_scratch = scratch;
         if any_requeued {
-            self.trimmer().trim_after_requeue(cx, index);
+            Trimmer::new(this.core).trim_after_requeue(cx, index);
         }
-        self.store.touch(index);
-        let queue = self.store.queue(index);
+        drop(this);
+        let queue = self.core.store.queue(index);
         if queue.is_fast() && queue.settings().ordering == Ordering::None {
             Lsn::ZERO
         } else {
@@ -151,7 +154,7 @@ impl Settlements<'_> {
 
     /// The failed lease, if `on_failure` decides what happens to it.
     fn lease_for_script(&self, index: QueueIndex, item: &SettleItem) -> Option<Lease> {
-        let queue = self.store.queue(index);
+        let queue = self.core.queue(index);
         let fails = matches!(item.settlement, Settlement::Fail { .. });
         let lease = (fails && queue.decides_failures())
             .then(|| queue.leases.settled_by(&queue.entries, item))?;
@@ -173,7 +176,7 @@ impl Settlements<'_> {
         else {
             return;
         };
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.queue_mut(index);
 
         let Some(hooks) = &mut queue.hooks else {
             return;
@@ -192,7 +195,7 @@ impl Settlements<'_> {
             retry_after_ms,
             pending_item: Some(pending_item),
         });
-        FlowControl::new(self.store, self.consumers).on_settled(lease.consumer, lease.slot);
+        self.core.flow().on_settled(lease.consumer, lease.slot);
     }
 
     /// Fails at most `budget` expired leases. Reclaim-grace leases end without counting a failure.
@@ -201,7 +204,7 @@ impl Settlements<'_> {
         scratch.causes.begin_step();
         let mut any_requeued = false;
         for _ in 0..budget {
-            let queue = self.store.state.queues.at_mut(index);
+            let QueueParts { queue, config, .. } = self.core.store.queue_parts(index);
             let Some(slot) = queue.leases.pop_ended(&queue.state.entries, cx.now) else {
                 break;
             };
@@ -209,23 +212,23 @@ impl Settlements<'_> {
             let Some(lease) = queue.leases.find(id) else {
                 continue;
             };
-            if lease.is_reclaim() && !self.store.config.is_replicated {
+            if lease.is_reclaim() && !config.is_replicated {
                 queue.requeue(slot, None);
                 continue;
             }
-            let consumer = self.consumers.identify(lease.consumer);
-            self.store
+            let consumer = self.core.consumers.identify(lease.consumer);
+            self.core
                 .history(index)
                 .record_by(slot, EventKind::LeaseExpired, consumer, &[]);
-            let queue = self.store.state.queues.at_mut(index);
+            let queue = self.core.store.queue_mut(index);
             let is_spent = RetryRules(queue).is_over_delivery_limit(slot, RequeueCause::Failed);
             if lease.is_reclaim() && !is_spent {
-                (scratch.requeues).requeue(self.store, cx.now, index, slot, RequeueCause::Failed);
+                (scratch.requeues).requeue(self.core, cx.now, index, slot, RequeueCause::Failed);
                 any_requeued = true;
                 continue;
             }
-            self.consumers.on_lease_ended(lease.consumer);
-            self.consumers.holders.on_ended(queue, id, lease);
+            self.core.consumers.on_lease_ended(lease.consumer);
+            self.core.consumers.holders.on_ended(queue, id, lease);
             if queue.decides_failures() && !lease.is_reclaim() && !is_spent {
                 queue.defer_failure_to_script(Failing {
                     slot,
@@ -244,7 +247,7 @@ impl Settlements<'_> {
             }
             let (now, delay_ms) = (cx.now, None);
             match self
-                .store
+                .core
                 .messages()
                 .fail(index, slot, Retry { now, delay_ms })
             {
@@ -254,24 +257,15 @@ impl Settlements<'_> {
                 }
                 None => {
                     let reason = DeadLetterReason::LeaseExpired;
-                    self.outcomes()
-                        .set_dead(index, slot, reason, &[], &mut scratch);
+                    LeaseOutcomes::new(self.core).set_dead(index, slot, reason, &[], &mut scratch);
                 }
             }
         }
-        self.outcomes().finish_settle(cx, index, &mut scratch);
+        LeaseOutcomes::new(self.core).finish_settle(cx, index, &mut scratch);
         *self.settle_scratch = scratch;
         if any_requeued {
-            self.trimmer().trim_after_requeue(cx, index);
+            Trimmer::new(self.core).trim_after_requeue(cx, index);
         }
-    }
-
-    fn outcomes(&mut self) -> LeaseOutcomes<'_> {
-        LeaseOutcomes::new(self.store, self.consumers)
-    }
-
-    fn trimmer(&mut self) -> Trimmer<'_> {
-        Trimmer::new(self.store, self.consumers, self.throttles)
     }
 }
 

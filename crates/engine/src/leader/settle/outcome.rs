@@ -12,13 +12,11 @@ use super::requeues::Requeues;
 use super::settled_lease;
 use crate::leader::classify::Classifier;
 use crate::leader::classify::causes::Causes;
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::flow::FlowControl;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::leases::{LEASE_MS_MAX, Lease};
-use crate::leader::store::QueueStore;
 use crate::leader::store::lease_log::Timed;
 use crate::leader::store::messages::{Messages, Move, Retry};
 use crate::leader::store::recorder::Recorder;
@@ -68,8 +66,7 @@ impl SettleScratch {
 /// Ends leases, and collects the changes in a [`SettleScratch`] until they are logged.
 #[derive(derive_more::Constructor)]
 pub(crate) struct LeaseOutcomes<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
+    core: &'a mut LeaderCore,
 }
 
 impl LeaseOutcomes<'_> {
@@ -81,13 +78,13 @@ impl LeaseOutcomes<'_> {
         data: &[u8],
         scratch: &mut SettleScratch,
     ) -> SettleResult {
-        let mut queue = self.store.state.queues.at_mut(index);
+        let mut queue = self.core.store.queue_mut(index);
         let lease = settled_lease(queue, item)
-            .inspect_err(|_| self.consumers.cancelled.on_settled(item))?;
+            .inspect_err(|_| self.core.consumers.cancelled.on_settled(item))?;
         let (slot, position) = (lease.slot, queue.logged_position(lease.slot));
         if !is_routine_ack(queue, slot, item.settlement) {
             self.record(index, lease, item.settlement, data);
-            queue = self.store.state.queues.at_mut(index);
+            queue = self.core.store.queue_mut(index);
         }
         match item.settlement {
             Settlement::Oversized { .. } | Settlement::Release => {
@@ -96,7 +93,7 @@ impl LeaseOutcomes<'_> {
                         .lanes
                         .set_oversized(&mut queue.state, slot, frame_limit);
                 }
-                Messages::new(self.store).requeue(index, slot, LeaseChange::Returned);
+                Messages::new(self.core).requeue(index, slot, LeaseChange::Returned);
                 scratch.uncounted.extend(position);
                 scratch.any_requeued = true;
             }
@@ -104,7 +101,7 @@ impl LeaseOutcomes<'_> {
                 // Remove the lease now, so that a repeated id in the batch is not found.
                 queue.end_lease(item.id);
                 scratch.acked.push(slot);
-                self.store.metrics.count(queue, Counter::Ack, 1);
+                self.core.count(index, Counter::Ack, 1);
             }
             Settlement::Requeue
             | Settlement::RejectAndRequeue
@@ -122,26 +119,20 @@ impl LeaseOutcomes<'_> {
             } => {
                 let delay_ms = retry_after_ms.or_else(|| lease.is_reclaim().then_some(0));
                 let retry = Retry { now, delay_ms };
-                if let Some(due) = self.store.messages().fail(index, slot, retry) {
-                    scratch.push_failed(position, due);
-                    scratch.any_requeued = true;
-                } else {
-                    let reason = DeadLetterReason::MaxAttempts;
-                    self.set_dead(index, slot, reason, error.of(data), scratch);
-                }
+                self.fail(index, slot, retry, error.of(data), scratch);
             }
             Settlement::Reject | Settlement::Abandon { .. } => {
                 let error = item.settlement.error(data);
                 self.set_dead(index, slot, DeadLetterReason::Rejected, error, scratch)
             }
             Settlement::Unsent { .. } => {
-                Messages::new(self.store).requeue(index, slot, LeaseChange::Requeued);
+                Messages::new(self.core).requeue(index, slot, LeaseChange::Requeued);
                 scratch.requeues.ready.extend(position);
                 scratch.any_requeued = true;
             }
             Settlement::Requeue | Settlement::RejectAndRequeue | Settlement::Nack { .. } => {
                 let cause = RequeueCause::of(item.settlement);
-                (scratch.requeues).requeue(self.store, now, index, slot, cause);
+                (scratch.requeues).requeue(self.core, now, index, slot, cause);
                 scratch.any_requeued = true;
             }
             Settlement::Extend { by_ms } => {
@@ -152,7 +143,7 @@ impl LeaseOutcomes<'_> {
             Settlement::Refused(_) => {}
         }
         if lease.consumer != 0 {
-            FlowControl::new(self.store, self.consumers).on_settled(lease.consumer, slot);
+            self.core.flow().on_settled(lease.consumer, slot);
         }
         Ok(Millis(0))
     }
@@ -166,9 +157,10 @@ impl LeaseOutcomes<'_> {
         settlement: Settlement,
         data: &[u8],
     ) {
-        let queue = self.store.queue(index);
+        let queue = self.core.store.queue(index);
         if !matches!(settlement, Settlement::Ack | Settlement::Extend { .. }) {
-            self.consumers
+            self.core
+                .consumers
                 .holders
                 .on_ended(queue, queue.entries.at(lease.slot).id, lease);
         }
@@ -184,10 +176,27 @@ impl LeaseOutcomes<'_> {
             | Settlement::Extend { .. }
             | Settlement::Refused(_) => return,
         };
-        let consumer = self.consumers.identify(lease.consumer);
-        self.store
+        let consumer = self.core.consumers.identify(lease.consumer);
+        self.core
             .history(index)
             .record_by(lease.slot, kind, consumer, settlement.error(data));
+    }
+
+    /// Retries a failed delivery, or dead-letters the message after its last attempt.
+    fn fail(
+        &mut self,
+        index: QueueIndex,
+        slot: Slot,
+        retry: Retry,
+        error: &[u8],
+        scratch: &mut SettleScratch,
+    ) {
+        let position = self.core.queue(index).logged_position(slot);
+        let Some(due) = self.core.messages().fail(index, slot, retry) else {
+            return self.set_dead(index, slot, DeadLetterReason::MaxAttempts, error, scratch);
+        };
+        scratch.push_failed(position, due);
+        scratch.any_requeued = true;
     }
 
     /// A lease that lasts as long as its connection stays as it is.
@@ -199,11 +208,11 @@ impl LeaseOutcomes<'_> {
         scratch: &mut SettleScratch,
     ) {
         if lease.expires_at != Millis::NEVER {
-            let (queue, slot) = (self.store.queue_mut(index), lease.slot);
+            let (queue, slot) = (self.core.queue_mut(index), lease.slot);
             scratch.extended.push(queue.logged_position(slot), until);
             let id = queue.entries.at(slot).id;
             queue.leases.extend(id, lease, until);
-            self.store
+            self.core
                 .change_lease(index, slot, LeaseChange::Extended(until));
         }
     }
@@ -218,10 +227,10 @@ impl LeaseOutcomes<'_> {
         error: &[u8],
         scratch: &mut SettleScratch,
     ) {
-        let queue = self.store.state.queues.at_mut(index);
+        let queue = self.core.queue_mut(index);
         queue.end_lease(queue.state.entries.at(slot).id);
         if !queue.settings().has_dead_letter_target() {
-            self.store
+            self.core
                 .history(index)
                 .record(&[slot], EventKind::Dropped(reason));
             return scratch.dropped.push(slot);
@@ -234,8 +243,8 @@ impl LeaseOutcomes<'_> {
             scratch.causes.push(slot, reason, error);
         }
         scratch.dead.push(slot);
-        self.store.metrics.on_dead_letters(queue, reason, 1);
-        self.store
+        self.core.accounting().on_dead_letters(index, reason, 1);
+        self.core
             .history(index)
             .record(&[slot], EventKind::DeadLettered(reason));
     }
@@ -247,19 +256,19 @@ impl LeaseOutcomes<'_> {
         scratch: &mut SettleScratch,
     ) {
         // Extensions go first: a message may be extended and then settled, but not the reverse.
-        if !self.store.queue(index).is_fast() {
-            self.store
+        if !self.core.queue(index).is_fast() {
+            self.core
                 .lease_log()
                 .write_timed(cx, index, Kind::Extended, &mut scratch.extended);
         }
         scratch.extended = Timed::default();
-        Classifier::new(self.store).store_causes(cx, index, &mut scratch.causes);
-        self.store
+        Classifier::new(self.core).store_causes(cx, index, &mut scratch.causes);
+        self.core
             .messages()
             .remove_all(cx, index, &scratch.acked, DepartureReason::Acknowledged);
         scratch.acked.clear();
         if !scratch.dropped.is_empty() {
-            self.store.messages().remove_all(
+            self.core.messages().remove_all(
                 cx,
                 index,
                 &scratch.dropped,
@@ -267,24 +276,21 @@ impl LeaseOutcomes<'_> {
             );
             scratch.dropped.clear();
         }
-        if !scratch.dead.is_empty() && self.store.lookup().open_partner(index).is_none() {
-            self.store
+        if !scratch.dead.is_empty() && self.core.lookup().open_partner(index).is_none() {
+            self.core
                 .messages()
                 .set_aside(index, &scratch.dead, Reason::Rejected);
             scratch.dead.clear();
         }
-        self.store.messages().dead_letter_messages(
-            cx,
-            index,
-            &scratch.spent,
-            Reason::DeliveryLimit,
-        );
+        self.core
+            .messages()
+            .dead_letter_messages(cx, index, &scratch.spent, Reason::DeliveryLimit);
         scratch.spent.clear();
-        scratch.requeues.write(self.store, cx, index);
-        self.store
+        scratch.requeues.write(self.core, cx, index);
+        self.core
             .lease_log()
             .write_returned(cx, index, &mut scratch.uncounted);
-        if let Some(to) = self.store.dead_letters_of(index)
+        if let Some(to) = self.core.dead_letters_of(index)
             && !scratch.dead.is_empty()
         {
             let how = Move {
@@ -292,7 +298,7 @@ impl LeaseOutcomes<'_> {
                 to,
                 reason: MoveReason::DeadLetter,
             };
-            self.store.messages().move_all(
+            self.core.messages().move_all(
                 cx,
                 how,
                 &scratch.dead,

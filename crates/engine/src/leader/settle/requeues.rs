@@ -30,7 +30,7 @@ impl Requeues {
         slot: Slot,
         cause: RequeueCause,
     ) {
-        let queue = store.state.queues.at(index);
+        let queue = store.queue(index);
         let (position, retry) = (
             queue.logged_position(slot),
             RetryRules(queue).delayed_retry(),
@@ -45,7 +45,7 @@ impl Requeues {
                 self.ready.extend(position);
                 LeaseChange::Requeued
             }
-            Some(due) if !is_failure && store.config.supports(Feature::ExtendedSettlements) => {
+            Some(due) if !is_failure && store.config().supports(Feature::ExtendedSettlements) => {
                 self.postponed.push(position, due);
                 LeaseChange::Postponed(due)
             }
@@ -55,7 +55,7 @@ impl Requeues {
             }
         };
         store.change_lease(index, slot, change);
-        store.state.queues.at_mut(index).requeue(slot, due);
+        store.queue_mut(index).requeue(slot, due);
     }
 
     pub(super) fn write(&mut self, store: &mut QueueStore, cx: &mut Cx<'_>, index: QueueIndex) {

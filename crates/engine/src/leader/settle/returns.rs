@@ -16,19 +16,17 @@ use tanda_model::{
 
 use super::requeues::Requeues;
 use crate::leader::agenda::PendingRequeue;
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::flow::FlowControl;
-use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::leases::retry::RetryRules;
-use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::x_death::death::Reason;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::throttle::permits::Outcome;
-use crate::throttle::registry::Throttles;
 
 /// Up to this many slices are requeued immediately.
 const SLICES_AT_ONCE: usize = 4;
@@ -36,10 +34,10 @@ const SLICES_AT_ONCE: usize = 4;
 /// Takes back what a consumer holds.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Requeuer<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
 }
+
+changes_queues!(Requeuer, core);
 
 impl Requeuer<'_> {
     /// Ends a consumer. Timed leases continue; connection leases are requeued or kept according to
@@ -62,61 +60,61 @@ impl Requeuer<'_> {
         held: Held,
         cause: RequeueCause,
     ) -> Option<QueueIndex> {
-        let it = self.consumers.at(consumer)?;
+        let it = self.core.consumers.at(consumer)?;
         let (index, was_live) = (it.queue, it.state == ConsumerState::Live);
         let once = it.options.once.is_some();
         let stays = held == Held::Keep && it.holds.len() > 0;
         let leaves_leases = it.options.lease == LeaseMode::Timed && !once;
-        let queue = self.store.queue_mut(index);
+        let queue = self.core.store.queue_mut(index);
         if leaves_leases {
             queue.consumers.begin_handover(consumer);
         }
         if !once {
-            self.store.note_clients(index);
+            self.core.note_clients(index);
         }
         if was_live {
-            self.subscriptions().leave_queue(cx, index, consumer);
+            self.core.subscriptions().leave_queue(cx, index, consumer);
         }
         if stays {
-            self.consumers.keep(consumer);
-            self.store
+            self.core.consumers.keep(consumer);
+            self.core
+                .store
                 .queue_mut(index)
                 .consumers
                 .add_cancelled(consumer);
         } else {
             self.requeue_held(cx, consumer, cause);
-            self.flow().drop_consumer(index, consumer);
+            self.core.flow().drop_consumer(index, consumer);
         }
-        if was_live && !once && self.store.queue(index).is_abandoned() {
+        if was_live && !once && self.core.queue(index).is_abandoned() {
             return Some(index);
         }
-        self.flow().choose_active(index);
-        self.store.touch(index);
+        self.core.changing(index).flow().choose_active(index);
         None
     }
 
     /// Returns the queue if it must now be deleted.
     #[must_use]
     pub(crate) fn on_ack_timer(&mut self, cx: &mut Cx<'_>, consumer: u32) -> Option<QueueIndex> {
-        let it = self.consumers.at_mut(consumer)?;
+        let it = self.core.consumers.at_mut(consumer)?;
         it.ack_timer = None;
         if it.options.once.is_some() {
-            Pops::new(self.store, self.consumers, self.throttles).end_wait(cx, consumer);
+            Pops::new(self.core).end_wait(cx, consumer);
             return None;
         }
         let timeout_ms = it.options.ack_timeout_ms?;
-        let (number, queue) = (it.number, self.store.queue(it.queue));
+        let (number, queue) = (it.number, self.core.store.queue(it.queue));
         let oldest = it
             .holds
             .oldest(|at, slot| queue.leases.is_held(&queue.entries, number, at, slot));
         let sub = it.sub;
         let oldest = oldest
             .into_iter()
-            .chain(self.consumers.cancelled.oldest(number))
+            .chain(self.core.consumers.cancelled.oldest(number))
             .min();
         let end = oldest.map(|at| at.after_ms(timeout_ms))?;
         if end > cx.now {
-            self.flow().arm_ack_timer(consumer, end);
+            self.core.flow().arm_ack_timer(consumer, end);
             return None;
         }
         let event = Event::Queue(
@@ -129,21 +127,22 @@ impl Requeuer<'_> {
 
     /// Requeues a consumer's connection-scoped leases.
     fn requeue_held(&mut self, cx: &mut Cx<'_>, consumer: u32, cause: RequeueCause) {
-        let Some(it) = self.consumers.at_mut(consumer) else {
+        let Some(it) = self.core.consumers.at_mut(consumer) else {
             return;
         };
-        let (index, queue) = (it.queue, self.store.state.queues.at_mut(it.queue));
+        let index = it.queue;
+        let QueueParts { queue, config, .. } = self.core.store.queue_parts(index);
         let mut all = PendingRequeue {
             queue: queue.identity().id,
             consumer: it.number,
             held: it.holds.take(),
             cause,
         };
-        if all.held.len() <= SLICES_AT_ONCE * self.store.config.slice() {
+        if all.held.len() <= SLICES_AT_ONCE * config.slice() {
             return self.return_some(cx, index, &mut all, usize::MAX);
         }
         queue.consumers.returning += 1;
-        self.store.agenda.returns.push_back(all);
+        self.core.store.agenda_mut().returns.push_back(all);
     }
 
     /// Requeues those of the next `most` entries that the consumer still holds.
@@ -154,7 +153,7 @@ impl Requeuer<'_> {
         it: &mut PendingRequeue,
         most: usize,
     ) {
-        let queue = self.store.queue(index);
+        let queue = self.core.store.queue(index);
         let some = core::iter::from_fn(|| it.held.pop_front()).take(most);
         let some = some.filter(|(at, slot)| {
             queue
@@ -171,9 +170,9 @@ impl Requeuer<'_> {
         } else {
             EventKind::Returned
         };
-        let consumer = self.consumers.identify(it.consumer);
+        let consumer = self.core.consumers.identify(it.consumer);
         for slot in &slots {
-            self.store
+            self.core
                 .history(index)
                 .record_by(*slot, kind, consumer.clone(), &[]);
         }
@@ -182,21 +181,21 @@ impl Requeuer<'_> {
 
     /// Runs one slice of the pending requeues.
     pub(crate) fn run_returns(&mut self, cx: &mut Cx<'_>) {
-        let Some(mut it) = self.store.agenda.returns.pop_front() else {
+        let Some(mut it) = self.core.agenda_mut().returns.pop_front() else {
             return;
         };
         // The queue may have been deleted.
-        let Some(index) = self.store.index_of(it.queue) else {
+        let Some(index) = self.core.index_of(it.queue) else {
             return;
         };
-        let most = self.store.config.slice();
-        self.return_some(cx, index, &mut it, most);
+        let most = self.core.config().slice();
+        let this = &mut *self.changing(index);
+        this.return_some(cx, index, &mut it, most);
         if !it.held.is_empty() {
-            self.store.agenda.returns.push_front(it);
+            this.core.agenda_mut().returns.push_front(it);
         } else {
-            self.store.queue_mut(index).consumers.returning -= 1;
+            this.core.queue_mut(index).consumers.returning -= 1;
         }
-        self.store.touch(index);
     }
 
     /// Requeues leased messages at their original positions.
@@ -213,42 +212,44 @@ impl Requeuer<'_> {
         let mut requeues = Requeues::default();
         let mut spent = Vec::new();
         for slot in slots {
-            let queue = self.store.queue(index);
+            let queue = self.core.queue(index);
             if RetryRules(queue).is_over_delivery_limit(*slot, cause) {
                 spent.push(*slot);
                 continue;
             }
-            requeues.requeue(self.store, cx.now, index, *slot, cause);
+            requeues.requeue(self.core, cx.now, index, *slot, cause);
         }
-        self.store
+        self.core
             .messages()
             .dead_letter_messages(cx, index, &spent, Reason::DeliveryLimit);
-        requeues.write(self.store, cx, index);
-        self.trimmer().trim_after_requeue(cx, index);
+        requeues.write(self.core, cx, index);
+        Trimmer::new(self.core).trim_after_requeue(cx, index);
     }
 
     pub(crate) fn on_undelivered(&mut self, cx: &mut Cx<'_>, conn: ConnId, batch: &DeliveryBatch) {
-        self.consumers.release(conn, batch.budget_bytes());
+        self.core.consumers.release(conn, batch.budget_bytes());
         let permits = batch.items.iter().map(|item| item.permit);
         let mut buckets = self
+            .core
             .throttles
             .end_permits(cx.now, permits, Outcome::Refunded);
-        self.throttles
-            .write_refunded(&mut cx.writer(&mut self.store.record), &mut buckets);
-        self.throttles.follow_buckets(cx.now, buckets);
-        if let Some(consumer) = self.consumers.index_of(batch.consumer)
-            && let Some((it, own)) = self.consumers.with_conn(consumer)
+        self.core
+            .throttles
+            .write_refunded(&mut cx.writer(self.core.store.record_mut()), &mut buckets);
+        self.core.throttles.follow_buckets(cx.now, buckets);
+        if let Some(consumer) = self.core.consumers.index_of(batch.consumer)
+            && let Some((it, own)) = self.core.consumers.with_conn(consumer)
             // A consumer that was attached again has the credit that its node counted.
             && it.sub.conn == conn
         {
             it.refund_credit(own, u32::try_from(batch.items.len()).unwrap_or(u32::MAX));
         }
-        if let Some(index) = self.store.index_of(batch.queue_id) {
+        if let Some(index) = self.core.store.index_of(batch.queue_id) {
             self.requeue_unsent(cx, index, batch);
         }
         // The subscription may continue (if the content was unreadable), and the connection's other
         // consumers have capacity again.
-        self.flow().refresh_consumers_of(conn);
+        self.core.flow().refresh_consumers_of(conn);
     }
 
     /// Requeues popped messages whose connection closed before they were sent.
@@ -259,8 +260,8 @@ impl Requeuer<'_> {
         mut batch: DeliveryBatch,
     ) {
         // Do not deliver them to another request on the same connection.
-        for consumer in self.consumers.one_shot_consumers_of(conn) {
-            self.subscriptions().end_one_shot(cx, consumer);
+        for consumer in self.core.consumers.one_shot_consumers_of(conn) {
+            self.core.subscriptions().end_one_shot(cx, consumer);
         }
         for item in &mut batch.items {
             // Throttles have already counted the delivery as sent.
@@ -273,10 +274,11 @@ impl Requeuer<'_> {
     fn requeue_unsent(&mut self, cx: &mut Cx<'_>, index: QueueIndex, batch: &DeliveryBatch) {
         let mut positions = Vec::new();
         let mut any_requeued = false;
+        let core = &mut *self.core.changing(index);
         for item in &batch.items {
-            let queue = self.store.queue_mut(index);
+            let queue = core.store.queue_mut(index);
             let Some(lease) = queue.leases.find(item.id) else {
-                self.consumers.cancelled.remove(batch.consumer, item.id);
+                core.consumers.cancelled.remove(batch.consumer, item.id);
                 continue;
             };
             // The lease may have ended, and another begun, while the delivery waited.
@@ -289,30 +291,14 @@ impl Requeuer<'_> {
                 continue;
             }
             positions.extend(queue.logged_position(lease.slot));
-            self.store
-                .messages()
+            core.messages()
                 .requeue(index, lease.slot, LeaseChange::Returned);
             any_requeued = true;
-            self.flow().on_settled(lease.consumer, lease.slot);
+            core.flow().on_settled(lease.consumer, lease.slot);
         }
-        self.store
-            .lease_log()
-            .write_returned(cx, index, &mut positions);
+        core.lease_log().write_returned(cx, index, &mut positions);
         if any_requeued {
-            self.trimmer().trim_after_requeue(cx, index);
+            Trimmer::new(core).trim_after_requeue(cx, index);
         }
-        self.store.touch(index);
-    }
-
-    fn subscriptions(&mut self) -> Subscriptions<'_> {
-        Subscriptions::new(self.store, self.consumers, self.throttles)
-    }
-
-    fn flow(&mut self) -> FlowControl<'_> {
-        FlowControl::new(self.store, self.consumers)
-    }
-
-    fn trimmer(&mut self) -> Trimmer<'_> {
-        Trimmer::new(self.store, self.consumers, self.throttles)
     }
 }

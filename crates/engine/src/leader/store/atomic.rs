@@ -61,11 +61,11 @@ impl AtomicBudget {
 pub(crate) struct Atomic {
     is_open: bool,
     /// Messages whose contents have relative positions.
-    pub(crate) placed: Vec<(QueueIndex, Slot)>,
+    pub(super) placed: Vec<(QueueIndex, Slot)>,
     /// Queues that received messages; their length limits are enforced after the step.
     pub(crate) stored_in: Vec<QueueIndex>,
     /// Other queues whose replies depend on the step.
-    pub(crate) touched: Vec<QueueIndex>,
+    pub(super) touched: Vec<QueueIndex>,
     /// Buffer reused between steps.
     record: Vec<u8>,
 }

@@ -127,7 +127,7 @@ impl Ledgers<'_> {
         if self.is_enabled() {
             self.apply(index, change);
             self.write_later(index);
-            self.store.count_queue(index);
+            self.store.accounting().count_queue(index);
         }
     }
 

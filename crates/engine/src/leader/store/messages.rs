@@ -63,8 +63,8 @@ impl Messages<'_> {
             if positions.len() < slots.len() {
                 self.store.ledgers().write_later(index);
             }
-            if has_dedup_key && let Some(owner) = self.store.state.queues.source_of(index) {
-                self.store.touch(owner);
+            if has_dedup_key {
+                self.store.on_dedup_keys_changed(index);
             }
             if !positions.is_empty() {
                 positions.sort_unstable();

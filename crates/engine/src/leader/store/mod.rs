@@ -1,7 +1,10 @@
 //! The queues with their log, and what must follow every change of a queue: accounting and
 //! scheduling.
 
+pub(crate) mod access;
+mod accounting;
 pub(crate) mod atomic;
+pub(crate) mod guard;
 pub(crate) mod lease_budget;
 pub(crate) mod lease_log;
 pub(crate) mod ledgers;
@@ -10,20 +13,16 @@ pub(crate) mod messages;
 pub(crate) mod recorder;
 mod shared_changes;
 
-use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
 use tanda_model::{
-    ConfigScope, DeadLetterReports, EngineConfig, Feature, Lsn, MessageId, Millis, QueueId, VhostId,
+    ConfigScope, DeadLetterReports, EngineConfig, Feature, Lsn, MessageId, Millis, VhostId,
 };
 use tanda_routing::TopologyRecord;
 
-use self::atomic::{Atomic, AtomicBudget};
+use self::atomic::{Atomic, AtomicBudget, AtomicStep};
+use self::guard::ChangedQueues;
 use self::lease_budget::{LeaseBudget, limit_bytes};
-use self::lease_log::LeaseLog;
-use self::ledgers::Ledgers;
-use self::lookup::Lookup;
-use self::messages::Messages;
 use self::shared_changes::SharedChanges;
 use crate::leader::agenda::Agenda;
 use crate::leader::context::{Cx, Space};
@@ -37,12 +36,10 @@ use crate::leader::pressure::Pressure;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::browse::overhead::Overheads;
-use crate::leader::queue::incoming::Intake;
 use crate::leader::queue::lanes::oldest::Subset;
-use crate::leader::queue::pages::residency::Residency;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::quota::Quotas;
-use crate::leader::store::recorder::Recorder;
+use crate::record::atomic::{absolute, is_relative};
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::QueueRecord;
@@ -62,35 +59,36 @@ const JOB_STEP_MS: u64 = 2_000;
 /// The replicated state, and the counters and schedules that are derived from it. Every handler
 /// changes queues through this type.
 pub(crate) struct QueueStore {
-    pub(crate) config: EngineConfig,
-    pub(crate) state: State<Queue>,
-    pub(crate) storage: Storage,
-    pub(crate) agenda: Agenda,
+    config: EngineConfig,
+    state: State<Queue>,
+    storage: Storage,
+    agenda: Agenda,
+    changed: ChangedQueues,
 
     // Accounting.
-    pub(crate) metrics: Metrics,
-    pub(crate) overheads: Overheads,
-    pub(crate) histories: Histories,
-    pub(crate) quotas: Quotas,
-    pub(crate) pressure: Pressure,
-    pub(crate) leases: LeaseBudget,
-    pub(crate) space: Space,
-    pub(crate) dead_letter_reports: DeadLetterReports,
+    metrics: Metrics,
+    overheads: Overheads,
+    histories: Histories,
+    quotas: Quotas,
+    pressure: Pressure,
+    leases: LeaseBudget,
+    space: Space,
+    dead_letter_reports: DeadLetterReports,
     /// Approximate memory of all queues, deleted ones included.
-    pub(crate) queue_bytes: usize,
+    queue_bytes: usize,
     /// The number of messages logged so far.
-    pub(crate) stored: u64,
+    stored: u64,
 
     /// The log position after the newest record that changed a queue, an exchange or a binding.
-    pub(crate) catalog_lsn: Lsn,
+    catalog_lsn: Lsn,
     /// Incremented whenever an exchange, a binding or a queue is created or deleted.
-    pub(crate) topology_version: u64,
-    pub(crate) shared: SharedChanges,
-    pub(crate) policy_lease: PolicyLease,
+    topology_version: u64,
+    shared: SharedChanges,
+    policy_lease: PolicyLease,
 
     // Buffers for records.
-    pub(crate) record: Vec<u8>,
-    pub(crate) atomic: Atomic,
+    record: Vec<u8>,
+    atomic: Atomic,
     positions: Vec<u64>,
 }
 
@@ -103,6 +101,7 @@ impl QueueStore {
     ) -> Self {
         Self {
             agenda: Agenda::new(&config),
+            changed: ChangedQueues::default(),
             metrics: Metrics::new(cx.now, config.hasher()),
             histories: Histories::new(limit_bytes(&config)),
             quotas: Quotas::new(state.quotas()),
@@ -130,48 +129,10 @@ impl QueueStore {
         }
     }
 
-    #[inline(always)]
-    pub(crate) fn queue(&self, index: QueueIndex) -> &Queue {
-        self.state.queues.at(index)
-    }
-
-    #[inline(always)]
-    pub(crate) fn queue_mut(&mut self, index: QueueIndex) -> &mut Queue {
-        self.state.queues.at_mut(index)
-    }
-
-    #[inline]
-    pub(crate) fn index_of(&self, id: QueueId) -> Option<QueueIndex> {
-        self.state.queues.index_of(id)
-    }
-
-    #[inline]
-    pub(crate) fn find_in(&self, vhost: VhostId, name: &str) -> Option<QueueIndex> {
-        self.state.queues.find_in(vhost, name)
-    }
-
-    #[inline]
-    pub(crate) fn dead_letters_of(&self, index: QueueIndex) -> Option<QueueIndex> {
-        self.state.queues.dead_letters_of(index)
-    }
-
-    pub(crate) fn placement(&self, index: QueueIndex) -> QueuePlacement {
-        self.state.queues.at(index).placement()
-    }
-
-    pub(crate) const fn is_data_group(&self) -> bool {
-        !self.config.group.is_meta()
-    }
-
-    /// See [`PolicyLease::is_missing`].
-    #[inline]
-    pub(crate) fn is_suspended(&self, now: Millis) -> bool {
-        self.policy_lease.is_missing(&self.config, now)
-    }
-
     /// Applies a decision about a message. The caller logs it, together with others of its kind.
     #[inline(always)]
     pub(crate) fn apply(&mut self, index: QueueIndex, change: MessageChange<'_>) -> Slot {
+        self.changed.insert(index);
         self.state
             .apply(Change::Message(index, change), &mut self.storage.segments)
     }
@@ -251,6 +212,9 @@ impl QueueStore {
         let end = self.commit(cx, CatalogRecord::Queue(Box::new(record)));
         let index = self.state.queues.index_or_placeholder(id);
         let both = [Some(index), self.state.queues.dead_letters_of(index)];
+        for index in both.into_iter().flatten() {
+            self.changed.insert(index);
+        }
         for index in both.into_iter().flatten().filter(|_| is_new) {
             let queue = self.state.queues.at_mut(index);
             self.metrics.on_created(queue);
@@ -266,14 +230,25 @@ impl QueueStore {
         index
     }
 
-    /// Call after changing a queue: sweeps it, arms its timer and schedules it for delivery.
-    pub(crate) fn touch(&mut self, index: QueueIndex) {
-        let queue = self.state.queues.at_mut(index);
+    /// Does the bookkeeping for the queues that have changed outside a guard.
+    #[inline]
+    pub(crate) fn finish_changes(&mut self) {
+        while let Some(index) = self.changed.pop() {
+            self.touch(index);
+        }
+    }
+
+    /// The bookkeeping: sweeps and counts a queue, arms its timer and schedules it for delivery.
+    fn touch(&mut self, index: QueueIndex) {
+        self.changed.remove(index);
+        let Some(queue) = self.state.queues.get_mut(index) else {
+            return;
+        };
         if queue.consumers.awaits_handover() && queue.leases.len() == 0 {
             self.agenda.handovers.insert(queue.identity().id);
         }
         if !queue.placement().is_here() {
-            return self.count_queue(index);
+            return self.accounting().count_queue(index);
         }
         if queue.tenants.is_some() {
             TenantGate(queue).catch_up(self.metrics.now);
@@ -292,7 +267,7 @@ impl QueueStore {
         if queue.messages() == 0 {
             self.agenda.emptied.on_empty(index, queue, self.metrics.now);
         }
-        self.count_queue(index);
+        self.accounting().count_queue(index);
         self.agenda
             .schedule(index, self.state.queues.at_mut(index), wait);
     }
@@ -339,7 +314,7 @@ impl QueueStore {
         record.encode(&mut self.record, id, cx.now);
         self.append(cx);
         self.apply(index, MessageChange::Relay(&record));
-        self.count_queue(index);
+        self.accounting().count_queue(index);
     }
 
     /// Resets the queue's `x-expires` timer.
@@ -379,22 +354,6 @@ impl QueueStore {
             let id = self.queue(source).identity().id;
             self.agenda.policies.emptied.insert(id);
         }
-    }
-
-    /// Updates the totals that include a queue.
-    #[inline]
-    fn count_queue(&mut self, index: QueueIndex) {
-        let queue = self.state.queues.at_mut(index);
-        self.quotas.count_bytes(queue);
-        self.leases.recount(queue);
-        let memory = queue.memory_bytes();
-        let before = core::mem::replace(&mut queue.memory_counted, memory);
-        self.queue_bytes = self.queue_bytes.saturating_add(memory) - before;
-        self.pressure.usage.recount(index, queue, before);
-        let config = &self.config;
-        queue.is_hot = config.is_hot(memory, self.queue_bytes);
-        queue.saves_memory =
-            queue.is_hot || Residency { queue, config }.is_long(queue.entries.len() as usize);
     }
 
     #[inline]
@@ -444,42 +403,86 @@ impl QueueStore {
     /// Loads the page with the next message of a lane. False if the queue must wait for it.
     pub(crate) fn load_page(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) -> bool {
         let reads = &mut PageReads::new(Waiter::Queue(index));
-        self.pager().load_next(cx, index, lane, Subset::All, reads)
+        self.pager(index)
+            .load_next(cx, index, lane, Subset::All, reads)
     }
 
-    pub(crate) fn intake(&self, index: QueueIndex) -> Intake<'_> {
-        Intake {
-            queue: self.state.queues.at(index),
-            limits: &self.config.limits,
+    pub(crate) const fn begin_step(&mut self, now: Millis) {
+        self.metrics.now = now;
+    }
+
+    pub(crate) fn advance_catalog_lsn(&mut self, end: Lsn) {
+        self.catalog_lsn = self.catalog_lsn.max(end);
+    }
+
+    pub(crate) fn on_logged(&mut self, messages: u32) {
+        self.stored += u64::from(messages);
+    }
+
+    /// Schedules the work of a queue that waited for a read.
+    pub(crate) fn on_read_completed(&mut self, index: QueueIndex) {
+        self.touch(index);
+    }
+
+    /// The source of a dead-letter queue holds the deduplication keys of both.
+    #[inline]
+    pub(crate) fn on_dedup_keys_changed(&mut self, index: QueueIndex) {
+        if let Some(source) = self.state.queues.source_of(index) {
+            self.touch(source);
         }
     }
 
-    pub(crate) const fn pager(&mut self) -> Pager<'_> {
-        Pager {
-            config: &self.config,
-            state: &mut self.state,
-            storage: &mut self.storage,
-            record: &mut self.record,
+    /// See [`Agenda::scan_later`].
+    pub(crate) fn scan_later(&mut self, index: QueueIndex) {
+        self.agenda.scan_later(self.state.queues.at_mut(index));
+    }
+
+    /// Call when a script's results have made messages ready.
+    pub(crate) fn check_overflow_later(&mut self, index: QueueIndex) {
+        let queue = self.queue(index);
+        if queue.settings().always_checks_overflow && queue.limits().is_over(0, 0) {
+            self.scan_later(index);
         }
     }
 
-    pub(crate) fn lookup(&self) -> Lookup<'_> {
-        Lookup::new(self)
+    /// Sets the log address of a content. In an atomic step, the address may be relative.
+    #[inline(always)]
+    pub(crate) fn locate(&mut self, index: QueueIndex, slot: Slot, at: Lsn) {
+        let queue = &mut self.state.queues.at_mut(index).state;
+        if is_relative(at) {
+            queue.locate_relative(slot, at);
+            self.atomic.note_placed(index, slot);
+        } else {
+            queue.locate(slot, at, &mut self.storage.segments);
+        }
     }
 
-    pub(crate) fn messages(&mut self) -> Messages<'_> {
-        Messages::new(self)
+    /// Logs an atomic step, and makes its queues wait for the record. Returns the outer context.
+    pub(crate) fn commit_atomic<'a>(&mut self, step: AtomicStep<'a>) -> Cx<'a> {
+        let (cx, base) = self.atomic.end(step);
+        let end = cx.journal.end();
+        for (index, slot) in self.atomic.placed.drain(..) {
+            let queue = &mut self.state.queues.at_mut(index).state;
+            let at = absolute(queue.entries.at(slot).at, base.unwrap_or(Lsn::ZERO));
+            queue.locate(slot, at, &mut self.storage.segments);
+        }
+        let mut touched = core::mem::take(&mut self.atomic.touched);
+        for index in touched.drain(..) {
+            let queue = self.state.queues.at_mut(index);
+            (queue.last_lsn, queue.stored_lsn) = (end, end);
+            self.touch(index);
+        }
+        self.atomic.touched = touched;
+        // A step that wrote no record has nothing to wait for.
+        for index in self.atomic.stored_in.iter().filter(|_| base.is_some()) {
+            let queue = self.state.queues.at_mut(*index);
+            (queue.last_lsn, queue.stored_lsn) = (end, end);
+        }
+        cx
     }
 
-    pub(crate) fn ledgers(&mut self) -> Ledgers<'_> {
-        Ledgers::new(self)
-    }
-
-    pub(crate) fn history(&mut self, index: QueueIndex) -> Recorder<'_> {
-        Recorder::new(self, index)
-    }
-
-    pub(crate) fn lease_log(&mut self) -> LeaseLog<'_> {
-        LeaseLog::new(self)
+    pub(crate) fn release_buffers(&mut self) {
+        self.record = Vec::new();
+        self.atomic.release_buffer();
     }
 }

@@ -4,7 +4,7 @@
 //! message is charged to all its buckets or to none.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{EngineConfig, FrameLimit, Millis, ThrottleSpec};
+use tanda_model::{FrameLimit, Millis, ThrottleSpec};
 
 use super::limits::ThrottleLimits;
 use super::namespace;
@@ -12,14 +12,13 @@ use super::wanted::{BucketFinder, Scratch, Subject, Wanted};
 use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
-use crate::leader::queue::Queue;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::{QueueParts, Readable};
 use crate::state::queue::entries::Slot;
-use crate::state::queues::Queues;
-use crate::storage::fetches::{Fetches, Waiter};
+use crate::storage::fetches::Waiter;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::registry::{Scope, Throttles};
 
@@ -43,41 +42,30 @@ pub(crate) const CONTENT_READS_MAX: u32 = 64;
 const RETRY_MS: u64 = 1_000;
 
 /// Decides whether throttles let the next message of a queue go, and charges it.
+#[derive(derive_more::Constructor)]
 pub(crate) struct ThrottleGate<'a> {
-    config: &'a EngineConfig,
-    queues: &'a mut Queues<Queue>,
+    store: &'a mut QueueStore,
     throttles: &'a mut Throttles,
-    fetches: &'a mut Fetches,
-    vhosts: usize,
 }
 
-impl<'a> ThrottleGate<'a> {
-    pub(crate) fn new(store: &'a mut QueueStore, throttles: &'a mut Throttles) -> Self {
-        Self {
-            config: &store.config,
-            queues: &mut store.state.queues,
-            throttles,
-            fetches: &mut store.storage.fetches,
-            vhosts: store.state.topology.vhosts().len(),
-        }
-    }
-
+impl ThrottleGate<'_> {
     fn finder(&self, index: QueueIndex) -> BucketFinder<'_> {
         BucketFinder {
-            queue: self.queues.at(index),
+            queue: self.store.queue(index),
             throttles: self.throttles,
         }
     }
 
     /// Adds a subscriber's throttle declarations.
     pub(crate) fn declare(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
-        let vhost = namespace::current(self.config, self.throttles, self.queues.at(index));
+        let vhost =
+            namespace::current(self.store.config(), self.throttles, self.store.queue(index));
         for spec in throttles {
             let at = self.throttles.declare(vhost, spec, index, now);
             let Some(scope) = self.throttles.at(at).map(|it| it.scope) else {
                 continue;
             };
-            self.queues.at_mut(index).throttled.declare(at, scope);
+            self.store.queue_mut(index).throttled.declare(at, scope);
         }
     }
 
@@ -85,7 +73,7 @@ impl<'a> ThrottleGate<'a> {
     pub(crate) fn withdraw(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
         for spec in throttles {
             let at = self.throttles.withdraw(spec, index, now);
-            let queue = self.queues.get_mut(index);
+            let queue = self.store.try_queue_mut(index);
             if let (Some(at), Some(queue)) = (at, queue)
                 && queue.throttled.withdraw(at)
                 && !self.throttles.draining.contains(&index)
@@ -107,7 +95,7 @@ impl<'a> ThrottleGate<'a> {
         if self.close_queue(cx.now, index, scratch) {
             return Admission::Nothing;
         }
-        let queue = self.queues.at(index);
+        let queue = self.store.queue(index);
         let Some(lane) = queue.lanes.turn_lane(queue, limit) else {
             return Admission::Nothing;
         };
@@ -116,18 +104,18 @@ impl<'a> ThrottleGate<'a> {
         }
         if let Some(hold) = self.releasing_bucket(index, lane) {
             // The release unblocks the lane. The bucket has capacity, and would do so at once.
-            Waker::new(self.queues.at_mut(index)).block_lane(hold, lane);
+            Waker::new(self.store.queue_mut(index)).block_lane(hold, lane);
             self.unwake_lane(cx.now, index, lane, scratch);
             return Admission::Again;
         }
-        let queue = self.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
         match queue.lanes.head_of(&queue.state.entries, lane) {
             Taken::Message(_) if !by_message => Admission::Go,
             Taken::Message(slot) => {
                 let admission = self.admit_message(cx, index, slot, Waiter::Queue(index), scratch);
                 match admission {
-                    Some(Admission::Go) => self.queues.at_mut(index).throttled.skipped = 0,
+                    Some(Admission::Go) => self.store.queue_mut(index).throttled.skipped = 0,
                     Some(Admission::Again) => self.count_skipped(cx.now, index, lane, scratch),
                     Some(Admission::InPage(_) | Admission::Nothing) | None => {}
                 }
@@ -140,23 +128,23 @@ impl<'a> ThrottleGate<'a> {
 
     /// After a slice of throttled messages in a row, leaves the lane to the background sorter.
     fn count_skipped(&mut self, now: Millis, index: QueueIndex, lane: u32, scratch: &mut Scratch) {
-        let queue = self.queues.at_mut(index);
+        let QueueParts { queue, config, .. } = self.store.queue_parts(index);
         queue.throttled.skipped = queue.throttled.skipped.saturating_add(1);
         let has_more = queue.lanes.head_of(&queue.entries, lane) != Taken::Nothing;
-        let skipped_max = self.config.slice().min(self.config.throttled_hot as usize);
+        let skipped_max = config.slice().min(config.throttled_hot as usize);
         if queue.throttled.skipped >= skipped_max && has_more {
             queue.lanes.block(lane);
             queue.throttled.sorting.push_back(lane);
             self.unwake_lane(now, index, lane, scratch);
         }
-        if self.queues.at(index).ready() == 0 {
-            self.queues.at_mut(index).throttled.skipped = 0;
+        if self.store.queue(index).ready() == 0 {
+            self.store.queue_mut(index).throttled.skipped = 0;
         }
     }
 
     /// A bucket of a withdrawn throttle that has yet to release the lane's next message.
     fn releasing_bucket(&self, index: QueueIndex, lane: u32) -> Option<BucketRef> {
-        let queue = self.queues.at(index);
+        let queue = self.store.queue(index);
         let hold = queue.throttled.withdrawn_bucket(lane)?;
         let Taken::Message(slot) = queue.lanes.head_of(&queue.entries, lane) else {
             return None;
@@ -194,7 +182,7 @@ impl<'a> ThrottleGate<'a> {
             bucket,
         };
         if wanted.scope == Scope::Queue {
-            let is_new = self.queues.at_mut(index).throttled.close(hold);
+            let is_new = self.store.queue_mut(index).throttled.close(hold);
             self.register_waiter(now, index, 0, hold, is_new);
         }
     }
@@ -222,7 +210,7 @@ impl<'a> ThrottleGate<'a> {
         let Some(hold) = self.full(&scratch.wanted, now) else {
             return false;
         };
-        let is_new = self.queues.at_mut(index).throttled.close(hold);
+        let is_new = self.store.queue_mut(index).throttled.close(hold);
         self.register_waiter(now, index, 0, hold, is_new);
         true
     }
@@ -284,7 +272,7 @@ impl<'a> ThrottleGate<'a> {
         hold: BucketRef,
         scratch: &mut Scratch,
     ) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let is_new = Waker::new(queue).block_lane(hold, lane);
         let priority = queue.keys.priority(lane);
         self.register_waiter(now, index, priority, hold, is_new);
@@ -299,7 +287,7 @@ impl<'a> ThrottleGate<'a> {
         lane: u32,
         scratch: &mut Scratch,
     ) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         let mut woken = core::mem::take(&mut scratch.holds);
         queue.throttled.unreserve_lane(lane, &mut woken);
         for hold in woken.drain(..) {
@@ -309,12 +297,16 @@ impl<'a> ThrottleGate<'a> {
     }
 
     fn limits(&self) -> ThrottleLimits<'_> {
-        ThrottleLimits::new(self.config, self.throttles, self.vhosts)
+        ThrottleLimits::new(
+            self.store.config(),
+            self.throttles,
+            self.store.topology().vhosts().len(),
+        )
     }
 
     /// Blocks a lane until memory may be available.
     fn hold_lane(&mut self, now: Millis, index: QueueIndex, lane: u32, scratch: &mut Scratch) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         queue.lanes.block(lane);
         let again = now.after_ms(RETRY_MS);
         queue.throttled.held.push_back((again, lane));
@@ -332,8 +324,8 @@ impl<'a> ThrottleGate<'a> {
         scratch: &mut Scratch,
     ) -> Option<Admission> {
         let first = scratch.wanted.len();
-        let message = Subject::in_memory(self.queues.at(index), slot);
-        let lane = self.queues.at(index).entries.at(slot).lane;
+        let message = Subject::in_memory(self.store.queue(index), slot);
+        let lane = self.store.queue(index).entries.at(slot).lane;
         if let Err(admission) = self.read_headers(cx, index, slot, waiter, scratch) {
             return Some(admission);
         }
@@ -343,7 +335,7 @@ impl<'a> ThrottleGate<'a> {
             return None;
         }
         self.add_first_missing(cx.now, first, scratch);
-        let queue = self.queues.at(index);
+        let queue = self.store.queue(index);
         let priority = queue.keys.priority(lane);
         let (throttled, position) = (&queue.throttled, queue.entries.at(slot).position);
         let woken_from = throttled.woken_from(lane, slot);
@@ -367,10 +359,10 @@ impl<'a> ThrottleGate<'a> {
             self.hold_lane(cx.now, index, lane, scratch);
             return None;
         }
-        let queue = self.queues.at_mut(index);
+        let QueueParts { queue, config, .. } = self.store.queue_parts(index);
         queue.lanes.take_first(&queue.state.entries, lane);
         let woken_by = queue.throttled.unwake(lane, slot);
-        let signature = scratch.signature(first, &self.config.hasher());
+        let signature = scratch.signature(first, &config.hasher());
         let is_new = Waker::new(queue).add_to_wait_list(hold, slot, signature);
         if let (Some(list), Some(signature), 0) = (woken_from, signature, available) {
             queue.throttled.suspend_for(list, hold, signature);
@@ -392,11 +384,15 @@ impl<'a> ThrottleGate<'a> {
         waiter: Waiter,
         scratch: &mut Scratch,
     ) -> Result<(), Admission> {
-        let queue = self.queues.at(index);
+        let Readable {
+            queues, storage, ..
+        } = self.store.readable();
+        let (queue, throttles) = (queues.at(index), &*self.throttles);
+        let finder = BucketFinder { queue, throttles };
         let (message, lane) = (Subject::in_memory(queue, slot), queue.entries.at(slot).lane);
-        if self.finder(index).needs_content(message)
+        if finder.needs_content(message)
             && let Some(read) = queue.content_read(slot)
-            && !self.fetches.fetch(cx.journal, read, waiter)
+            && !storage.fetches.fetch(cx.journal, read, waiter)
         {
             // The scheduler prefetches for deliveries, which take turns among the lanes.
             if queue.throttled.skipped > 0 || queue.lanes.at(lane).blocked {
@@ -405,15 +401,15 @@ impl<'a> ThrottleGate<'a> {
             }
             return Err(Admission::Nothing);
         }
-        match self.finder(index).read_headers(cx, message, scratch) {
+        match finder.read_headers(cx, message, scratch) {
             Some(ContentRead::Cached) => {}
             Some(ContentRead::FromDisk) => scratch.reads = scratch.reads.saturating_sub(1),
             Some(ContentRead::Unavailable) => {
-                let queue = self.queues.at_mut(index);
+                let queue = self.store.queue_mut(index);
                 queue.lanes.take_first(&queue.state.entries, lane);
                 self.unwake(cx.now, index, slot);
                 let due = cx.now.after_ms(RETRY_MS);
-                self.queues.at_mut(index).postpone(slot, due);
+                self.store.queue_mut(index).postpone(slot, due);
                 return Err(Admission::Again);
             }
             // The delivery path detects the corruption and lets the lease expire.
@@ -425,7 +421,7 @@ impl<'a> ThrottleGate<'a> {
 
     /// Call when a message leaves its lane: if it was woken, its bucket may wake another.
     pub(crate) fn unwake(&mut self, now: Millis, index: QueueIndex, slot: Slot) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.store.queue_mut(index);
         if !queue.throttled.has_woken() {
             return;
         }

@@ -22,7 +22,7 @@ pub(crate) fn resolve(
     spec: &SubscribeSpec,
 ) -> Result<Vec<ThrottleSpec>, SubscribeError> {
     // Fila's frames have the kind of each part.
-    if spec.lease == LeaseMode::Timed || !store.config.supports(Feature::KeySyntax) {
+    if spec.lease == LeaseMode::Timed || !store.config().supports(Feature::KeySyntax) {
         return Ok(spec.throttles.clone());
     }
     let fits = |it: &ThrottleSpec| {

@@ -22,7 +22,7 @@ pub(crate) struct KeptThrottles<'a> {
 impl KeptThrottles<'_> {
     /// Keeps the declarations that the previous leader has logged.
     pub(crate) fn inherit(&mut self, now: Millis) {
-        let source = self.store.state.queues.dedup_owner(self.index);
+        let source = self.store.queues().dedup_owner(self.index);
         let logged = self.store.queue(source).clients().throttles;
         let Some([of_source, of_dead_letters]) = logged.as_deref() else {
             return;

@@ -33,8 +33,8 @@ pub(crate) fn check(
     index: QueueIndex,
     specs: &[ThrottleSpec],
 ) -> Result<(), SubscribeError> {
-    let config = &store.config;
-    let vhost = current(config, throttles, store.state.queues.at(index));
+    let config = store.config();
+    let vhost = current(config, throttles, store.queue(index));
     throttles.check(vhost, specs, 4 * config.limits.throttle_limits_max)
 }
 
@@ -45,8 +45,8 @@ pub(crate) fn resolve(store: &QueueStore, throttles: &Throttles, requested: &str
     if let Some(exact) = requested.strip_suffix(ThrottleName::SEPARATOR) {
         return exact.to_owned();
     }
-    let topology = &store.state.topology;
-    let fila = topology.find_vhost(&store.config.fila_vhost);
+    let topology = store.topology();
+    let fila = topology.find_vhost(&store.config().fila_vhost);
     let find = |ThrottleName { name, vhost }: ThrottleName<'_>| {
         let own = throttles.namesakes(name).filter(|it| it.1.is_declared());
         // With the names of the other groups, every group chooses the same throttle.

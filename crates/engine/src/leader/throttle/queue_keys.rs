@@ -19,7 +19,7 @@ pub(crate) fn resolve(
 ) -> Vec<ThrottleSpec> {
     let queue = store.queue(index);
     let effective = queue
-        .resolver(&store.config.defaults)
+        .resolver(&store.config().defaults)
         .get(Setting::Throttles);
     let own = queue.definition().values.get(Setting::Throttles);
     let by_headers: Vec<ThrottleSpec> = (effective.iter().chain(own))

@@ -35,7 +35,7 @@ impl Orders<'_> {
             component: "group".to_owned(),
             name: "epoch".to_owned(),
         };
-        let stored = self.store.state.parameters.get(&key);
+        let stored = self.store.state().parameters.get(&key);
         let known = stored.and_then(|it| core::str::from_utf8(it).ok()?.parse().ok());
         if known < Some(epoch) {
             let value = Some(Bytes::from(epoch.to_string()));
@@ -51,8 +51,7 @@ impl Orders<'_> {
         let queues = with_queues.then(|| {
             let sources = self
                 .store
-                .state
-                .queues
+                .queues()
                 .iter()
                 .filter(|(_, queue)| !queue.is_dead_letter());
             let entries = sources.map(|(_, it)| (it.identity().id, it.placement().is_frozen()));
@@ -61,15 +60,15 @@ impl Orders<'_> {
             all
         });
         let survey = Survey {
-            stored_bytes: self.store.quotas.stored_bytes(),
+            stored_bytes: self.store.quotas().stored_bytes(),
             queues,
-            next_id: self.store.state.queues.next_id().0,
+            next_id: self.store.queues().next_id().0,
         };
         let refusals = self
             .store
-            .config
+            .config()
             .supports(Feature::QuotaRefusals)
-            .then(|| self.store.quotas.take_refusals());
+            .then(|| self.store.quotas_mut().take_refusals());
         match refusals.filter(|it| !it.is_empty()) {
             Some(refusals) => ReturnKind::SurveyedWithRefusals(survey, refusals),
             None => ReturnKind::Surveyed(survey),
@@ -79,37 +78,42 @@ impl Orders<'_> {
     /// Makes this group's copy of the catalog equal to the meta group's.
     pub(crate) fn adopt(&mut self, cx: &mut Cx<'_>, to: ReplyTo, shared: Shared) {
         for (id, name) in shared.vhosts {
-            if self.store.state.topology.vhost_name(id).is_none() {
+            if self.store.topology().vhost_name(id).is_none() {
                 self.store
                     .commit(cx, TopologyRecord::VhostCreated(id, name.into()).into());
             }
         }
         let wanted: BTreeSet<_> = shared.parameters.iter().map(|(key, _)| key).collect();
-        let own = self.store.state.parameters.of_vhosts().map(|(key, _)| key);
+        let own = self
+            .store
+            .state()
+            .parameters
+            .of_vhosts()
+            .map(|(key, _)| key);
         let gone = own
             .filter(|key| !wanted.contains(key))
             .map(|key| (key.clone(), None));
         let mut changes: Vec<_> = gone.collect();
-        let differs = |(key, value): &_| self.store.state.parameters.get(key) != Some(value);
+        let differs = |(key, value): &_| self.store.state().parameters.get(key) != Some(value);
         let changed = shared.parameters.into_iter().filter(differs);
         changes.extend(changed.map(|(key, value)| (key, Some(value))));
         let vhosts: BTreeSet<_> = changes.iter().filter_map(|(key, _)| key.vhost).collect();
         // The next leader must not start with a policy but without the one that overrides it.
-        let mut step = self.store.atomic.begin(cx);
+        let mut step = self.store.atomic_mut().begin(cx);
         for (key, value) in changes {
             self.store
                 .commit(&mut step.cx(), ParameterRecord { key, value }.into());
         }
-        self.store.atomic.end(step);
+        self.store.atomic_mut().end(step);
         for vhost in vhosts {
-            self.policies.reload(vhost, &self.store.state.parameters);
-            self.store.agenda.policies.start_walk(vhost, None);
+            self.policies.reload(vhost, &self.store.state().parameters);
+            self.store.agenda_mut().policies.start_walk(vhost, None);
         }
         for (key, value) in shared.config {
             let (scope, value) = (ConfigScope::Default, Some(value));
             self.adopt_entry(cx, ConfigChange { scope, key, value });
         }
-        self.store.quotas.set_byte_limits(&shared.limits);
+        self.store.quotas_mut().set_byte_limits(&shared.limits);
         self.throttles.set_foreign(shared.throttles);
         self.sharing.unapplied.push(to);
     }
@@ -122,7 +126,7 @@ impl Orders<'_> {
                 .iter()
                 .map(|it| (it.scope, &it.key))
                 .collect();
-            let own = self.store.state.runtime_config.keys(None);
+            let own = self.store.state().runtime_config.keys(None);
             let gone: Vec<_> = own
                 .filter(|(scope, key)| !wanted.contains(&(*scope, key)))
                 .collect();
@@ -137,14 +141,14 @@ impl Orders<'_> {
     }
 
     fn adopt_entry(&mut self, cx: &mut Cx<'_>, change: ConfigChange) {
-        let own = &self.store.state.runtime_config;
+        let own = &self.store.state().runtime_config;
         if own.value(change.scope, &change.key) != change.value.as_ref() {
             self.store.commit(cx, CatalogRecord::Config(change));
         }
     }
 
     pub(crate) fn answer_applied(&mut self, cx: &mut Cx<'_>) {
-        if !self.store.agenda.policies.is_walking() {
+        if !self.store.agenda().policies.is_walking() {
             for to in core::mem::take(&mut self.sharing.unapplied) {
                 cx.answer(to, GroupReply::Return(Return(ReturnKind::Done)).into());
             }
@@ -152,13 +156,9 @@ impl Orders<'_> {
     }
 
     pub(crate) fn renew_lease(&mut self, cx: &mut Cx<'_>) {
-        if self
-            .store
-            .policy_lease
-            .take_request(&self.store.config, cx.now)
-        {
+        if self.store.take_lease_request(cx.now) {
             let call = CallKind::RenewLease {
-                group: self.store.config.group,
+                group: self.store.config().group,
                 is_applying: !self.sharing.unapplied.is_empty(),
             };
             self.calls
@@ -173,7 +173,7 @@ impl Orders<'_> {
             .iter()
             .map(|(id, name)| (*id, name.as_str()))
             .collect();
-        let own = self.store.state.topology.vhosts().iter();
+        let own = self.store.topology().vhosts().iter();
         let stale = own.filter(|(id, name)| !wanted.contains(&(**id, name)));
         stale.map(|(_, name)| Arc::clone(name)).collect()
     }

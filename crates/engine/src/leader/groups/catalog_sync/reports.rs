@@ -30,7 +30,7 @@ pub(crate) struct SettingsReports {
 impl SettingsReports {
     /// Call when a queue of a data group is updated or activated.
     pub(crate) fn add(&mut self, store: &QueueStore, id: QueueId) {
-        if store.is_data_group() && store.config.supports(Feature::AllSettings) {
+        if store.is_data_group() && store.config().supports(Feature::AllSettings) {
             self.unreported.insert(id);
         }
     }
@@ -44,13 +44,9 @@ impl SettingsReports {
     }
 
     pub(crate) fn send_due(&mut self, cx: &mut Cx<'_>, store: &QueueStore, calls: &mut Calls) {
-        let has_batches = store.config.supports(Feature::SettingsReports);
+        let has_batches = store.config().supports(Feature::SettingsReports);
         if has_batches && !core::mem::replace(&mut self.has_listed_all, true) {
-            let sources = store
-                .state
-                .queues
-                .iter()
-                .filter(|(_, it)| !it.is_dead_letter());
+            let sources = store.queues().iter().filter(|(_, it)| !it.is_dead_letter());
             self.unreported
                 .extend(sources.map(|(_, it)| it.identity().id));
         }
@@ -75,7 +71,7 @@ impl SettingsReports {
             Some((id, definition)) => CallKind::Updated(id, Box::new(definition)),
             None if queues.is_empty() => return,
             None => CallKind::Settings(SettingsReport {
-                group: store.config.group,
+                group: store.config().group,
                 as_of: cx.journal.order().0,
                 queues,
             }),

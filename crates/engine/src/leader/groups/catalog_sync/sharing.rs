@@ -132,8 +132,8 @@ impl Sharer<'_> {
     /// Sends a group the catalog, unless it has been sent this version.
     pub(crate) fn share_with(&mut self, cx: &mut Cx<'_>, group: GroupId) {
         let (version, changed) = (
-            self.store.shared.version,
-            core::mem::take(&mut self.store.shared.config_keys),
+            self.store.shared().version,
+            core::mem::take(&mut self.store.shared_mut().config_keys),
         );
         for keys in self
             .sharing
@@ -148,12 +148,12 @@ impl Sharer<'_> {
             return;
         }
         let changed = copy.config.replace(BTreeSet::new());
-        let runtime = &self.store.state.runtime_config;
+        let runtime = &self.store.state().runtime_config;
         let is_complete = changed.is_none();
         let keys = changed.unwrap_or_else(|| runtime.keys(None).collect());
         let changes = keys.into_iter().map(|it| runtime.change_of(it));
-        let vhosts = self.store.state.topology.vhosts().iter();
-        let parameters = self.store.state.parameters.of_vhosts();
+        let vhosts = self.store.topology().vhosts().iter();
+        let parameters = self.store.state().parameters.of_vhosts();
         let parameters = parameters.filter(|(key, _)| key.is_reserved() && !key.is_quota());
         let mut shared = Shared {
             vhosts: vhosts.map(|(id, name)| (*id, name.to_string())).collect(),
@@ -164,7 +164,7 @@ impl Sharer<'_> {
             limits: self.byte_limits(group),
             throttles: self.grantor.throttles_outside(group),
         };
-        let order = if self.store.config.supports(Feature::VhostScopes) {
+        let order = if self.store.config().supports(Feature::VhostScopes) {
             let config = SharedConfig {
                 changes: changes.collect(),
                 is_complete,
@@ -196,7 +196,7 @@ impl Sharer<'_> {
     }
 
     fn byte_limits(&self, group: GroupId) -> Vec<ByteLimit> {
-        let mut limits = self.store.quotas.byte_limits();
+        let mut limits = self.store.quotas().byte_limits();
         for it in &mut limits {
             it.elsewhere += self.sharing.stored_bytes(&it.subject, group);
         }
@@ -251,7 +251,7 @@ impl Sharer<'_> {
                 self.calls.order(cx, hint.group, order, CallPurpose::Survey);
             }
         }
-        let has_leases = PolicyLease::is_in_use(&self.store.config);
+        let has_leases = PolicyLease::is_in_use(self.store.config());
         self.sharing
             .confirmations
             .release(cx, self.directory.data_groups(), has_leases);
@@ -266,7 +266,7 @@ impl Sharer<'_> {
         let copy = self.sharing.copies.entry(group).or_default();
         if let Some(ReturnKind::SurveyedWithRefusals(_, refusals)) = &result {
             for (subject, count) in refusals {
-                self.store.quotas.add_refusals(subject, *count);
+                self.store.quotas_mut().add_refusals(subject, *count);
             }
         }
         let Some(ReturnKind::Surveyed(survey) | ReturnKind::SurveyedWithRefusals(survey, _)) =
@@ -275,7 +275,7 @@ impl Sharer<'_> {
             copy.survey_at = Some(cx.now.after_ms(QUOTA_MS));
             return;
         };
-        let pause_ms = if self.store.quotas.limits_bytes() {
+        let pause_ms = if self.store.quotas().limits_bytes() {
             QUOTA_MS
         } else {
             COMPARE_MS
@@ -294,11 +294,11 @@ impl Sharer<'_> {
         }
         for subject in subjects {
             let bytes = self.sharing.stored_bytes(&subject, GroupId::META);
-            self.store.quotas.set_elsewhere(&subject, bytes);
+            self.store.quotas_mut().set_elsewhere(&subject, bytes);
         }
         // After a forced recovery, a group may know ids that the meta group has forgotten.
-        if survey.next_id > self.store.state.queues.next_id().0 {
-            let (rebalancing, pause_ends_at) = self.store.state.settings.rebalancing();
+        if survey.next_id > self.store.queues().next_id().0 {
+            let (rebalancing, pause_ends_at) = self.store.state().settings.rebalancing();
             let record = CatalogRecord::Shard {
                 next_queue_id: survey.next_id,
                 rebalancing,
@@ -313,7 +313,7 @@ impl Sharer<'_> {
 
     /// Repairs what lost calls have left: entries of deleted queues, and copies of moved ones.
     fn compare(&mut self, cx: &mut Cx<'_>, group: GroupId, queues: &[(QueueId, bool)]) {
-        let own = self.store.state.queues.iter().map(|(_, queue)| queue);
+        let own = self.store.queues().iter().map(|(_, queue)| queue);
         let expected =
             own.filter(|it| it.placement() == QueuePlacement::In(group) && !it.is_dead_letter());
         let ids = expected.map(|it| it.identity().id);

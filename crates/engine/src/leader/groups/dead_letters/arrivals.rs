@@ -3,20 +3,17 @@
 use tanda_model::cluster::call::Arrival;
 use tanda_model::dead_letter::relay::{Batch, Outcome};
 
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
 use crate::leader::enqueue::Inbound;
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
-use crate::leader::store::QueueStore;
-use crate::throttle::registry::Throttles;
+use crate::leader::store::guard::ChangesQueues;
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct Arrivals<'a> {
-    store: &'a mut QueueStore,
-    consumers: &'a mut Consumers,
-    throttles: &'a mut Throttles,
+    core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     policies: &'a mut Policies,
 }
@@ -32,9 +29,8 @@ impl Arrivals<'_> {
                 origin: Origin::Call(batch.stamp),
                 is_transient: false,
             };
-            let room = &mut self.store.atomic_budget();
-            let mut receiver =
-                Receiver::new(self.store, self.consumers, self.throttles, self.inbound);
+            let room = &mut self.core.atomic_budget();
+            let mut receiver = Receiver::new(self.core, self.inbound);
             let plan = receiver.plan(cx, offer, &batch.blocked, room);
             batch
                 .blocked
@@ -47,13 +43,15 @@ impl Arrivals<'_> {
     /// A limit that the new policies remove must not drop the letter.
     fn match_policies(&mut self, cx: &mut Cx<'_>, arrival: &Arrival) {
         for (id, _) in &arrival.queues {
-            if let Some(index) = self.store.lookup().served(*id)
-                && (self.store.agenda.policies)
-                    .is_walking_in(self.store.queue(index).identity().vhost)
+            if let Some(index) = self.core.lookup().served(*id)
+                && self
+                    .core
+                    .agenda()
+                    .policies
+                    .is_walking_in(self.core.queue(index).identity().vhost)
             {
-                Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
+                Reconfigurer::new(&mut self.core.changing(index), self.policies)
                     .match_queue(cx, index);
-                self.store.touch(index);
             }
         }
     }

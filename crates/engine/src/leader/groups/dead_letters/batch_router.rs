@@ -8,21 +8,17 @@ use tanda_model::dead_letter::relay::{Batch, Outcome};
 
 use super::arrivals::Arrivals;
 use super::relay::Recipients;
-use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::router::LetterRouter;
 use crate::leader::enqueue::Inbound;
 use crate::leader::policy::Policies;
 use crate::leader::routing::RouteScratch;
-use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
-use crate::throttle::registry::Throttles;
 
 /// Stores letters for local queues, and sorts the others by group.
 pub(crate) struct BatchRouter<'a> {
-    pub(crate) store: &'a mut QueueStore,
-    pub(crate) consumers: &'a mut Consumers,
-    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) core: &'a mut LeaderCore,
     pub(crate) inbound: &'a mut Inbound,
     pub(crate) routes: &'a mut RouteScratch,
     pub(crate) watches: &'a mut Watches,
@@ -45,7 +41,7 @@ impl BatchRouter<'_> {
     ) -> (Vec<Outcome>, BTreeMap<GroupId, Part>) {
         let (mut outcomes, mut parts) = (Vec::new(), BTreeMap::new());
         // A route may depend on an alternate exchange that a policy is about to set.
-        let policies = &self.store.agenda.policies;
+        let policies = &self.core.store.agenda().policies;
         if batch
             .items
             .iter()
@@ -54,12 +50,20 @@ impl BatchRouter<'_> {
             return (outcomes, parts);
         }
         for (letter, options) in batch.items.into_iter().zip(batch.options) {
-            let mut routed =
-                LetterRouter::new(self.store, self.consumers, self.routes, self.watches)
-                    .route(cx, letter, options);
+            let mut routed = LetterRouter::new(
+                &self.core.store,
+                &mut self.core.consumers,
+                self.routes,
+                self.watches,
+            )
+            .route(cx, letter, options);
             let mut by_group = BTreeMap::<_, Vec<_>>::new();
             for target @ (id, _) in core::mem::take(&mut routed.arrival.queues) {
-                let placement = self.store.index_of(id).map(|it| self.store.placement(it));
+                let placement = self
+                    .core
+                    .store
+                    .index_of(id)
+                    .map(|it| self.core.store.placement(it));
                 by_group
                     .entry(placement.unwrap_or_default().group(GroupId::META))
                     .or_default()
@@ -84,13 +88,7 @@ impl BatchRouter<'_> {
             outcomes.push(routed.outcome);
         }
         if let Some(own) = parts.remove(&GroupId::META) {
-            let mut arrivals = Arrivals::new(
-                self.store,
-                self.consumers,
-                self.throttles,
-                self.inbound,
-                self.policies,
-            );
+            let mut arrivals = Arrivals::new(self.core, self.inbound, self.policies);
             let answers = arrivals.arrive(cx, own.arrivals);
             own.recipients
                 .merge(answers.into_iter().map(Some), &mut outcomes);

@@ -17,6 +17,7 @@ use crate::leader::jobs::{Job, Work};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::{Attempt, Waiting};
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::{ChangesQueues, changes_queues};
 
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
@@ -39,20 +40,21 @@ pub(crate) struct DepartureSender<'a> {
     departures: &'a mut Departures,
 }
 
+changes_queues!(DepartureSender, store);
+
 impl DepartureSender<'_> {
     pub(crate) fn run_departures(&mut self, cx: &mut Cx<'_>) {
         while self.departures.in_flight_bytes < IN_FLIGHT_BYTES_MAX
             && let Some(id) = self.departures.take_due()
         {
             if let Some(index) = self.store.lookup().served(id) {
-                self.send_batch(cx, index);
-                self.store.touch(index);
+                self.changing(index).send_batch(cx, index);
             }
         }
     }
 
     fn send_batch(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let version = (!self.store.is_data_group()).then_some(self.store.topology_version);
+        let version = (!self.store.is_data_group()).then_some(self.store.topology_version());
         let Some(mut attempt) = self
             .waiting(index)
             .next_attempt(cx.now, BATCH_LETTERS, version)
@@ -78,7 +80,7 @@ impl DepartureSender<'_> {
         };
         batch.stamp = self
             .store
-            .config
+            .config()
             .supports(Feature::Receipts)
             .then_some(departure.stamp);
         self.waiting(index).in_flight = Some(departure.stamp);
@@ -145,7 +147,7 @@ impl DepartureSender<'_> {
         // A queue that was frozen meanwhile has started again with all its letters.
         let waiting = self.waiting(index);
         if waiting.in_flight.take_if(|it| *it == sent.stamp).is_none() {
-            return self.store.touch(index);
+            return;
         }
         let waiters: Vec<_> = sent
             .letters

@@ -95,13 +95,13 @@ pub(crate) struct OrphanKeeper<'a> {
 impl OrphanKeeper<'_> {
     /// Adopts the dead letters that a queue still has at its deletion, or reports them as dropped.
     pub(crate) fn on_source_deleted(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let adopted = match self.store.config.has_groups {
+        let adopted = match self.store.config().has_groups {
             true => self.adopt_orphans(cx, index),
             false => 0,
         };
         let left = (self.store.queue(index).pending_dead_letters.len() - adopted) as u64;
         if left > 0 {
-            let totals = &mut self.store.metrics.totals;
+            let totals = &mut self.store.metrics_mut().totals;
             totals.add_departures(DepartureReason::DeadLetterDropped, left);
             let problem = DeadLetterProblem::QueueDeleted;
             self.store
@@ -122,10 +122,10 @@ impl OrphanKeeper<'_> {
         let (id, count) = (queue.identity().id, orphans.len());
         let bytes = orphans.iter().map(Orphan::memory_bytes).sum();
         let may_log =
-            self.store.config.supports(Feature::LoggedOrphans) && cx.journal.has_room_for(bytes);
+            self.store.config().supports(Feature::LoggedOrphans) && cx.journal.has_room_for(bytes);
         for mut orphan in orphans {
             // Release 0.1.2 cannot read the flag.
-            orphan.at_least_once &= self.store.config.supports(Feature::Receipts);
+            orphan.at_least_once &= self.store.config().supports(Feature::Receipts);
             let record = OrphanRecord::Added(Box::new(orphan));
             if may_log {
                 self.store.commit(cx, CatalogRecord::Orphan(record));
@@ -140,16 +140,16 @@ impl OrphanKeeper<'_> {
     }
 
     fn room_bytes(&self) -> usize {
-        let limit = match usize::try_from(self.store.config.memory_limit_bytes) {
+        let limit = match usize::try_from(self.store.config().memory_limit_bytes) {
             Ok(limit @ 1..) => (limit / MEMORY_DIVISOR).clamp(BYTES_MIN, BYTES_MAX),
             Ok(0) | Err(_) => BYTES_MAX,
         };
-        let used = self.store.state.orphans.memory_bytes() + self.orphans.memory_bytes();
+        let used = self.store.state().orphans.memory_bytes() + self.orphans.memory_bytes();
         limit.saturating_sub(used)
     }
 
     pub(crate) fn letters(&self, cx: &Cx<'_>, orphans: &[Orphan]) -> Batch<Letter> {
-        let has_stamp = self.store.config.supports(Feature::Receipts);
+        let has_stamp = self.store.config().supports(Feature::Receipts);
         Batch {
             stamp: has_stamp.then(|| stamp(cx, None)),
             blocked: BTreeSet::new(),
@@ -181,7 +181,7 @@ impl OrphanKeeper<'_> {
                 true => DepartureReason::DeadLetterDropped,
                 false => DepartureReason::dead_lettered(orphan.reason),
             };
-            self.store.metrics.totals.add_departures(reason, 1);
+            self.store.metrics_mut().totals.add_departures(reason, 1);
             if let Some(problem) = outcome.failure {
                 let report = DeadLetterReport {
                     vhost: self.store.lookup().vhost_text(orphan.vhost),
@@ -190,7 +190,7 @@ impl OrphanKeeper<'_> {
                     fate: DeadLetterFate::Dropped,
                     count: 1,
                 };
-                self.store.dead_letter_reports.add(id, report);
+                self.store.dead_letter_reports_mut().add(id, report);
             }
         }
         let schedule = &mut self.orphans;
@@ -201,7 +201,7 @@ impl OrphanKeeper<'_> {
             schedule.paused.push_back((cx.now.after_ms(RETRY_MS), id));
         }
         let must_log =
-            !positions.is_empty() && self.store.state.orphans.of_queue(id).next().is_some();
+            !positions.is_empty() && self.store.state().orphans.of_queue(id).next().is_some();
         let record = OrphanRecord::Removed(id, positions);
         schedule.unlogged.apply(record.clone());
         if must_log {

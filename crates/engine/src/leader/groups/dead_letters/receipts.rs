@@ -50,7 +50,7 @@ impl ReceiptChecker<'_> {
     pub(crate) fn run(&mut self, cx: &mut Cx<'_>) {
         let mut cost = 0;
         while cost < RECORD_RECEIPTS
-            && let Some((pair, progress)) = self.store.agenda.receipts.take_due(cx.now)
+            && let Some((pair, progress)) = self.store.agenda_mut().receipts.take_due(cx.now)
         {
             cost += CHECK_COST + self.begin(cx, pair, progress);
         }
@@ -59,7 +59,7 @@ impl ReceiptChecker<'_> {
     /// Returns the number of receipts in the check.
     fn begin(&mut self, cx: &mut Cx<'_>, pair: QueuePair, progress: Progress) -> usize {
         let Some(index) = self.store.lookup().served(pair.target) else {
-            self.store.agenda.receipts.forget(pair);
+            self.store.agenda_mut().receipts.forget(pair);
             return 0;
         };
         let (transit, source) = (&self.store.queue(index).transit, pair.source);
@@ -68,10 +68,10 @@ impl ReceiptChecker<'_> {
         if count == 0 && progress.after.is_none() {
             let ends_at = progress.received_at.after_ms(STAMP_MS);
             let has_stamp = transit.newest_stamp(source) != BatchStamp::default();
-            if self.store.config.has_groups && has_stamp && cx.now < ends_at {
-                self.store.agenda.receipts.schedule(pair, ends_at);
+            if self.store.config().has_groups && has_stamp && cx.now < ends_at {
+                self.store.agenda_mut().receipts.schedule(pair, ends_at);
             } else {
-                self.store.agenda.receipts.forget(pair);
+                self.store.agenda_mut().receipts.forget(pair);
                 self.store
                     .commit_relay(cx, index, RelayRecord::Forgotten { source });
             }
@@ -99,7 +99,7 @@ impl ReceiptChecker<'_> {
 
     /// Says which of a source's letters are gone, or which groups can tell.
     pub(crate) fn answer(&self, source: QueueId, positions: &[u64]) -> ReturnKind {
-        if self.orphans.has_any_of(source, &self.store.state.orphans) {
+        if self.orphans.has_any_of(source, &self.store.state().orphans) {
             return ReturnKind::Busy;
         }
         let Some(queue) = self.store.index_of(source).map(|it| self.store.queue(it)) else {
@@ -132,7 +132,7 @@ impl ReceiptChecker<'_> {
             Some(ReturnKind::SourceIn(group)) => return self.ask(cx, group, check),
             // A new meta leader knows no groups at first.
             Some(ReturnKind::SourceDeleted(groups))
-                if !groups.is_empty() || !self.store.config.has_groups =>
+                if !groups.is_empty() || !self.store.config().has_groups =>
             {
                 check.unasked = Some(groups)
             }
@@ -156,7 +156,10 @@ impl ReceiptChecker<'_> {
             .filter_map(|(it, is_gone)| is_gone.then_some(it.id))
             .collect();
         let after = check.receipts.get(RECORD_RECEIPTS - 1).map(|it| it.id);
-        (self.store.agenda.receipts).on_checked(check.pair, cx.now, after, ids.len());
+        self.store
+            .agenda_mut()
+            .receipts
+            .on_checked(check.pair, cx.now, after, ids.len());
         let QueuePair { target, source } = check.pair;
         if let Some(index) = self
             .store

@@ -68,7 +68,7 @@ impl Balancer<'_> {
         if crowded.is_empty() && directory.queues_in(GroupId::META) == 0 {
             return (None, false);
         }
-        let (queues, start) = (&self.store.state.queues, self.moves.cursor);
+        let (queues, start) = (self.store.queues(), self.moves.cursor);
         let end = queues.end().min(start.saturating_add(SEARCH_QUEUES));
         let found = (start..end).find(|index| {
             let queue = queues.get(*index).filter(|it| !it.is_dead_letter());
@@ -91,9 +91,8 @@ impl Balancer<'_> {
     }
 
     pub(crate) fn queues_by_group(&self) -> QueuesByGroup {
-        if !self.store.config.has_groups {
-            let count =
-                u32::try_from(self.store.state.queues.sources().total()).unwrap_or(u32::MAX);
+        if !self.store.config().has_groups {
+            let count = u32::try_from(self.store.queues().sources().total()).unwrap_or(u32::MAX);
             let (queues, moves) = (vec![count], Vec::new());
             return QueuesByGroup { queues, moves };
         }

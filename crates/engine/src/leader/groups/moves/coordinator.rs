@@ -96,7 +96,7 @@ impl Mover<'_> {
         node: NodeId,
     ) {
         let found = self.store.find_in(vhost, name);
-        let Some(index) = found.map(|it| self.store.state.queues.dedup_owner(it)) else {
+        let Some(index) = found.map(|it| self.store.queues().dedup_owner(it)) else {
             return cx.answer(reply, refused(format!("queue '{name}' does not exist")));
         };
         self.moves.pinned_until = cx.now.after_ms(PINNED_MS);
@@ -153,7 +153,7 @@ impl Mover<'_> {
             self.store.lookup().source_id(index),
             self.store.placement(index).group(GroupId::META),
         );
-        let it = RunningMove::new(&self.store.config, (from, to), request);
+        let it = RunningMove::new(self.store.config(), (from, to), request);
         let copies_first = it.pace.is_some();
         self.moves.running.insert(id, it);
         self.sharer().share_with(cx, to);
@@ -175,8 +175,11 @@ impl Mover<'_> {
         self.moves.pauses += 1;
         // A queue of the meta group logs its home when it is frozen.
         if !from.is_meta() {
-            self.placements()
-                .set_placement(cx, index, QueuePlacement::Moving { from, to });
+            Placements::new(self.store, self.directory).set_placement(
+                cx,
+                index,
+                QueuePlacement::Moving { from, to },
+            );
         }
         self.sharer().share_with(cx, to);
     }
@@ -239,7 +242,7 @@ impl Mover<'_> {
         let is_held =
             step == NextStep::Wait || step == NextStep::Pause && cx.now < self.moves.held_until;
         let is_paced = it.node.is_some() && !it.is_paused();
-        let interval_ms = self.store.config.copy_interval_ms * u64::from(is_paced);
+        let interval_ms = self.store.config().copy_interval_ms * u64::from(is_paced);
         match interval_ms.max(HELD_RETRY_MS * u64::from(is_held)) {
             0 => self.advance(cx, id),
             ms => it.retry_at = Some(cx.now.after_ms(ms)),
@@ -324,13 +327,16 @@ impl Mover<'_> {
         let id = self.store.lookup().source_id(index);
         if winner.is_meta() {
             let since = self.calls.stamp(cx);
-            let graces = self.placements().place_here(cx, index, since);
+            let graces = Placements::new(self.store, self.directory).place_here(cx, index, since);
             self.moves.local.push_back(LocalStep::Thaw(index, graces));
         } else {
             // The home is logged first, so that no crash leaves the queue here without its
             // messages.
-            self.placements()
-                .set_placement(cx, index, QueuePlacement::Activating(winner));
+            Placements::new(self.store, self.directory).set_placement(
+                cx,
+                index,
+                QueuePlacement::Activating(winner),
+            );
             self.directory.schedule(cx.now, id);
         }
         if loser.is_meta() {
@@ -368,7 +374,7 @@ impl Mover<'_> {
         let is_activating =
             |(_, purpose): &(_, CallPurpose)| matches!(purpose, CallPurpose::Activate(_));
         let is_moving = moves.running.values().any(RunningMove::is_paused)
-            || !self.store.agenda.discards.is_empty()
+            || !self.store.agenda().discards.is_empty()
             || self.calls.open.values().any(is_activating)
             || directory.has_due();
         (!is_moving)
@@ -411,7 +417,7 @@ impl Mover<'_> {
             QueuePlacement::Creating(group) => {
                 // The queue needs its virtual host and its policies.
                 self.sharer().share_with(cx, group);
-                let record = CatalogRecord::Queue(Box::new(self.store.state.queues.record(index)));
+                let record = CatalogRecord::Queue(Box::new(self.store.queues().record(index)));
                 let order = Order::Create(record.to_bytes(cx.now).into());
                 self.calls.order(cx, group, order, CallPurpose::Create(id));
             }
@@ -434,10 +440,6 @@ impl Mover<'_> {
         self.moves.holds += u64::from(self.moves.held_until <= now);
         self.moves.held_until = now.after_ms(HOLD_MS * u64::from(is_held));
         self.move_stamp()
-    }
-
-    fn placements(&mut self) -> Placements<'_> {
-        Placements::new(self.store, self.directory)
     }
 
     fn sharer(&mut self) -> Sharer<'_> {

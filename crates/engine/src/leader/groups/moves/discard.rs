@@ -5,6 +5,7 @@ use tanda_model::{Millis, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
@@ -27,12 +28,12 @@ pub(crate) struct Discarder {
 
 impl Discarder {
     pub(crate) fn next_time(&self, store: &QueueStore) -> Option<Millis> {
-        (!store.agenda.discards.is_empty()).then_some(self.next_at)
+        (!store.agenda().discards.is_empty()).then_some(self.next_at)
     }
 
     pub(crate) fn run(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore) {
         let Some(&queue) = store
-            .agenda
+            .agenda()
             .discards
             .first()
             .filter(|_| self.next_at <= cx.now)
@@ -49,7 +50,7 @@ impl Discarder {
             .index_of(queue)
             .is_none_or(|it| self.discard_slice(cx, store, it))
         {
-            store.agenda.discards.remove(&queue);
+            store.agenda_mut().discards.remove(&queue);
         }
     }
 
@@ -71,7 +72,7 @@ impl Discarder {
                 return false;
             }
             let page = page.key(self.page.lane);
-            match store.pager().load_unscheduled(cx, index, page) {
+            match store.pager(index).load_unscheduled(cx, index, page) {
                 Some(loaded) => slots = loaded,
                 None => self.next_at = cx.now.after_ms(RETRY_MS),
             }
@@ -81,25 +82,26 @@ impl Discarder {
         if !slots.is_empty() {
             let entries = &store.queue(index).entries;
             let positions: Vec<_> = slots.iter().map(|it| entries.at(*it).position).collect();
-            begin(&mut store.record, Kind::Removed, self.queue, cx.now);
-            put_positions(&mut store.record, &positions);
+            begin(store.record_mut(), Kind::Removed, self.queue, cx.now);
+            put_positions(store.record_mut(), &positions);
             store.append(cx);
             let copies = LedgerChange::Departed(None, slots.len() as u64);
             store.apply(index, MessageChange::Counted(copies));
         }
+        let mut guard = store.changing(index);
         for slot in slots {
-            store.apply(index, MessageChange::Removed(slot, cx.now));
+            guard.apply(index, MessageChange::Removed(slot, cx.now));
         }
-        for record in store.queue(index).transit.clearing_records() {
-            store.commit_relay(cx, index, record);
+        for record in guard.queue(index).transit.clearing_records() {
+            guard.commit_relay(cx, index, record);
         }
         // The deduplication keys have left with the messages.
-        let owner = store.state.queues.dedup_owner(index);
-        store
+        let owner = guard.queues().dedup_owner(index);
+        guard
+            .changing(owner)
             .queue_mut(owner)
             .expire_dedup_keys(Millis::NEVER, SLICE as usize);
-        store.touch(owner);
-        store.touch(index);
+        drop(guard);
         store.queue(index).messages() == 0 && store.queue(owner).dedup.next_end(0).is_none()
     }
 }

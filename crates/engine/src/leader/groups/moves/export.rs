@@ -9,6 +9,7 @@ use super::frozen::graces;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::record::Kind;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 
@@ -40,7 +41,7 @@ impl Exporter<'_> {
         let Some(chunk) = self.read_chunk(cx, index, from) else {
             return ReturnKind::Busy;
         };
-        let is_due = chunk.next.is_none() && self.store.config.supports(Feature::GraceHandover);
+        let is_due = chunk.next.is_none() && self.store.config().supports(Feature::GraceHandover);
         match is_due
             .then(|| graces(self.store, index, cx.now))
             .filter(|it| !it.is_empty())
@@ -65,16 +66,18 @@ impl Exporter<'_> {
         };
         if from == ExportCursor::default() {
             for index in self.store.lookup().with_dead_letters(index) {
-                self.store.pager().load_all(cx, index)?;
-                self.store.touch(index);
+                self.store
+                    .changing(index)
+                    .pager(index)
+                    .load_all(cx, index)?;
             }
-            let records = self.store.state.queues.records(index);
+            let records = self.store.queues().records(index);
             chunk
                 .records
                 .extend(records.map(|it| Bytes::from(it.to_bytes(cx.now))));
         }
         while let Some(at) = chunk.next.filter(|_| chunk.bytes() < CHUNK_BYTES) {
-            let queues = &self.store.state.queues;
+            let queues = self.store.queues();
             let EncodedChunk { record, next_slot } =
                 match (at.section, queues.dead_letters_of(index)) {
                     (0, _) => images(cx, queues.at(index), at.slot)?,

@@ -12,9 +12,8 @@ use super::copy::source::{OutgoingCopies, has_overflowed};
 use crate::leader::attach::client_log::ClientLog;
 use crate::leader::attach::graces::{Graces, graces_of_queues};
 use crate::leader::attach::timers::Grace;
-use crate::leader::consumers::Consumers;
-use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
@@ -25,8 +24,6 @@ use crate::leader::queue::Queue;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
-use crate::state::queues::QueueRole;
-use crate::throttle::registry::Throttles;
 
 /// The most content of a queue that moves, for each message that it may have.
 const BYTES_PER_MESSAGE: u64 = 2 << 10;
@@ -35,9 +32,7 @@ const KEYS_PER_MESSAGE: u64 = 8;
 
 /// Ends all activity on a queue.
 pub(crate) struct Freezer<'a> {
-    pub(crate) store: &'a mut QueueStore,
-    pub(crate) consumers: &'a mut Consumers,
-    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) core: &'a mut LeaderCore,
     pub(crate) inbound: &'a mut Inbound,
     pub(crate) policies: &'a mut Policies,
     pub(crate) scripts: &'a mut Scripts,
@@ -48,40 +43,33 @@ pub(crate) struct Freezer<'a> {
 
 impl Freezer<'_> {
     pub(crate) fn freeze(&mut self, cx: &mut Cx<'_>, index: QueueIndex, home: QueuePlacement) {
-        let graces = graces(self.store, index, cx.now);
-        ClientLog::new(self.store, self.consumers).write_clients(cx);
-        Placements::new(self.store, self.directory).set_placement(cx, index, home);
-        for index in self.store.lookup().with_dead_letters(index) {
-            Subscriptions::new(self.store, self.consumers, self.throttles)
-                .release_consumers(cx, index);
-            self.reconfigurer().withdraw_policy_throttles(cx.now, index);
-            ScriptJobs::new(self.store, self.scripts).abandon_scripts(cx, index, self.replies);
+        let graces = graces(&self.core.store, index, cx.now);
+        ClientLog::new(&mut self.core.store, &self.core.consumers).write_clients(cx);
+        Placements::new(&mut self.core.store, self.directory).set_placement(cx, index, home);
+        for index in self.core.store.lookup().with_dead_letters(index) {
+            self.core.subscriptions().release_consumers(cx, index);
+            Reconfigurer::new(self.core, self.policies).withdraw_policy_throttles(cx.now, index);
+            ScriptJobs::new(&mut self.core.store, self.scripts).abandon_scripts(
+                cx,
+                index,
+                self.replies,
+            );
             self.drop_schedule(cx.now, index);
         }
-        Graces::new(self.store, self.consumers, self.throttles, self.grace)
-            .resume_graces(graces, cx.now);
+        Graces::new(self.core, self.grace).resume_graces(graces, cx.now);
     }
 
     fn drop_schedule(&mut self, now: Millis, index: QueueIndex) {
-        let queue = self.store.state.queues.at_mut(index);
+        let queue = self.core.store.queue_mut(index);
         let mut buckets = Vec::new();
         while !queue.throttled.forget_some(usize::MAX, &mut buckets) {}
-        self.throttles.forget_waiters(now, index, &buckets);
-        self.store.agenda.unschedule(index, queue);
-        self.store
-            .agenda
-            .paging
-            .forget(queue.pageable_counted, index);
-        self.store.leases.forget(queue);
-        self.store.histories.clear(queue.identity().id);
+        self.core.throttles.forget_waiters(now, index, &buckets);
+        self.core.accounting().on_frozen(index);
+        let queue = self.core.store.queue(index);
         self.inbound
             .key_limits
             .on_queue_deleted(queue.identity().id);
-        reset_view(self.store, index);
-    }
-
-    fn reconfigurer(&mut self) -> Reconfigurer<'_> {
-        Reconfigurer::new(self.store, self.consumers, self.throttles, self.policies)
+        self.core.accounting().reset_view(index);
     }
 }
 
@@ -155,22 +143,11 @@ impl FreezeCheck<'_> {
     }
 }
 
-/// Replaces the leader's view of a queue that nothing refers to by an empty one.
-pub(super) fn reset_view(store: &mut QueueStore, index: QueueIndex) {
-    store.state.queues.replace(index, |old| {
-        let counted = (old.memory_counted, old.is_counted_occupied, old.charge);
-        let mut bare = Queue::new(old.state, &store.config);
-        (bare.memory_counted, bare.is_counted_occupied, bare.charge) = counted;
-        bare
-    });
-    store.touch(index);
-}
-
 pub(in crate::leader::groups) fn graces(
     store: &QueueStore,
     index: QueueIndex,
     now: Millis,
 ) -> RemainingGraces {
     let both = store.lookup().with_dead_letters(index);
-    graces_of_queues(both.map(|it| store.state.queues.at(it)), now)
+    graces_of_queues(both.map(|it| store.queue(it)), now)
 }

@@ -8,6 +8,7 @@ use tanda_model::{Millis, ReplayError};
 
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::ChangesQueues;
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::ControlRecord;
 use crate::record::image::{Image, KeyImage, begin_counted, finish_counted};
@@ -49,14 +50,14 @@ impl Importer<'_> {
                 it.bytes() + usize::try_from(it.progress.backlog / 2).ok()?,
             ),
         };
-        let has_room = !self.store.space.is_full && cx.journal.has_room_for(bytes);
+        let has_room = !self.store.space().is_full && cx.journal.has_room_for(bytes);
         has_room.then(|| first.map(|it| self.replaced_by(it)).unwrap_or_default())
     }
 
     /// The queues whose names a queue record takes. The meta group has forgotten them, so they must
     /// be deleted before the record is added.
     pub(crate) fn replaced_by(&self, record: &[u8]) -> Vec<QueueIndex> {
-        let (queues, topology) = (&self.store.state.queues, &self.store.state.topology);
+        let (queues, topology) = (self.store.queues(), self.store.topology());
         let record = decode_queue(record).filter(|it| topology.vhost_name(it.vhost).is_some());
         let names = record
             .iter()
@@ -108,19 +109,21 @@ impl Importer<'_> {
                 pause.since = pause.since.after_ms(ahead_ms);
                 pause.until = pause.until.after_ms(ahead_ms);
             }
-            self.store.commit(cx, CatalogRecord::Control(record));
-            self.store.touch(index);
+            self.store
+                .changing(index)
+                .commit(cx, CatalogRecord::Control(record));
             return Ok(Vec::new());
         }
         let (count, mut own) = (reader.u32()?, Vec::new());
         begin_counted(&mut own, header.kind, header.queue, cx.now);
         finish_counted(&mut own, count);
+        let store = &mut *self.store.changing(index);
         let slots = if header.kind == Kind::Remembered {
             let keys = (0..count).map(|_| KeyImage::decode(reader));
             for mut key in keys.collect::<Result<Vec<_>, _>>()? {
                 key.left = key.left.map(|at| at.after_ms(ahead_ms));
                 key.encode(&mut own);
-                self.store.apply(index, MessageChange::Remembered(key));
+                store.apply(index, MessageChange::Remembered(key));
             }
             cx.journal.append(&own);
             Vec::new()
@@ -131,9 +134,8 @@ impl Importer<'_> {
             for due in dues {
                 *due = shift_due(*due, ahead_ms);
             }
-            self.store.messages().store_images(cx, index, &images, own)
+            store.messages().store_images(cx, index, &images, own)
         };
-        self.store.touch(index);
         Ok(slots)
     }
 
@@ -145,16 +147,11 @@ impl Importer<'_> {
         mut record: QueueRecord,
         home: QueuePlacement,
     ) -> Option<QueueIndex> {
-        self.store.state.topology.vhost_name(record.vhost)?;
+        self.store.topology().vhost_name(record.vhost)?;
         let mut clients = record.clients.as_deref().cloned().unwrap_or_default();
         clients.home = home;
         record.clients = clients.boxed();
-        let index = self.store.write_queue(cx, record);
-        let both = [Some(index), self.store.dead_letters_of(index)];
-        both.into_iter()
-            .flatten()
-            .for_each(|it| self.store.touch(it));
-        Some(index)
+        Some(self.store.write_queue(cx, record))
     }
 }
 

@@ -172,7 +172,8 @@ impl Placements<'_> {
     /// Call at startup for each queue, and when one is created.
     pub(crate) fn on_queue_added(&mut self, index: QueueIndex) {
         let queue = self.store.queue(index);
-        if self.store.config.has_groups && !self.store.is_data_group() && !queue.is_dead_letter() {
+        if self.store.config().has_groups && !self.store.is_data_group() && !queue.is_dead_letter()
+        {
             (self.directory).on_added(queue.identity().id, queue.placement());
         }
     }
@@ -184,7 +185,7 @@ impl Placements<'_> {
         index: QueueIndex,
         home: QueuePlacement,
     ) {
-        let mut record = self.store.state.queues.record(index);
+        let mut record = self.store.queues().record(index);
         let mut clients = record.clients.as_deref().cloned().unwrap_or_default();
         clients.home = home;
         record.clients = clients.boxed();

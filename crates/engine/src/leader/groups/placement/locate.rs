@@ -194,7 +194,7 @@ impl Locator<'_> {
     }
 
     pub(crate) fn groups_of_queues(&self, vhost: VhostId) -> Vec<(Arc<str>, GroupId)> {
-        let queues = self.store.state.queues.iter().map(|(_, queue)| queue);
+        let queues = self.store.queues().iter().map(|(_, queue)| queue);
         let own = queues.filter(|it| it.identity().vhost == vhost);
         let mut homes: Vec<_> = own
             .map(|it| {

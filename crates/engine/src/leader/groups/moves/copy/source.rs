@@ -11,6 +11,8 @@ use super::reader::{ChunkBuilder, QueueReader, Walk};
 use crate::leader::context::Cx;
 use crate::leader::groups::moves::frozen::graces;
 use crate::leader::store::QueueStore;
+use crate::leader::store::access::QueueParts;
+use crate::leader::store::guard::ChangesQueues;
 use crate::record::catalog::CatalogRecord;
 use crate::record::ledger;
 
@@ -153,9 +155,7 @@ impl CopySource<'_> {
             return Some(ReturnKind::Unreadable);
         };
         copy.ends_at = cx.now.after_ms(IDLE_MS);
-        for &(index, _) in &copy.walks {
-            self.store.touch(index);
-        }
+
         if open.chunk.awaited.is_some() && (cx.now < open.send_at || open.chunk.is_empty()) {
             open.id = Some(copy.next);
             self.copies.waiting.push(open);
@@ -179,8 +179,12 @@ impl CopySource<'_> {
             return;
         };
         for index in self.store.lookup().with_dead_letters(index) {
-            self.store.queue_mut(index).state.copies.tracker = None;
-            self.store.touch(index);
+            self.store
+                .changing(index)
+                .queue_mut(index)
+                .state
+                .copies
+                .tracker = None;
         }
     }
 
@@ -195,12 +199,12 @@ impl CopySource<'_> {
     fn begin(&mut self, index: QueueIndex, epoch: u64) -> Outgoing {
         self.copies.started += 1;
         let next = ChunkId {
-            group: self.store.config.group,
+            group: self.store.config().group,
             epoch,
             copy: self.copies.started,
             sequence: 0,
         };
-        let most = self.store.config.page_messages.max(1) as usize * CHANGES_PER_PAGE_MESSAGE;
+        let most = self.store.config().page_messages.max(1) as usize * CHANGES_PER_PAGE_MESSAGE;
         let walks = self.store.lookup().with_dead_letters(index).map(|index| {
             let queue = self.store.queue_mut(index);
             queue.state.start_tracking(most);
@@ -220,7 +224,7 @@ impl CopySource<'_> {
         chunk: &mut ChunkBuilder,
     ) -> Option<CopyProgress> {
         // The updates of both queues precede any key, because a removal in either releases one.
-        let page_messages = self.store.config.page_messages;
+        let page_messages = self.store.config().page_messages;
         for walk in &mut copy.walks {
             self.with_reader(walk, chunk, |it| it.read_updates(cx.now, page_messages))?;
         }
@@ -251,7 +255,7 @@ impl CopySource<'_> {
         mut chunk: ChunkBuilder,
         progress: CopyProgress,
     ) -> CopyChunk {
-        let record = Box::new(self.store.state.queues.record(index));
+        let record = Box::new(self.store.queues().record(index));
         let queue = self.store.queue(index);
         let is_frozen = queue.placement().is_frozen();
         let is_last = is_frozen && chunk.has_room();
@@ -282,13 +286,13 @@ impl CopySource<'_> {
         chunk: &mut ChunkBuilder,
         read: impl FnOnce(&mut QueueReader<'_>) -> T,
     ) -> Option<T> {
-        let queue = self.store.state.queues.at_mut(*index);
+        let QueueParts { queue, storage, .. } = self.store.queue_parts(*index);
         let mut tracker = queue.state.copies.tracker.take()?;
         let result = read(&mut QueueReader {
             queue,
             tracker: &mut tracker,
             walk,
-            storage: &mut self.store.storage,
+            storage,
             chunk,
         });
         queue.state.copies.tracker = Some(tracker);

@@ -11,7 +11,6 @@ use tanda_model::ids::QueueIndex;
 
 use super::updates;
 use crate::leader::context::Cx;
-use crate::leader::groups::moves::frozen::reset_view;
 use crate::leader::groups::moves::import::{Importer, decode_queue, shift_due};
 use crate::leader::store::QueueStore;
 use crate::record::page::{PageWritten, PagedLane};
@@ -88,7 +87,7 @@ impl ChunkWriter<'_> {
     fn write(&mut self, cx: &mut Cx<'_>, chunk: &CopyChunk) -> Option<()> {
         let (own, records) = chunk.records.split_first()?;
         let known = self.store.index_of(chunk.queue);
-        let (pressure, queues) = (&self.store.pressure, &self.store.state.queues);
+        let (pressure, queues) = (self.store.pressure(), self.store.queues());
         let lacks_memory = |it| {
             pressure
                 .on_queue(queues, it)
@@ -99,9 +98,8 @@ impl ChunkWriter<'_> {
         }) {
             return None;
         }
-        let index = self
-            .importer()
-            .add_queue(cx, decode_queue(own)?, QueuePlacement::Copying)?;
+        let index =
+            Importer::new(self.store).add_queue(cx, decode_queue(own)?, QueuePlacement::Copying)?;
         let ahead_ms = chunk.read_at.until(cx.now);
         let written = records
             .iter()
@@ -116,13 +114,12 @@ impl ChunkWriter<'_> {
         }
         for index in self.store.lookup().with_dead_letters(index) {
             // The view depends on the settings, which may have changed.
-            reset_view(self.store, index);
+            self.store.accounting().reset_view(index);
             self.store.queue_mut(index).active_at = cx.now;
         }
         written?;
         if chunk.graces.is_some() {
-            self.importer()
-                .add_queue(cx, decode_queue(own)?, QueuePlacement::Frozen)?;
+            Importer::new(self.store).add_queue(cx, decode_queue(own)?, QueuePlacement::Frozen)?;
         }
         Some(())
     }
@@ -139,13 +136,17 @@ impl ChunkWriter<'_> {
         let delay_ms = self.copy.ahead_ms;
         match kind {
             Kind::Control | Kind::Remembered => {
-                self.importer().import_record(cx, record, ahead_ms).ok()?;
+                Importer::new(self.store)
+                    .import_record(cx, record, ahead_ms)
+                    .ok()?;
             }
             Kind::Relay => self
                 .store
                 .commit_relay(cx, index, RelayRecord::decode(reader).ok()?),
             Kind::Image => {
-                let slots = self.importer().import_record(cx, record, delay_ms).ok()?;
+                let slots = Importer::new(self.store)
+                    .import_record(cx, record, delay_ms)
+                    .ok()?;
                 self.index_slots(index, slots);
             }
             Kind::Weights => {
@@ -163,7 +164,7 @@ impl ChunkWriter<'_> {
             Kind::PageWritten => self.page_out(cx, index, &PageWritten::decode(reader).ok()?)?,
             Kind::PageLoaded => {
                 let page = self.copy.pages.remove(&reader.u64().ok()?)?;
-                let slots = self.store.pager().load_unscheduled(cx, index, page)?;
+                let slots = self.store.pager(index).load_unscheduled(cx, index, page)?;
                 self.index_slots(index, slots);
             }
             _ => {
@@ -213,7 +214,10 @@ impl ChunkWriter<'_> {
             .map(|at| self.copy.slots.get(&(index, *at)).copied());
         let mut slots = slots.collect::<Option<Vec<_>>>()?;
         let lane = self.store.queue(index).entries.at(*slots.first()?).lane;
-        let page = self.store.pager().write_page(cx, index, it.kind, &slots)?;
+        let page = self
+            .store
+            .pager(index)
+            .write_page(cx, index, it.kind, &slots)?;
         slots.truncate(page.count as usize);
         for position in it.positions.iter().take(slots.len()) {
             self.copy.slots.remove(&(index, *position));
@@ -221,9 +225,5 @@ impl ChunkWriter<'_> {
         self.copy.pages.insert(it.id, page.key(lane));
         self.store.queue_mut(index).state.page_out(&slots, page);
         Some(())
-    }
-
-    fn importer(&mut self) -> Importer<'_> {
-        Importer::new(self.store)
     }
 }

@@ -1,0 +1,267 @@
+//! What the store lends to handlers. They may read the replicated state, but they borrow only one
+//! queue or the keyspaces mutably.
+
+use tanda_kv::Keyspaces;
+use tanda_model::cluster::group::QueuePlacement;
+use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::{DeadLetterReports, EngineConfig, Lsn, Millis, QueueId, VhostId};
+use tanda_routing::Topology;
+
+use super::QueueStore;
+use super::accounting::Accounting;
+use super::atomic::Atomic;
+use super::lease_budget::LeaseBudget;
+use super::lease_log::LeaseLog;
+use super::ledgers::Ledgers;
+use super::lookup::Lookup;
+use super::messages::Messages;
+use super::shared_changes::SharedChanges;
+use crate::Journal;
+use crate::leader::agenda::Agenda;
+use crate::leader::context::Space;
+use crate::leader::history::Histories;
+use crate::leader::metrics::Metrics;
+use crate::leader::paging::pager::Pager;
+use crate::leader::paging::relocate::Relocator;
+use crate::leader::policy::Policies;
+use crate::leader::policy::lease::PolicyLease;
+use crate::leader::pressure::Pressure;
+use crate::leader::queue::Queue;
+use crate::leader::queue::browse::overhead::Overheads;
+use crate::leader::queue::incoming::Intake;
+use crate::leader::quota::Quotas;
+use crate::leader::store::recorder::Recorder;
+use crate::state::State;
+use crate::state::queues::Queues;
+use crate::state::snapshot::SnapshotProgress;
+use crate::storage::Storage;
+use crate::throttle::registry::Throttles;
+
+/// One queue, with the parts of the store that are used while it changes.
+pub(crate) struct QueueParts<'a> {
+    pub(crate) queue: &'a mut Queue,
+    pub(crate) config: &'a EngineConfig,
+    pub(crate) leases: &'a LeaseBudget,
+    pub(crate) agenda: &'a mut Agenda,
+    pub(crate) storage: &'a mut Storage,
+    pub(crate) histories: &'a mut Histories,
+}
+
+/// The queues, with what reading their pages and contents needs.
+pub(crate) struct Readable<'a> {
+    pub(crate) queues: &'a Queues<Queue>,
+    pub(crate) storage: &'a mut Storage,
+    pub(crate) metrics: &'a Metrics,
+    /// `None` if sizes include properties and headers.
+    pub(crate) overheads: Option<&'a mut Overheads>,
+}
+
+/// What a key-value command needs.
+pub(crate) struct KeyspaceParts<'a> {
+    pub(crate) keyspaces: &'a mut Keyspaces,
+    pub(crate) queues: &'a Queues<Queue>,
+    pub(crate) topology: &'a Topology,
+    pub(crate) config: &'a EngineConfig,
+    pub(crate) record: &'a mut Vec<u8>,
+}
+
+/// Defines a method for each `name: type = expression`.
+macro_rules! accessors {
+    ($this:ident: $receiver:ty; $($name:ident: $type:ty = $value:expr,)*) => {$(
+        #[inline(always)]
+        pub(crate) const fn $name($this: $receiver) -> $type {
+            $value
+        }
+    )*};
+}
+
+impl QueueStore {
+    accessors! { self: &Self;
+        config: &EngineConfig = &self.config,
+        state: &State<Queue> = &self.state,
+        storage: &Storage = &self.storage,
+        agenda: &Agenda = &self.agenda,
+        metrics: &Metrics = &self.metrics,
+        histories: &Histories = &self.histories,
+        quotas: &Quotas = &self.quotas,
+        pressure: &Pressure = &self.pressure,
+        leases: &LeaseBudget = &self.leases,
+        dead_letter_reports: &DeadLetterReports = &self.dead_letter_reports,
+        shared: &SharedChanges = &self.shared,
+        policy_lease: &PolicyLease = &self.policy_lease,
+        record: &Vec<u8> = &self.record,
+        atomic: &Atomic = &self.atomic,
+        queues: &Queues<Queue> = &self.state.queues,
+        topology: &Topology = &self.state.topology,
+        space: Space = self.space,
+        queue_bytes: usize = self.queue_bytes,
+        stored: u64 = self.stored,
+        catalog_lsn: Lsn = self.catalog_lsn,
+        topology_version: u64 = self.topology_version,
+    }
+
+    accessors! { self: &mut Self;
+        config_mut: &mut EngineConfig = &mut self.config,
+        storage_mut: &mut Storage = &mut self.storage,
+        agenda_mut: &mut Agenda = &mut self.agenda,
+        metrics_mut: &mut Metrics = &mut self.metrics,
+        quotas_mut: &mut Quotas = &mut self.quotas,
+        pressure_mut: &mut Pressure = &mut self.pressure,
+        space_mut: &mut Space = &mut self.space,
+        dead_letter_reports_mut: &mut DeadLetterReports = &mut self.dead_letter_reports,
+        shared_mut: &mut SharedChanges = &mut self.shared,
+        policy_lease_mut: &mut PolicyLease = &mut self.policy_lease,
+        record_mut: &mut Vec<u8> = &mut self.record,
+        atomic_mut: &mut Atomic = &mut self.atomic,
+    }
+
+    #[inline(always)]
+    pub(crate) fn queue(&self, index: QueueIndex) -> &Queue {
+        self.state.queues.at(index)
+    }
+
+    #[inline(always)]
+    pub(crate) fn queue_mut(&mut self, index: QueueIndex) -> &mut Queue {
+        self.changed.insert(index);
+        self.state.queues.at_mut(index)
+    }
+
+    /// Like [`Self::queue_mut`], for a queue that may have been deleted.
+    pub(crate) fn try_queue_mut(&mut self, index: QueueIndex) -> Option<&mut Queue> {
+        let queue = self.state.queues.get_mut(index)?;
+        self.changed.insert(index);
+        Some(queue)
+    }
+
+    #[inline(always)]
+    pub(crate) fn queue_parts(&mut self, index: QueueIndex) -> QueueParts<'_> {
+        self.changed.insert(index);
+        QueueParts {
+            queue: self.state.queues.at_mut(index),
+            config: &self.config,
+            leases: &self.leases,
+            agenda: &mut self.agenda,
+            storage: &mut self.storage,
+            histories: &mut self.histories,
+        }
+    }
+
+    pub(crate) fn readable(&mut self) -> Readable<'_> {
+        let samples_bodies = self.config.samples_body_bytes;
+        Readable {
+            queues: &self.state.queues,
+            storage: &mut self.storage,
+            metrics: &self.metrics,
+            overheads: samples_bodies.then_some(&mut self.overheads),
+        }
+    }
+
+    pub(crate) const fn keyspace_parts(&mut self) -> KeyspaceParts<'_> {
+        KeyspaceParts {
+            keyspaces: &mut self.state.keyspaces,
+            queues: &self.state.queues,
+            topology: &self.state.topology,
+            config: &self.config,
+            record: &mut self.record,
+        }
+    }
+
+    /// Relocation changes only log addresses, which need no bookkeeping.
+    pub(crate) const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
+        Relocator {
+            queues: &mut self.state.queues,
+            storage: &mut self.storage,
+            journal,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn index_of(&self, id: QueueId) -> Option<QueueIndex> {
+        self.state.queues.index_of(id)
+    }
+
+    #[inline]
+    pub(crate) fn find_in(&self, vhost: VhostId, name: &str) -> Option<QueueIndex> {
+        self.state.queues.find_in(vhost, name)
+    }
+
+    #[inline]
+    pub(crate) fn dead_letters_of(&self, index: QueueIndex) -> Option<QueueIndex> {
+        self.state.queues.dead_letters_of(index)
+    }
+
+    pub(crate) fn placement(&self, index: QueueIndex) -> QueuePlacement {
+        self.state.queues.at(index).placement()
+    }
+
+    pub(crate) const fn is_data_group(&self) -> bool {
+        !self.config.group.is_meta()
+    }
+
+    /// See [`PolicyLease::is_missing`].
+    #[inline]
+    pub(crate) fn is_suspended(&self, now: Millis) -> bool {
+        self.policy_lease.is_missing(&self.config, now)
+    }
+
+    /// See [`PolicyLease::take_request`].
+    pub(crate) fn take_lease_request(&mut self, now: Millis) -> bool {
+        self.policy_lease.take_request(&self.config, now)
+    }
+
+    /// See [`Policies::match_exchange`].
+    pub(crate) fn match_exchange(&mut self, policies: &mut Policies, id: ExchangeId) -> usize {
+        policies.match_exchange(&mut self.state.topology, id)
+    }
+
+    pub(crate) fn advance_snapshot(
+        &mut self,
+        snapshot: SnapshotProgress,
+        throttles: &Throttles,
+        budget: usize,
+        out: &mut Vec<Vec<u8>>,
+    ) -> Option<SnapshotProgress> {
+        snapshot.advance(&mut self.state, throttles, budget, out)
+    }
+
+    pub(crate) fn accounting(&mut self) -> Accounting<'_> {
+        Accounting::new(self)
+    }
+
+    pub(crate) fn intake(&self, index: QueueIndex) -> Intake<'_> {
+        Intake {
+            queue: self.state.queues.at(index),
+            limits: &self.config.limits,
+        }
+    }
+
+    pub(crate) fn pager(&mut self, index: QueueIndex) -> Pager<'_> {
+        self.changed.insert(index);
+        Pager {
+            config: &self.config,
+            state: &mut self.state,
+            storage: &mut self.storage,
+            record: &mut self.record,
+        }
+    }
+
+    pub(crate) fn lookup(&self) -> Lookup<'_> {
+        Lookup::new(self)
+    }
+
+    pub(crate) fn messages(&mut self) -> Messages<'_> {
+        Messages::new(self)
+    }
+
+    pub(crate) fn ledgers(&mut self) -> Ledgers<'_> {
+        Ledgers::new(self)
+    }
+
+    pub(crate) fn history(&mut self, index: QueueIndex) -> Recorder<'_> {
+        Recorder::new(self, index)
+    }
+
+    pub(crate) fn lease_log(&mut self) -> LeaseLog<'_> {
+        LeaseLog::new(self)
+    }
+}
