@@ -102,9 +102,7 @@ impl ClientLog<'_> {
 
     pub(super) fn sole_consumer(&self, index: QueueIndex) -> Option<SoleConsumer> {
         let queue = self.store.queue(index);
-        let it = self
-            .consumers
-            .at(queue.consumers.exclusive().or(queue.consumers.active())?)?;
+        let it = self.consumers.at(queue.consumers.sole()?)?;
         it.options.once.is_none().then_some(SoleConsumer {
             origin: self.consumers.origin_of(it.sub.conn)?,
             number: it.number,

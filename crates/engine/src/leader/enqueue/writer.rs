@@ -99,9 +99,7 @@ impl Writer<'_> {
             priority: new.priority_in(queue),
             attributes: !new.attributes.is_empty(),
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
-            expires: queue
-                .expiry
-                .lifetime_of(queue, id, ttl_ms, due, self.core.config()),
+            expires: (queue.expiry).lifetime_of(queue, id, ttl_ms, due, self.core.config()),
             form: new.form,
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,

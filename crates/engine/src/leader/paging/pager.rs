@@ -260,13 +260,9 @@ impl Pager<'_> {
     pub(crate) fn load_expired(&mut self, cx: &mut Cx<'_>, index: QueueIndex, page: u64) {
         let slots = self.load_mixed(cx, index, page).unwrap_or_default();
         let queue = self.state.queues.at_mut(index);
-        let has_expired = |slot: &&Slot| {
-            queue
-                .expiry
-                .expires_at(queue, **slot)
-                .is_some_and(|at| at <= cx.now)
-        };
-        if slots.iter().filter(has_expired).count() * 16 < slots.len() {
+        let expires_at = |slot: &Slot| queue.expiry.expires_at(queue, *slot);
+        let times = slots.iter().filter_map(expires_at);
+        if times.filter(|at| *at <= cx.now).count() * 16 < slots.len() {
             queue.paged.pause_expiry(cx.now.after_ms(1));
         }
     }

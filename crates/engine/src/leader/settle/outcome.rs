@@ -86,12 +86,11 @@ impl LeaseOutcomes<'_> {
             self.record(index, lease, item.settlement, data);
             queue = self.core.store.queue_mut(index);
         }
+        let cause = RequeueCause::of(item.settlement);
         match item.settlement {
             Settlement::Oversized { .. } | Settlement::Release => {
                 if let Settlement::Oversized { frame_limit, .. } = item.settlement {
-                    queue
-                        .lanes
-                        .set_oversized(&mut queue.state, slot, frame_limit);
+                    (queue.lanes).set_oversized(&mut queue.state, slot, frame_limit);
                 }
                 Messages::new(self.core).requeue(index, slot, LeaseChange::Returned);
                 scratch.uncounted.extend(position);
@@ -107,8 +106,7 @@ impl LeaseOutcomes<'_> {
             | Settlement::RejectAndRequeue
             | Settlement::Nack { .. }
             | Settlement::Fail { .. }
-                if RetryRules(queue)
-                    .is_over_delivery_limit(slot, RequeueCause::of(item.settlement)) =>
+                if RetryRules(queue).is_over_delivery_limit(slot, cause) =>
             {
                 queue.end_lease(item.id);
                 scratch.push_spent(queue, slot, item.settlement, data);
@@ -131,7 +129,6 @@ impl LeaseOutcomes<'_> {
                 scratch.any_requeued = true;
             }
             Settlement::Requeue | Settlement::RejectAndRequeue | Settlement::Nack { .. } => {
-                let cause = RequeueCause::of(item.settlement);
                 (scratch.requeues).requeue(self.core, now, index, slot, cause);
                 scratch.any_requeued = true;
             }

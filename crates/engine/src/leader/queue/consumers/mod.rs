@@ -53,6 +53,11 @@ impl QueueConsumers {
         self.active
     }
 
+    /// The exclusive or single active consumer.
+    pub(crate) fn sole(&self) -> Option<u32> {
+        self.exclusive.or(self.active)
+    }
+
     pub(crate) const fn awaits_handover(&self) -> bool {
         self.awaits_handover
     }
