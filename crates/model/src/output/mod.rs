@@ -193,7 +193,8 @@ pub enum DeliveryCount {
 }
 
 impl DeliveryBatch {
-    /// The first byte of [`Self::keys`] if deliveries get a [`crate::content::delivery_marker`]. No UTF-8
+    /// The first byte of [`Self::keys`] if deliveries get a [`crate::content::delivery_marker`]. No
+    /// UTF-8
     /// text has this byte, and nodes of every release pass it on.
     pub const NEEDS_MARKER: u8 = 0xff;
 

@@ -102,11 +102,10 @@ impl Redriving {
         while let Some(slot) = self.to_parent.held_for_redrive.pop_front() {
             queue.put_back(slot);
         }
-        let result = match self.is_over {
+        match self.is_over {
             true => self.finish(parts, cx),
             false => self.move_some(parts, cx),
-        };
-        result
+        }
     }
 
     /// The reply for the work done so far.

@@ -117,9 +117,8 @@ impl JobRunner<'_> {
         let reads = &mut PageReads::new(Waiter::job(job.reply));
         let reply = match &mut job.work {
             Work::Redrive(work) => {
-                let result = Redriver::new(&mut self.core.changing(index))
-                    .redrive_slice(cx, index, work, reads);
-                return result;
+                let core = &mut self.core.changing(index);
+                return Redriver::new(core).redrive_slice(cx, index, work, reads);
             }
             Work::RedriveStep(step) => {
                 return step.slice(&mut Receiver::new(self.core, self.inbound), cx);
