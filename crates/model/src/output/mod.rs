@@ -194,8 +194,7 @@ pub enum DeliveryCount {
 
 impl DeliveryBatch {
     /// The first byte of [`Self::keys`] if deliveries get a [`crate::content::delivery_marker`]. No
-    /// UTF-8
-    /// text has this byte, and nodes of every release pass it on.
+    /// UTF-8 text has this byte, and nodes of every release pass it on.
     pub const NEEDS_MARKER: u8 = 0xff;
 
     /// Whether the deliveries get a [`crate::content::delivery_marker`].
