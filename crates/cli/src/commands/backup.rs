@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::{
     connect::{TargetArgs, credentials::UnusedKeyArgs},
     failure::Failure,
-    output::Output,
+    output::{Output, done},
     text::grouped,
 };
 
@@ -69,15 +69,10 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
         drop(fs::remove_file(&partial));
     }
     let (records, bytes) = written?;
-    let mut out = Output::new();
-    if target.json {
-        let file = args.file.display().to_string();
-        out.document(&json!({ "file": file, "records": records, "bytes": bytes }))?;
-    } else {
-        let text = format!("{} bytes in {}", grouped(bytes), args.file.display());
-        out.line(text)?;
-    }
-    out.flush()
+    let file = args.file.display().to_string();
+    let document = json!({ "file": file, "records": records, "bytes": bytes });
+    let text = format!("{} bytes in {}", grouped(bytes), args.file.display());
+    done(target.json, &document, &text)
 }
 
 /// Downloads, verifies and renames the backup. Returns its record and byte counts.

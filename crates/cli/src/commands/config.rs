@@ -9,7 +9,7 @@ use crate::{
     args::verb::{Create, Object, Verb},
     connect::{TargetArgs, segment},
     failure::Failure,
-    output::{Listing, Output, Selection, done},
+    output::{Listing, Selection, done, json_or_text},
 };
 
 #[derive(Debug, Subcommand)]
@@ -79,13 +79,8 @@ async fn read(args: EntryArgs, before: TargetArgs) -> Result<(), Failure> {
             "the key {key:?} is not set; `tanda config list` shows all keys"
         )));
     };
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!({"key": key, "value": value}))?;
-    } else {
-        out.payload(value.as_bytes())?;
-    }
-    out.flush()
+    let document = json!({"key": key, "value": value});
+    json_or_text(target.json, &document, |out| out.payload(value.as_bytes()))
 }
 
 async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -116,13 +111,9 @@ async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failur
         .set_config(&key, &value)
         .await
         .map_err(failed("set", &key))?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!({"key": key, "value": value}))?;
-    } else {
-        out.line(format_args!("set {key}"))?;
-    }
-    out.flush()
+    let document = json!({"key": key, "value": value});
+    let sentence = format!("set {key}");
+    done(target.json, &document, &sentence)
 }
 
 async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {

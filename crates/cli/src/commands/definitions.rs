@@ -13,7 +13,7 @@ use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
 use crate::{
     connect::{Target, TargetArgs, decode, segment},
     failure::Failure,
-    output::Output,
+    output::{Output, json_or_text},
     resources::{
         definitions::{DRY_RUN_PATH, IMPORT_TIMEOUT, PATH, counted_entries},
         losses,
@@ -68,10 +68,7 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
             "this broker cannot tell which queues would lose messages; upgrade it to find out"
         ));
     }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&answer)?;
-    } else {
+    json_or_text(target.json, &answer, |out| {
         if args.dry_run {
             out.line("dry run: nothing was changed")?;
         } else if report.imported.is_empty() {
@@ -82,15 +79,15 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
         }
         if let Some(losses) = report.losses {
             losses::print(
-                &mut out,
+                out,
                 &PolicyDryRun {
                     losses,
                     ..PolicyDryRun::default()
                 },
             )?;
         }
-    }
-    out.flush()?;
+        Ok(())
+    })?;
     for (kind, messages) in [("skipped", &report.skipped), ("refused", &report.rejected)] {
         for message in messages {
             note(format_args!("{kind}: {message}"));

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::{
     connect::{Target, TargetArgs, decode},
     failure::Failure,
-    output::Output,
+    output::{done, json_or_text},
     resources::health::{alarms, note_warnings, summary},
     text::note,
 };
@@ -47,10 +47,7 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
     let answer = target.http()?.read("/api/tanda/health").await?;
     let health: Health = decode(&answer)?;
     let (status, version, cause) = (&health.status, &health.version, health.cause.as_deref());
-    let mut out = Output::new();
-    if target.json {
-        out.document(&answer)?;
-    } else {
+    json_or_text(target.json, &answer, |out| {
         let uptime = durations::rough(health.uptime_ms);
         let queues = health.attention.as_ref().and_then(summary);
         let queues = queues
@@ -62,8 +59,8 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
         for alert in &health.alerts {
             out.line(format_args!("{} {}", alert.cause, alert.advice))?;
         }
-    }
-    out.flush()?;
+        Ok(())
+    })?;
     note_warnings(&health);
     match status {
         Status::Ok => Ok(()),
@@ -133,11 +130,6 @@ async fn wait_to_stop(target: &Target) -> Result<(), Failure> {
 }
 
 fn print_ok(target: &Target) -> Result<(), Failure> {
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!({"status": "ok"}))?;
-    } else {
-        out.line("ok")?;
-    }
-    out.flush()
+    let document = json!({"status": "ok"});
+    done(target.json, &document, "ok")
 }

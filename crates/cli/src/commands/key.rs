@@ -17,7 +17,7 @@ use crate::{
     },
     connect::{Target, TargetArgs, decode, segment},
     failure::Failure,
-    output::{Listing, Output},
+    output::{Listing, Output, done},
     resources::grants::{self, Grants, KEYS_PATH, grants, parse_grants},
     text::{note, printable, timestamps},
 };
@@ -364,13 +364,9 @@ async fn revoke(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
         let revoked = target.connect().await?.admin().revoke_api_key(&id).await;
         revoked.map_err(|error| Failure::request(format!("revoke the key {id:?}"), &error))?;
     }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!({"key_id": id, "revoked": true}))?;
-    } else {
-        out.line(format_args!("revoked the key {}", printable(id.as_bytes())))?;
-    }
-    out.flush()
+    let document = json!({"key_id": id, "revoked": true});
+    let sentence = format!("revoked the key {}", printable(id.as_bytes()));
+    done(target.json, &document, &sentence)
 }
 
 #[cfg(test)]

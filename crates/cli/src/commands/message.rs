@@ -8,7 +8,7 @@ use tanda_client::MessageId;
 use crate::{
     connect::{TargetArgs, decode, queue_path, segment},
     failure::Failure,
-    output::Output,
+    output::json_or_text,
     resources::messages,
     text::{Table, counted, timestamps::utc},
 };
@@ -107,15 +107,11 @@ impl MessageArgs {
         let queue = queue_path(target.take_vhost().as_deref(), &self.queue);
         let path = format!("{queue}/messages/{}{suffix}by={by}", segment(&id));
         let response = target.http()?.call_recent(method, &path, None).await?;
-        let mut out = Output::new();
-        if target.json {
-            out.document(&response)?;
-        } else {
+        json_or_text(target.json, &response, |out| {
             lines(&decode(&response)?)
                 .iter()
-                .try_for_each(|it| out.line(it))?;
-        }
-        out.flush()
+                .try_for_each(|it| out.line(it))
+        })
     }
 }
 

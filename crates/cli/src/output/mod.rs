@@ -97,11 +97,20 @@ impl<W: Write> Output<W> {
 
 /// Reports success as a sentence or as JSON.
 pub(crate) fn done(is_json: bool, document: &Value, sentence: &str) -> Result<(), Failure> {
+    json_or_text(is_json, document, |out| out.line(sentence))
+}
+
+/// Prints a command's result, as `document` or through `print_text`, and flushes it.
+pub(crate) fn json_or_text(
+    is_json: bool,
+    document: &Value,
+    print_text: impl FnOnce(&mut Output) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let mut out = Output::new();
     if is_json {
         out.document(document)?;
     } else {
-        out.line(sentence)?;
+        print_text(&mut out)?;
     }
     out.flush()
 }

@@ -6,7 +6,7 @@ use tanda_client::admin::{Permission, PermissionKind};
 use crate::{
     connect::{Target, segment},
     failure::Failure,
-    output::Output,
+    output::done,
     text::printable,
 };
 
@@ -71,20 +71,13 @@ pub(crate) async fn set(id: String, permissions: Grants, target: Target) -> Resu
             .await;
         set.map_err(|error| Failure::request(format!("set the grants of the key {id:?}"), &error))?;
     }
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!({"key_id": id, "grants": listed}))?;
-    } else {
-        let may = match permissions.as_slice() {
-            [] => "nothing".to_owned(),
-            permissions => grants(permissions),
-        };
-        out.line(format_args!(
-            "the key {} now grants {may}",
-            printable(id.as_bytes())
-        ))?;
-    }
-    out.flush()
+    let document = json!({"key_id": id, "grants": listed});
+    let may = match permissions.as_slice() {
+        [] => "nothing".to_owned(),
+        permissions => grants(permissions),
+    };
+    let sentence = format!("the key {} now grants {may}", printable(id.as_bytes()));
+    done(target.json, &document, &sentence)
 }
 
 pub(crate) fn grant_json(permission: &Permission) -> Value {

@@ -9,7 +9,7 @@ use crate::{
     connect::{HttpClient, decode, refusal},
     failure::Failure,
     input::ConfirmArgs,
-    output::Output,
+    output::{Output, json_or_text},
     text::note,
 };
 
@@ -80,15 +80,11 @@ fn hidden(found: &PolicyDryRun) -> Option<String> {
 
 /// Prints the response to a dry run.
 pub(crate) fn report(answer: &Value, notes: &[String], is_json: bool) -> Result<(), Failure> {
-    let mut out = Output::new();
-    if is_json {
-        out.document(answer)?;
-    } else {
+    json_or_text(is_json, answer, |out| {
         out.line("dry run: nothing was changed")?;
         notes.iter().try_for_each(|it| out.line(it))?;
-        print(&mut out, &decode(answer)?)?;
-    }
-    out.flush()
+        print(out, &decode(answer)?)
+    })
 }
 
 /// Stored messages that share one key would use a single tenant's limits.

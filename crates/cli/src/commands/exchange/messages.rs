@@ -12,7 +12,7 @@ use crate::{
     connect::TargetArgs,
     failure::Failure,
     input::{StopSignals, lines::LineArgs, messages::Input},
-    output::Output,
+    output::{Output, done},
     text::{counted, printable},
 };
 
@@ -130,17 +130,13 @@ impl Sent {
     }
 
     fn report(self, as_json: bool) -> Result<(), Failure> {
-        let mut out = Output::new();
-        if as_json {
-            out.document(&json!({
-                "sent": self.taken,
-                "unroutable": self.unroutable,
-                "refused": self.refused,
-            }))?;
-        } else {
-            out.line(format_args!("sent {}", counted(self.taken, "message")))?;
-        }
-        out.flush()?;
+        let document = json!({
+            "sent": self.taken,
+            "unroutable": self.unroutable,
+            "refused": self.refused,
+        });
+        let sentence = format!("sent {}", counted(self.taken, "message"));
+        done(as_json, &document, &sentence)?;
         if let Some(error) = &self.first {
             let action = format!("send {}", counted(self.refused, "message"));
             return Err(refused(&action, error));

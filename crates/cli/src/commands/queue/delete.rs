@@ -9,7 +9,7 @@ use crate::{
     connect::{Target, TargetArgs, decode, queue_path, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::Output,
+    output::done,
     text::counted,
 };
 
@@ -72,11 +72,7 @@ async fn over_http(
 }
 
 fn print_deleted(target: &Target, name: &str) -> Result<(), Failure> {
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!({"name": name, "deleted": true}))?;
-    } else {
-        out.line(format_args!("deleted queue {name}"))?;
-    }
-    out.flush()
+    let document = json!({"name": name, "deleted": true});
+    let sentence = format!("deleted queue {name}");
+    done(target.json, &document, &sentence)
 }

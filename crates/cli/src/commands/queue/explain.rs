@@ -8,7 +8,7 @@ use tanda_text::escape_controls;
 use crate::{
     connect::{TargetArgs, decode, queue_path},
     failure::Failure,
-    output::Output,
+    output::{Output, json_or_text},
 };
 
 #[derive(Args, Debug)]
@@ -30,13 +30,7 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
     let path = format!("{queue}/explain{}", query.unwrap_or_default());
     let response = target.http()?.read_and_warn(&path).await?;
     let explained: Explanation = decode(&response)?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&response)?;
-    } else {
-        print(&mut out, &explained)?;
-    }
-    out.flush()?;
+    json_or_text(target.json, &response, |out| print(out, &explained))?;
     match (args.message, explained.message) {
         (Some(id), Some(Location::Unknown)) => Err(Failure::NotFound(format!(
             "message {id} is not in queue {name:?}"

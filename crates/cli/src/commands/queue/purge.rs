@@ -7,7 +7,7 @@ use crate::{
     connect::{TargetArgs, decode, queue_path},
     failure::Failure,
     input::ConfirmArgs,
-    output::Output,
+    output::json_or_text,
     text::counted,
 };
 
@@ -31,17 +31,13 @@ pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failu
     args.confirm
         .ask(&format!("purge queue {name:?}"), &prompt(&name, &details))?;
     let response = api.post_empty(&format!("{path}/purge")).await?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&response)?;
-    } else {
+    json_or_text(target.json, &response, |out| {
         let Purged { purged } = decode(&response)?;
         out.line(format_args!(
             "removed {} from {name}",
             counted(purged, "message")
-        ))?;
-    }
-    out.flush()
+        ))
+    })
 }
 
 fn prompt(name: &str, details: &Details) -> String {

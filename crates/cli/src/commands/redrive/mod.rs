@@ -12,7 +12,7 @@ use tanda_client::admin::Reclassify;
 use crate::{
     connect::{TargetArgs, decode, queue_path},
     failure::Failure,
-    output::{Output, Selection},
+    output::{Selection, json_or_text},
     resources::{
         dead_letters::{DEAD_LETTER_SUFFIX, EXPIRED, Source, SourceFinder, Subset},
         jobs::Jobs,
@@ -249,14 +249,10 @@ fn skipped(job: &Job, reason: &str) -> u64 {
 }
 
 fn report(job: &Job, to: Option<&str>, is_json: bool) -> Result<(), Failure> {
-    let mut out = Output::new();
-    if is_json {
-        out.document(&document(job))?;
-    } else {
+    json_or_text(is_json, &document(job), |out| {
         let mut sentences = sentences(job, to).into_iter();
-        sentences.try_for_each(|sentence| out.line(sentence))?;
-    }
-    out.flush()
+        sentences.try_for_each(|sentence| out.line(sentence))
+    })
 }
 
 fn document(job: &Job) -> Value {
