@@ -216,18 +216,6 @@ pub enum CertificateName {
     DistinguishedName,
 }
 
-impl Setting for CertificateName {
-    const KIND: Kind = Kind::Choice(&["common_name", "distinguished_name"]);
-
-    fn parse(text: &str) -> Result<Self, String> {
-        match word(text).as_str() {
-            "common_name" => Ok(Self::CommonName),
-            "distinguished_name" => Ok(Self::DistinguishedName),
-            _ => Err("expected common_name or distinguished_name".to_owned()),
-        }
-    }
-}
-
 /// Empty text parses as `None`.
 impl<T: Setting> Setting for Option<T> {
     const KIND: Kind = T::KIND;
@@ -237,18 +225,6 @@ impl<T: Setting> Setting for Option<T> {
             return Ok(None);
         }
         T::parse(text).map(Some)
-    }
-}
-
-impl Setting for ClientAuth {
-    const KIND: Kind = Kind::Choice(&["required", "optional"]);
-
-    fn parse(text: &str) -> Result<Self, String> {
-        match word(text).as_str() {
-            "required" => Ok(Self::Required),
-            "optional" => Ok(Self::Optional),
-            _ => Err("expected required or optional".to_owned()),
-        }
     }
 }
 
@@ -339,46 +315,6 @@ impl Setting for ByteSize {
     }
 }
 
-impl Setting for LogLevel {
-    const KIND: Kind = Kind::Choice(&["error", "warn", "info", "debug", "trace"]);
-
-    fn parse(text: &str) -> Result<Self, String> {
-        match word(text).as_str() {
-            "error" => Ok(Self::Error),
-            "warn" | "warning" => Ok(Self::Warn),
-            "info" => Ok(Self::Info),
-            "debug" => Ok(Self::Debug),
-            "trace" => Ok(Self::Trace),
-            _ => Err("expected error, warn, info, debug or trace".to_owned()),
-        }
-    }
-}
-
-impl Setting for LogFormat {
-    const KIND: Kind = Kind::Choice(&["text", "json"]);
-
-    fn parse(text: &str) -> Result<Self, String> {
-        match word(text).as_str() {
-            "text" => Ok(Self::Text),
-            "json" => Ok(Self::Json),
-            _ => Err("expected text or json".to_owned()),
-        }
-    }
-}
-
-impl Setting for BackoffShape {
-    const KIND: Kind = Kind::Choice(&["none", "fixed", "exponential"]);
-
-    fn parse(text: &str) -> Result<Self, String> {
-        match word(text).as_str() {
-            "none" => Ok(Self::None),
-            "fixed" => Ok(Self::Fixed),
-            "exponential" => Ok(Self::Exponential),
-            _ => Err("expected none, fixed or exponential".to_owned()),
-        }
-    }
-}
-
 impl Setting for String {
     const KIND: Kind = Kind::Text;
 
@@ -394,6 +330,38 @@ impl Setting for Vec<String> {
         Ok(tanda_text::split_list(text).map(str::to_owned).collect())
     }
 }
+
+/// Implements [`Setting`] for an enum of words. A word after `|` is accepted but not listed.
+macro_rules! choices {
+    ($type:ident { $($word:literal $(| $alias:literal)? => $variant:ident),+ }) => {
+        impl Setting for $type {
+            const KIND: Kind = Kind::Choice(&[$($word),+]);
+
+            fn parse(text: &str) -> Result<Self, String> {
+                let [others @ .., last] = [$($word),+];
+                match word(text).as_str() {
+                    $($word $(| $alias)? => Ok(Self::$variant),)+
+                    _ => Err(format!("expected {} or {last}", others.join(", "))),
+                }
+            }
+        }
+    };
+}
+
+choices!(CertificateName {
+    "common_name" => CommonName,
+    "distinguished_name" => DistinguishedName
+});
+choices!(ClientAuth { "required" => Required, "optional" => Optional });
+choices!(LogLevel {
+    "error" => Error,
+    "warn" | "warning" => Warn,
+    "info" => Info,
+    "debug" => Debug,
+    "trace" => Trace
+});
+choices!(LogFormat { "text" => Text, "json" => Json });
+choices!(BackoffShape { "none" => None, "fixed" => Fixed, "exponential" => Exponential });
 
 /// Normalizes a choice: lower case, with `-` replaced by `_`.
 pub(super) fn word(text: &str) -> String {
