@@ -1,6 +1,5 @@
 //! Building and validating throttle declarations.
 
-use std::fmt;
 use std::time::Duration;
 
 pub use tanda_wire::fila::consume::WhenThrottleKeyMissing;
@@ -214,56 +213,45 @@ pub struct InvalidThrottle {
 }
 
 /// The reason a throttle is invalid.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ThrottleProblem {
     /// The name is empty.
+    #[error("it needs a name")]
     NoName,
     /// The subscription declares the same name twice.
+    #[error("the subscription declares its name twice; put all limits into one")]
     NameRepeated,
     /// The throttle has no limit.
+    #[error("it needs at least one limit")]
     NoLimit,
     /// A limit allows zero deliveries.
+    #[error("a limit must allow at least one delivery")]
     NoDeliveries,
     /// A limit has a zero-length window.
+    #[error("a window must be at least a millisecond long")]
     NoWindow,
     /// The key has a part that throttles do not support.
+    #[error(
+        "its key has {part:?}, but only headers, attributes and the fairness key are \
+         supported"
+    )]
     KeyPart {
         /// The part of the key.
         part: KeyPart,
     },
     /// A limit that is never reached, because another one is reached first.
+    #[error(
+        "{} deliveries in {} ms are never reached, because {} in {} ms are reached first; \
+         remove that limit or correct it",
+        limit.max_deliveries, limit.window_ms, because.max_deliveries, because.window_ms
+    )]
     NeverApplies {
         /// The redundant limit.
         limit: ThrottleLimit,
         /// The stricter limit.
         because: ThrottleLimit,
     },
-}
-
-impl fmt::Display for ThrottleProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoName => f.write_str("it needs a name"),
-            Self::NameRepeated => {
-                f.write_str("the subscription declares its name twice; put all limits into one")
-            }
-            Self::NoLimit => f.write_str("it needs at least one limit"),
-            Self::NoDeliveries => f.write_str("a limit must allow at least one delivery"),
-            Self::NoWindow => f.write_str("a window must be at least a millisecond long"),
-            Self::KeyPart { part } => write!(
-                f,
-                "its key has {part:?}, but only headers, attributes and the fairness key are \
-                 supported"
-            ),
-            Self::NeverApplies { limit, because } => write!(
-                f,
-                "{} deliveries in {} ms are never reached, because {} in {} ms are reached first; \
-                 remove that limit or correct it",
-                limit.max_deliveries, limit.window_ms, because.max_deliveries, because.window_ms
-            ),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -14,76 +14,52 @@ pub struct TlsFileError {
 }
 
 /// What is wrong with a file.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum TlsFileProblem {
     /// It cannot be read.
-    Read(io::Error),
+    #[error("cannot be read: {0}")]
+    Read(#[source] io::Error),
     /// It exceeds this size limit in bytes.
+    #[error("is larger than {0} bytes, which is too large for a PEM file")]
     TooLarge(u64),
     /// It is not valid PEM, for this reason.
+    #[error("is not a PEM file: {0}")]
     NotPem(&'static str),
     /// It has no PEM section with this label.
+    #[error("has no \"-----BEGIN {0}-----\" in it: expected PEM")]
     Nothing(&'static str),
     /// The private key is encrypted, which is not supported.
+    #[error(
+        "holds an encrypted private key: decrypt it (openssl pkey -in ... -out ...) and \
+         let only the broker's user read it"
+    )]
     Encrypted,
     /// A certificate in it cannot be used.
-    Certificate(rustls::Error),
+    #[error("holds a certificate that cannot be used: {0}")]
+    Certificate(#[source] rustls::Error),
     /// The private key in it cannot be used.
-    Key(rustls::Error),
+    #[error("holds a private key that cannot be used: {0}")]
+    Key(#[source] rustls::Error),
     /// The private key does not match the certificate in this file.
+    #[error(
+        "does not belong to the certificate {0} (option tls.certificate; the server \
+         certificate must come first in that file)"
+    )]
     OtherKey(PathBuf),
     /// Its CA certificates cannot be used.
+    #[error("holds no usable CA certificate: {0}")]
     Authorities(String),
 }
 
 impl fmt::Display for TlsFileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { option, path, .. } = self;
-        write!(f, "{} (option {option}) ", path.display())?;
-        match &self.problem {
-            TlsFileProblem::Read(error) => write!(f, "cannot be read: {error}"),
-            TlsFileProblem::TooLarge(max) => write!(
-                f,
-                "is larger than {max} bytes, which is too large for a PEM file"
-            ),
-            TlsFileProblem::NotPem(what) => write!(f, "is not a PEM file: {what}"),
-            TlsFileProblem::Nothing(name) => {
-                write!(f, "has no \"-----BEGIN {name}-----\" in it: expected PEM")
-            }
-            TlsFileProblem::Encrypted => f.write_str(
-                "holds an encrypted private key: decrypt it (openssl pkey -in ... -out ...) and \
-                 let only the broker's user read it",
-            ),
-            TlsFileProblem::Certificate(error) => {
-                write!(f, "holds a certificate that cannot be used: {error}")
-            }
-            TlsFileProblem::Key(error) => {
-                write!(f, "holds a private key that cannot be used: {error}")
-            }
-            TlsFileProblem::OtherKey(certificate) => write!(
-                f,
-                "does not belong to the certificate {} (option tls.certificate; the server \
-                 certificate must come first in that file)",
-                certificate.display()
-            ),
-            TlsFileProblem::Authorities(what) => {
-                write!(f, "holds no usable CA certificate: {what}")
-            }
-        }
+        let path = self.path.display();
+        write!(f, "{path} (option {}) {}", self.option, self.problem)
     }
 }
 
 impl std::error::Error for TlsFileError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match &self.problem {
-            TlsFileProblem::Read(error) => Some(error),
-            TlsFileProblem::Certificate(error) | TlsFileProblem::Key(error) => Some(error),
-            TlsFileProblem::TooLarge(_)
-            | TlsFileProblem::NotPem(_)
-            | TlsFileProblem::Nothing(_)
-            | TlsFileProblem::Encrypted
-            | TlsFileProblem::OtherKey(_)
-            | TlsFileProblem::Authorities(_) => None,
-        }
+        self.problem.source()
     }
 }

@@ -1,7 +1,5 @@
 //! The handshake: server information, its signature, and the login result.
 
-use std::fmt;
-
 use ring::signature::{ED25519, UnparsedPublicKey};
 use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
 use tanda_wire::amaquet::json::{Json, Writer};
@@ -44,24 +42,17 @@ pub struct Login {
 }
 
 /// The reason a greeting is invalid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum GreetingProblem {
     /// A field is missing or has the wrong type.
+    #[error("its greeting has no valid {0:?}")]
     Field(&'static str),
     /// The signature does not match the nonce and key.
+    #[error("the signature in its greeting is invalid")]
     Signature,
     /// The node's key differs from the pinned key.
+    #[error("its public key is not the expected one")]
     OtherKey,
-}
-
-impl fmt::Display for GreetingProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Field(name) => write!(f, "its greeting has no valid {name:?}"),
-            Self::Signature => f.write_str("the signature in its greeting is invalid"),
-            Self::OtherKey => f.write_str("its public key is not the expected one"),
-        }
-    }
 }
 
 impl Hello {
