@@ -1,6 +1,6 @@
 //! What tests and the simulator need to know about a member.
 
-use tanda_model::{ConnId, Millis, NodeId};
+use tanda_model::{Millis, NodeId};
 use tanda_node::Entries;
 use tanda_wal::Disk;
 
@@ -58,12 +58,6 @@ impl<D: Disk> Probe<'_, D> {
     pub fn engine_time(&self, now: Millis) -> Option<Millis> {
         let offset_ms = self.role.leadership()?.node.store().engine_offset_ms();
         Some(Millis(now.0.saturating_add_signed(offset_ms)))
-    }
-
-    /// The node and connection that a request from the leader's gateway came from.
-    #[must_use]
-    pub fn origin_of(&self, conn: ConnId) -> Option<(NodeId, ConnId)> {
-        self.role.leadership()?.gateway.origin_of(conn)
     }
 
     /// Checks the internal invariants.

@@ -61,16 +61,6 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
         found.map(|it| &it.1)
     }
 
-    /// The value of `key`, to be changed.
-    pub fn get_mut<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
-    where
-        K: Borrow<Q>,
-    {
-        let hash = self.hasher.hash_one(key);
-        let found = self.table.find_mut(hash, |it| it.0.borrow() == key);
-        found.map(|it| &mut it.1)
-    }
-
     /// Whether `key` has a value.
     #[must_use]
     pub fn contains_key(&self, key: &K) -> bool {
@@ -111,11 +101,6 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
         for element in core::mem::take(&mut self.table).into_elements() {
             self.table.insert_unique(of(&element), element, of);
         }
-    }
-
-    /// Removes all elements.
-    pub fn clear(&mut self) {
-        self.table = IncrementalTable::new();
     }
 
     /// In arbitrary order.
