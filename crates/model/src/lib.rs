@@ -68,7 +68,7 @@ pub use cluster::{
     NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,
 };
 pub use config::{Defaults, EngineConfig, Limits};
-pub use content::{Content, ContentError, Form, Headers};
+pub use content::{Content, ContentError, Envelope, Form, Headers};
 pub use dead_letter::cause::{DeadLetterCause, DeadLetterReason};
 pub use dead_letter::error_pattern::error_pattern;
 pub use dead_letter::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports};

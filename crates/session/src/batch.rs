@@ -1,9 +1,7 @@
 //! Collects the messages of one read into one publish request.
 
 use bytes::Bytes;
-use tanda_model::{ConnId, PublishBatch, PublishItem, Span, VhostId};
-
-use crate::envelope::Envelope;
+use tanda_model::{ConnId, Envelope, PublishBatch, PublishItem, Span, VhostId};
 
 /// The text for [`tanda_model::PublishError::RouteTooCostly`].
 pub(crate) const ROUTE_TOO_COSTLY: &str =

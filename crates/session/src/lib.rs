@@ -19,7 +19,6 @@ pub mod audit;
 mod batch;
 mod consumer_args;
 mod convert;
-mod envelope;
 pub mod fila;
 pub mod firemq;
 mod heartbeat;

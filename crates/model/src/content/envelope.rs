@@ -1,29 +1,54 @@
-//! The envelope of AMQP and FireMQ messages.
+//! The stored envelope of AMQP and FireMQ messages.
+//!
+//! ```text
+//! u8 length, exchange | u8 length, routing key | u32 length, properties | u32 length, body
+//! ```
 
 use core::ops::Range;
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Envelope<'a> {
-    pub(super) exchange: &'a [u8],
-    pub(super) routing_key: &'a [u8],
-    pub(super) properties: &'a [u8],
-    pub(super) payload: &'a [u8],
-    /// The bytes after the payload.
-    pub(super) attributes: &'a [u8],
+/// The parts of a stored AMQP or FireMQ message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Envelope<'a> {
+    /// Length-prefixed exchange and routing key, as in AMQP frames.
+    pub names: &'a [u8],
+    /// The exchange; empty for the default one.
+    pub exchange: &'a [u8],
+    /// The routing key that the message was published with.
+    pub routing_key: &'a [u8],
+    /// The properties in their protocol's encoding.
+    pub properties: &'a [u8],
+    /// The payload.
+    pub body: &'a [u8],
+    /// Total encoded length, without the attributes that may follow.
+    pub len: usize,
 }
 
 impl<'a> Envelope<'a> {
-    pub(super) fn read(bytes: &'a [u8]) -> Option<Self> {
+    /// Appends the exchange and routing key, each at most 255 bytes.
+    #[inline]
+    pub fn write_names(out: &mut Vec<u8>, exchange: &[u8], routing_key: &[u8]) {
+        for name in [exchange, routing_key] {
+            debug_assert!(u8::try_from(name.len()).is_ok(), "names are bounded");
+            out.push(u8::try_from(name.len()).unwrap_or(u8::MAX));
+            out.extend_from_slice(name);
+        }
+    }
+
+    /// Reads the envelope at the start of `bytes`; `None` if truncated.
+    #[inline]
+    pub fn read(bytes: &'a [u8]) -> Option<Self> {
         let (exchange, rest) = take_short(bytes)?;
         let (routing_key, rest) = take_short(rest)?;
+        let names = bytes.get(..bytes.len() - rest.len())?;
         let (properties, rest) = take_long(rest)?;
-        let (payload, attributes) = take_long(rest)?;
+        let (body, rest) = take_long(rest)?;
         Some(Self {
+            names,
             exchange,
             routing_key,
             properties,
-            payload,
-            attributes,
+            body,
+            len: bytes.len() - rest.len(),
         })
     }
 }
@@ -52,7 +77,31 @@ fn take_short(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(usize::from(*len))
 }
 
+#[inline]
 fn take_long(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.split_first_chunk::<4>()?;
     rest.split_at_checked(u32::from_be_bytes(*len) as usize)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_envelope_is_read_whole_or_not_at_all() {
+        let bytes = b"\x02ex\x01k\0\0\0\x02\0\0\0\0\0\x03abc";
+        let longer = [&bytes[..], b"rest"].concat();
+        let envelope = Envelope {
+            names: b"\x02ex\x01k",
+            exchange: b"ex",
+            routing_key: b"k",
+            properties: b"\0\0",
+            body: b"abc",
+            len: bytes.len(),
+        };
+        assert_eq!(Envelope::read(&longer), Some(envelope));
+        for len in 0..bytes.len() {
+            assert_eq!(Envelope::read(&bytes[..len]), None, "{len}");
+        }
+    }
 }

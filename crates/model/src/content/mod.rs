@@ -22,7 +22,7 @@ pub mod fila;
 use core::ops::Range;
 use std::borrow::Cow;
 
-use envelope::Envelope;
+pub use envelope::Envelope;
 use fila::Fila;
 use serde::{Deserialize, Serialize};
 use tanda_base::encode::put_short;
@@ -232,7 +232,8 @@ impl<'a> Content<'a> {
             Form::Fila => Fila(self.bytes).split().ok_or(ContentError),
             Form::Amqp | Form::Fire => {
                 let envelope = self.envelope().ok_or(ContentError)?;
-                Ok((envelope.payload, envelope.attributes))
+                let attributes = self.bytes.get(envelope.len..).ok_or(ContentError)?;
+                Ok((envelope.body, attributes))
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::{Form, PublishItem, Span};
+use tanda_model::{Envelope, Form, PublishItem, Span};
 use tanda_wire::amaquet::Payload;
 use tanda_wire::amaquet::command::{FieldProblem, NAME_BYTES_MAX, RequestError, TextFields};
 use tanda_wire::amqp::{LongStr, PropertyValues, ShortStr, Table, TableWriter, Value};
@@ -10,7 +10,6 @@ use tanda_wire::amqp::{LongStr, PropertyValues, ShortStr, Table, TableWriter, Va
 use super::payloads::data_of;
 use crate::batch::position;
 use crate::convert::to_amaquet::content_type;
-use crate::envelope::Envelope;
 
 /// AMQP's persistent delivery mode.
 const PERSISTENT: u8 = 2;

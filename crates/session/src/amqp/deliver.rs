@@ -4,12 +4,11 @@
 //! protocols are converted first.
 
 use bytes::Bytes;
-use tanda_model::{DeliveryBatch, DeliveryItem, Form};
+use tanda_model::{DeliveryBatch, DeliveryItem, Envelope, Form};
 use tanda_wire::amqp::basic;
 use tanda_wire::amqp::frame::FRAME_END;
 
 use crate::convert::{self, AddedHeaders, Message, Oversized};
-use crate::envelope::Envelope;
 use crate::outflow::{Bodies, Body, Encoding};
 
 /// Fixed size of a message's frames, excluding names, properties and body.

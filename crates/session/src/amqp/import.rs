@@ -1,11 +1,10 @@
 //! AMQP messages that another broker has delivered, as a sequence of envelopes.
 
-use tanda_model::{Limits, PublishBatch, PublishItem, Span, VhostId};
+use tanda_model::{Envelope, Limits, PublishBatch, PublishItem, Span, VhostId};
 use tanda_wire::amqp::Properties;
 
 use super::checks::{self, MessageMetadata};
 use crate::batch::{position, shifted};
-use crate::envelope::Envelope;
 
 /// The shard stores a batch in one step.
 const MESSAGES_MAX: usize = super::publish::BATCH_ITEMS_MAX;

@@ -3,7 +3,7 @@
 //! The envelope is built at the end of the connection's batch, with one copy from the frames. A
 //! message moves to a separate buffer only if it spans reads or another channel interleaves.
 
-use tanda_model::{AdminRequest, ExchangeSpec, QueueRequest, Request, Span};
+use tanda_model::{AdminRequest, Envelope, ExchangeSpec, QueueRequest, Request, Span};
 use tanda_wire::amqp::{Arguments, ContentHeader, ReplyCode, basic};
 
 use super::barrier;
@@ -14,7 +14,6 @@ use super::link::Link;
 use super::open::{CallOrigin, Open};
 use super::pending::{Call, Waiting};
 use crate::batch::{position, shifted};
-use crate::envelope::Envelope;
 use crate::permits::Permits;
 
 /// Bytes at which a batch is sent even if more input is available.

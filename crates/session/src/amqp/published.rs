@@ -1,6 +1,6 @@
 //! Publish results: returns, confirms and errors.
 
-use tanda_model::{Limit, PublishError, PublishResult, Reasons};
+use tanda_model::{Envelope, Limit, PublishError, PublishResult, Reasons};
 use tanda_wire::amqp::{Arguments, ReplyCode, basic};
 
 use super::barrier;
@@ -10,7 +10,6 @@ use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::pending::Waiting;
-use crate::envelope::Envelope;
 
 impl Open {
     pub(super) fn on_published(&mut self, link: &mut Link, token: u32, results: &[PublishResult]) {

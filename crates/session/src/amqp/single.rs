@@ -1,6 +1,6 @@
 //! An AMQP message that arrives without an AMQP connection, such as over HTTP.
 
-use tanda_model::{PublishBatch, VhostId};
+use tanda_model::{Envelope, PublishBatch, VhostId};
 use tanda_wire::amqp::{Properties, ReplyCode, ShortStr};
 
 use super::channel::{Batch, Channel};
@@ -8,7 +8,6 @@ use super::checks::{self, Publisher};
 use super::fault::Fault;
 use super::publish::{authorize_extra_keys, finish};
 use crate::batch::position;
-use crate::envelope::Envelope;
 use crate::permits::Permits;
 
 /// The parts of one mandatory `basic.publish`.

@@ -1,7 +1,7 @@
 //! A message from each protocol, as each protocol delivers it.
 
 use bytes::Bytes;
-use tanda_model::{DeliveryBatch, DeliveryItem, Form, MessageId};
+use tanda_model::{DeliveryBatch, DeliveryItem, Envelope, Form, MessageId};
 use tanda_wire::amaquet::{Payload, json::Writer};
 use tanda_wire::amqp::{Properties, PropertyValues, ShortStr, Table, TableWriter, Value as Amqp};
 use tanda_wire::fila::headers::Headers;
@@ -10,7 +10,6 @@ use tanda_wire::firemq::{self, Props, RawMap, Value};
 use tanda_wire::mapping::FireMessage;
 
 use super::{FireScratch, Message, Oversized, Scratch, to_amaquet, to_amqp, to_fila, to_fire};
-use crate::envelope::Envelope;
 
 const FRAME_MAX: usize = 4_096;
 

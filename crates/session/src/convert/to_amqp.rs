@@ -11,13 +11,12 @@
 //! A message whose properties exceed the peer's frame size is not delivered to it: properties
 //! cannot be split, and clients close the connection on an oversized frame.
 
-use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, Envelope, Form};
 use tanda_wire::amqp::{Properties, Property, ShortStr, Table, TableWriter, Value};
 use tanda_wire::fila::headers::Headers;
 use tanda_wire::mapping::{FilaMessage, FireMessage, write_amqp_properties};
 
 use super::Oversized;
-use crate::envelope::Envelope;
 use crate::republish::Republish;
 
 /// A message in AMQP form.

@@ -11,14 +11,13 @@
 
 use std::borrow::Cow;
 
-use tanda_model::{Content, DeliveryBatch, DeliveryItem, Form};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, Envelope, Form};
 use tanda_wire::amqp::Properties;
 use tanda_wire::fila::headers::Headers;
 use tanda_wire::firemq::{Props, RawMap};
 use tanda_wire::mapping::{FilaMessage, FireMessage, write_fire_map, write_fire_props};
 
 use super::Oversized;
-use crate::envelope::Envelope;
 use crate::republish::Republish;
 
 /// A message in FireMQ form.

@@ -2,7 +2,7 @@
 //!
 //! The envelope is appended to the current read's batch, with one copy of the body.
 
-use tanda_model::{Form, PublishItem, PublishTarget, QueueRequest, Request, Span};
+use tanda_model::{Envelope, Form, PublishItem, PublishTarget, QueueRequest, Request, Span};
 use tanda_wire::firemq::frame::Frame;
 use tanda_wire::firemq::publish::Publish;
 use tanda_wire::firemq::{Properties, RawMap, ReplyCode, Value, peek_uint};
@@ -16,7 +16,6 @@ use super::open::Open;
 use super::pending::{Segment, Waiting};
 use super::topology::NAME_BYTES_MAX;
 use crate::batch::{position, shifted};
-use crate::envelope::Envelope;
 use crate::login::Identity;
 use crate::republish::{Republish, fire_delay_ms};
 

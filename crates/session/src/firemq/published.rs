@@ -1,6 +1,6 @@
 //! Publish results: returns, confirms and errors.
 
-use tanda_model::{PublishError, PublishResult, Reasons};
+use tanda_model::{Envelope, PublishError, PublishResult, Reasons};
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::frame::{Framing, write_head};
 use tanda_wire::firemq::publish::Returned;
@@ -14,7 +14,6 @@ use super::pending::{Published, Segment, Waiting};
 use crate::amqp_family::AmqpFamily;
 use crate::batch::ROUTE_TOO_COSTLY;
 use crate::convert::fire_form;
-use crate::envelope::Envelope;
 
 impl Open {
     pub(super) fn on_published(&mut self, link: &mut Link, token: u32, results: &[PublishResult]) {

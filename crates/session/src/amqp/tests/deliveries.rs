@@ -475,7 +475,7 @@ fn a_requeued_message_carries_x_delivery_count() {
             .collect();
         let header = |properties: &[u8]| format!("1 header 0 {}", properties.escape_ascii());
         let mut expected = contents.clone().map(|it| {
-            let envelope = crate::envelope::Envelope::read(&it).unwrap();
+            let envelope = tanda_model::Envelope::read(&it).unwrap();
             header(envelope.properties)
         });
         if counts_returns {

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use tanda_model::{PublishBatch, PublishItem, Span};
+use tanda_model::{Envelope, PublishBatch, PublishItem, Span};
 use tanda_wire::amqp::{Properties, PropertyValues, ShortStr, Table, TableWriter, Value, basic};
 
 use super::{AmqpConfig, Peer, client_properties, message, short, table};
-use crate::envelope::Envelope;
 use crate::login::{Identity, Permission};
 
 fn send(peer: &mut Peer, properties: &PropertyValues<'_>) {

@@ -1,11 +1,10 @@
 //! Assembly of publish frames into batches.
 
-use tanda_model::{Form, PublishTarget, QueueRequest, Request};
+use tanda_model::{Envelope, Form, PublishTarget, QueueRequest, Request};
 use tanda_wire::amqp::{PropertyValues, basic, channel, encode};
 
 use super::{AmqpConfig, Peer, envelope, frame, message, plain, raw_frame, short};
 use crate::Session;
-use crate::envelope::Envelope;
 
 /// Bodies of the batch, in order.
 fn bodies(batch: &tanda_model::PublishBatch) -> Vec<Vec<u8>> {

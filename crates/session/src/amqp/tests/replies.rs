@@ -1,12 +1,12 @@
 //! Direct reply-to.
 
 use tanda_model::{
-    AdminReply, AdminRequest, LeaseMode, QueueEvent, QueueId, Request, SubRequest, TopologyCode,
+    AdminReply, AdminRequest, Envelope, LeaseMode, QueueEvent, QueueId, Request, SubRequest,
+    TopologyCode,
 };
 use tanda_wire::amqp::{Properties, PropertyValues, basic, channel, queue};
 
 use super::{Peer, declared, line, message, short, topology_error};
-use crate::envelope::Envelope;
 
 const REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
