@@ -1,6 +1,5 @@
 //! The authenticated principal and its permissions.
 
-use core::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -82,18 +81,22 @@ impl Caller {
 }
 
 /// Why authentication failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialError {
     /// No secret was presented.
+    #[error("this broker requires an API key, and none was given")]
     Missing,
     /// The secret matches no API key; it may have been revoked.
+    #[error("the API key is unknown or was revoked")]
     Unknown,
     /// The API key has expired.
+    #[error("the API key {key} has expired")]
     Expired {
         /// The API key's id.
         key: ApiKeyId,
     },
     /// The API key was revoked while in use.
+    #[error("the API key {key} was revoked")]
     Revoked {
         /// The API key's id.
         key: ApiKeyId,
@@ -121,16 +124,3 @@ impl CredentialError {
         }
     }
 }
-
-impl fmt::Display for CredentialError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Missing => f.write_str("this broker requires an API key, and none was given"),
-            Self::Unknown => f.write_str("the API key is unknown or was revoked"),
-            Self::Expired { key } => write!(f, "the API key {key} has expired"),
-            Self::Revoked { key } => write!(f, "the API key {key} was revoked"),
-        }
-    }
-}
-
-impl core::error::Error for CredentialError {}

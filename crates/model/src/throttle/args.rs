@@ -9,8 +9,6 @@
 //!
 //! For several limits, use `limits`: an array of tables with `max_deliveries` and `window_ms`.
 
-use core::fmt;
-
 use tanda_wire::amqp::{Table, Value};
 use tanda_wire::cursor::DecodeError;
 
@@ -32,27 +30,14 @@ const FIELDS: [&str; 6] = [
 ];
 
 /// Why a value does not describe throttles.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ThrottleArgumentError {
     /// A table is malformed.
-    Layout(DecodeError),
+    #[error(transparent)]
+    Layout(#[from] DecodeError),
     /// A field has the wrong type or value.
+    #[error("{0}")]
     Invalid(&'static str),
-}
-
-impl From<DecodeError> for ThrottleArgumentError {
-    fn from(error: DecodeError) -> Self {
-        Self::Layout(error)
-    }
-}
-
-impl fmt::Display for ThrottleArgumentError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Layout(error) => error.fmt(f),
-            Self::Invalid(reason) => f.write_str(reason),
-        }
-    }
 }
 
 /// Parses throttles without checking that their values are consistent. A string in a key becomes

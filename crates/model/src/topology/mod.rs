@@ -3,8 +3,6 @@
 pub mod args;
 pub mod binding;
 
-use core::fmt;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +36,8 @@ pub enum TopologyCode {
 }
 
 /// A failed topology request. Nothing was changed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{text}")]
 pub struct TopologyError {
     /// The error class.
     pub code: TopologyCode,
@@ -50,12 +49,6 @@ impl TopologyError {
     /// Creates an error.
     pub const fn new(code: TopologyCode, text: String) -> Self {
         Self { code, text }
-    }
-}
-
-impl fmt::Display for TopologyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 
