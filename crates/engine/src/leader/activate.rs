@@ -1,6 +1,7 @@
 //! Derives a queue's schedule from its replicated state, after recovery or a move.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::settings::{QueueDefinition, Setting};
 use tanda_model::{EngineConfig, Millis, RemainingGraces, ReplayError};
 
 use crate::leader::agenda::receipts::QueuePair;
@@ -74,8 +75,10 @@ impl Activator<'_> {
                 .receipts
                 .on_received(QueuePair { target, source }, cx.now);
         }
-        // Messages that moved here, or that preceded an update, have no logged body length.
-        if queue.limits().counts_bytes() && !queue.definition().is_legacy && queue.messages() > 0 {
+        if queue.limits().counts_bytes()
+            && !logs_all_body_lens(queue.definition())
+            && queue.messages() > 0
+        {
             agenda.measure_later(queue);
         }
         if self.core.store.config().is_replicated {
@@ -197,4 +200,11 @@ fn inherited_lease(
         expires_at,
         holder,
     })
+}
+
+/// A message has no logged body length if it preceded the byte limit, or moved between a queue and
+/// its automatic dead-letter queue.
+fn logs_all_body_lens(queue: &QueueDefinition) -> bool {
+    let is_as_declared = queue.replaced.iter().next().is_none();
+    queue.has_argument(Setting::MaxLengthBytes) && is_as_declared && !queue.is_paired
 }
