@@ -149,8 +149,8 @@ impl Queue {
     /// `error` is the last attempt's error.
     pub(crate) fn park(&mut self, slot: Slot, due: Option<Millis>, next: NextTry, error: &str) {
         self.keep_waiting(slot, Location::Parked, due);
-        self.add_pending(slot);
         let entry = self.state.entries.at(slot);
+        self.lanes.add_pending(entry.lane, &self.state.keys);
         self.parking.park(slot, entry, next, error);
     }
 

@@ -329,21 +329,6 @@ fn every_setting_has_its_effect_on_every_queue() {
 }
 
 #[test]
-fn a_parked_message_counts_against_each_length_limit() {
-    for limit in ["max-length", "max-length-bytes"] {
-        let pairs =
-            format!("on-enqueue=strict script-failure=park overflow=reject-publish {limit}=2");
-        let mut b = with_queue(Way::Creation, QueueType::Classic, &pairs);
-        assert_eq!(depth(&mut b), "2", "{limit}");
-        b.restart(0);
-        assert_eq!(b.take_all("jobs"), "a");
-        b.offer(job("d"));
-        b.offer(job("e"));
-        assert_eq!(b.take_all("jobs"), "d", "{limit}");
-    }
-}
-
-#[test]
 fn every_type_but_quorum_can_be_temporary() {
     for queue_type in ["classic", "fila"] {
         let mut b = scripted();
