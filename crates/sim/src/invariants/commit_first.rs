@@ -31,9 +31,16 @@ pub(crate) struct Commits {
     /// The voters in each node's previous report.
     voters: BTreeMap<NodeId, Vec<NodeId>>,
     /// The end of the newest leader's log after it handled a request, by connection and token.
-    requests: BTreeMap<(u64, u32), u64>,
+    requests: BTreeMap<(u64, u32), Handled>,
+    /// The same for requests that a later attachment has repeated, by the gateway's connection.
+    repeated: BTreeMap<(ConnId, u32), u64>,
     /// The end of the leader's log when each millisecond began.
     ends: BTreeMap<Millis, u64>,
+}
+
+struct Handled {
+    conn: ConnId,
+    last_index: u64,
 }
 
 impl Commits {
@@ -80,13 +87,19 @@ impl Commits {
         // A session uses this token for all replies that it ignores.
         if reply.token != u32::MAX {
             let request = (reply.conn.0 & CONN_BITS, reply.token);
-            self.requests.insert(request, last_index);
+            let conn = reply.conn;
+            self.repeated.remove(&(conn, reply.token));
+            let earlier = self.requests.insert(request, Handled { conn, last_index });
+            if let Some(earlier) = earlier.filter(|it| it.conn != conn) {
+                self.repeated
+                    .insert((earlier.conn, reply.token), earlier.last_index);
+            }
         }
     }
 
     /// Checks the events that leave the group's engine.
     pub(crate) fn on_committed(&mut self, events: &[(ConnId, Event)]) -> Check {
-        (events.iter()).try_for_each(|(conn, event)| self.on_released(conn.0 & CONN_BITS, event))
+        (events.iter()).try_for_each(|(conn, event)| self.on_released(conn.0, event))
     }
 
     /// Checks an event that a member passes to a connection.
@@ -102,9 +115,9 @@ impl Commits {
                 | QueueEvent::Committed(..)
                 | QueueEvent::Got(_),
             )
-            | Event::Kv { token, .. } => self.requests.remove(&(conn, *token)),
+            | Event::Kv { token, .. } => self.take_request(conn, *token),
             Event::Unavailable { token, .. } | Event::StorageFailed { token } => {
-                self.requests.remove(&(conn, *token));
+                self.take_request(conn, *token);
                 None
             }
             Event::Queue(..) | Event::Admin { .. } | Event::Watch(..) | Event::Blocked(_) => None,
@@ -115,5 +128,10 @@ impl Commits {
                 self.proven
             )
         })
+    }
+
+    fn take_request(&mut self, conn: u64, token: u32) -> Option<u64> {
+        let repeated = self.repeated.remove(&(ConnId(conn), token));
+        repeated.or_else(|| Some(self.requests.remove(&(conn & CONN_BITS, token))?.last_index))
     }
 }
