@@ -148,6 +148,15 @@ impl FamilyHistory {
         }
     }
 
+    /// Forgets the leases that may end with a crash, as do those of a queue that has become `fast`.
+    pub(crate) fn keep_durable_leases(&mut self, is_cluster: bool) {
+        let mut leases = core::mem::take(&mut self.jobs.leases);
+        leases.retain(|it| {
+            it.is_durable && (is_cluster || self.is_committed(self.jobs.tick_before(it.start)))
+        });
+        self.jobs.leases = leases;
+    }
+
     /// The leases that a queue certainly had at the end of the millisecond `time`.
     pub(crate) fn leases_at(&self, queue: &str, time: Millis) -> Vec<&Lease> {
         let may_time_out = |lease: &Lease| {

@@ -136,7 +136,7 @@ impl SettingsClient {
         self.conn.pending.clear();
         self.conn.subscriptions.clear();
         self.worker = Worker::default();
-        self.history.jobs.leases.retain(|it| it.is_durable);
+        self.history.keep_durable_leases(cx.history.leaders.exist);
     }
 
     pub(crate) const fn begin_stepwise(&mut self) {
