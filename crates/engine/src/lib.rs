@@ -3,7 +3,7 @@
 //! Implements queues, scheduling, leases, retries, deduplication, dead letters, runtime
 //! configuration and statistics, and hosts the key-value store of [`tanda_kv`]. It performs no I/O
 //! and reads no clock: requests and time are arguments, records go to a [`Journal`], and effects
-//! are returned as [`Output`] values with the log position they must wait for.
+//! are returned as [`tanda_model::Output`] values with the log position they must wait for.
 //!
 //! ```text
 //!  Request, now ──► Engine ──► records ──► Journal (the log)

@@ -98,7 +98,7 @@ const CANARIES: &[(Canary, u64, &[&str])] = &[
     (Canary::IgnoredAnchor, 13, &["a new leader continues the engine's clock"]),
     (Canary::IgnoredScripts, 35, &["scripts are followed"]),
     (Canary::ImmortalQueues, 26, &["AMQP queues live as long as declared"]),
-    (Canary::KeptFiles, 3, &["a dead log shrinks"]),
+    (Canary::KeptFiles, 5, &["a dead log shrinks"]),
     (Canary::LateSettlements, 10, &["an ended lease settles no other"]),
     (Canary::LostDeadLetters, 8, LOST_AMQP),
     (Canary::LostRelay, 8, LOST_AMQP),

@@ -103,7 +103,7 @@ impl Calls {
         self.call(cx, to, CallKind::Order { epoch, order }, purpose);
     }
 
-    /// See [`Located::as_of`].
+    /// See `Located::as_of`.
     pub(super) fn stamp(&self, cx: &Cx<'_>) -> u64 {
         cx.journal.order().0.max(self.epoch)
     }

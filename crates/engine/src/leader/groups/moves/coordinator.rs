@@ -24,7 +24,7 @@ use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 
-/// How long a [`GroupRequest::Hold`] lasts.
+/// How long a `GroupRequest::Hold` lasts.
 const HOLD_MS: u64 = 60_000;
 
 /// Orders that one pass sends.
