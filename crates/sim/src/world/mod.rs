@@ -421,7 +421,8 @@ impl World {
             .next_deadline()
             .map_or(0, |at| self.now.until(at));
         let ms = match self.clock.below(20) {
-            0 => next,
+            // The settings workload relies on its queues' `expires` never being reached.
+            0 if next < 1 << 35 => next,
             1 => self.clock.below(2_000),
             2..=9 => self.clock.below(20),
             _ => self.clock.below(3),
