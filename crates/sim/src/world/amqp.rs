@@ -228,7 +228,7 @@ impl World {
         self.admin_request_within(0, request)
     }
 
-    /// The same for a request that may wait for a script or for the statuses of other nodes.
+    /// The same for a request that may wait for a script, a read or the statuses of other nodes.
     pub(super) fn slow_admin_request(
         &mut self,
         request: AdminRequest,

@@ -50,7 +50,10 @@ impl World {
         let mut locations = Locations::new();
         for id in self.sample(CLUSTER_SAMPLE_MAX) {
             let [main, dead_letters] = self.lookups(id)?;
-            let replies = [self.admin_request(main)?, self.admin_request(dead_letters)?];
+            let replies = [
+                self.slow_admin_request(main)?,
+                self.slow_admin_request(dead_letters)?,
+            ];
             locations.insert(id, replies.map(status_in));
         }
         one_place::when_opened(&self.history, &locations)
