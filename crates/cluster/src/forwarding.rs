@@ -72,6 +72,7 @@ impl Forwarding {
         membership: Option<&GroupMembership<D>>,
         role: &Role<D>,
     ) {
+        let replica = role.meta_replica();
         if let Request::Queue(_, QueueRequest::Publish(_)) = request
             && let Some(it) = membership
             && let Some(routes) = it
@@ -79,9 +80,11 @@ impl Forwarding {
                 .current(now, it.group().term(), &it.lease, role)
             && let Request::Queue(reply, QueueRequest::Publish(batch)) = request
         {
-            return self.multiplexer.on_publish(now, reply, batch, routes);
+            return self
+                .multiplexer
+                .on_publish(now, reply, batch, routes, replica);
         }
-        self.multiplexer.on_request(now, request);
+        self.multiplexer.on_request(now, request, replica);
     }
 
     pub(crate) fn on_handoff<D: Disk>(
@@ -180,11 +183,12 @@ impl Forwarding {
     pub(crate) fn drain_events<D: Disk>(
         &mut self,
         now: Millis,
-        mut leadership: Option<&mut Leadership<D>>,
+        role: &mut Role<D>,
         out: &mut Outbox,
         events: &mut Vec<(ConnId, Event)>,
     ) {
-        self.multiplexer.drain_events(now, events);
+        self.multiplexer
+            .drain_events(now, role.meta_replica(), events);
         for (caller, result) in self.multiplexer.take_returns() {
             if !caller.group.is_meta() {
                 let body = HandoffBody::Return(caller, result);
@@ -192,7 +196,7 @@ impl Forwarding {
                     to: caller.group,
                     body,
                 });
-            } else if let Some(it) = &mut leadership {
+            } else if let Some(it) = role.leadership_mut() {
                 give_result(now, it, caller, result);
                 self.has_requests = true;
             }

@@ -256,7 +256,9 @@ impl<D: Disk> Member<D> {
         let (mut cx, stage, _) = self.parts(now);
         let (has_work, is_tick) = stage.run(&mut cx, &disk);
         self.publish(is_tick);
-        self.forwarding.multiplexer.run(self.now);
+        self.forwarding
+            .multiplexer
+            .run(self.now, self.role.meta_replica());
         self.forwarding.has_requests |= is_tick;
         has_work
     }
@@ -316,7 +318,7 @@ impl<D: Disk> Member<D> {
             let leadership = self.role.leadership_mut();
             forwarding.send_downstream(now, (it, leadership), &mut self.out, rewrite);
         }
-        forwarding.drain_events(now, self.role.leadership_mut(), &mut self.out, out);
+        forwarding.drain_events(now, &mut self.role, &mut self.out, out);
     }
 
     /// Appends the packets for other nodes to `out`.

@@ -1,5 +1,6 @@
 //! A member's role: leader, follower or neither.
 
+use tanda_forward::MetaReplica;
 use tanda_model::{Millis, VhostId};
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, Entries, FetchOutcome, Follower, NodeStats, Store, Tables,
@@ -94,6 +95,21 @@ impl<D: Disk> Role<D> {
                 entries.applied(),
             ),
         })
+    }
+
+    /// The state in which the meta group's member finds the groups of queues.
+    pub(crate) fn meta_replica(&self) -> MetaReplica<'_> {
+        let tables = match self.leadership() {
+            Some(it) => Some(it.node.engine().route_state().tables()),
+            None => self
+                .follower()
+                .and_then(|it| Some(it.replica()?.route_tables())),
+        };
+        let entries = self.entries().filter(|it| it.is_stable());
+        tables
+            .zip(entries)
+            .map(|(tables, it)| MetaReplica::new(tables, it.applied()))
+            .unwrap_or_default()
     }
 
     pub(crate) fn find_vhost(&self, name: &str) -> Option<VhostId> {

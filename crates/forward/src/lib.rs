@@ -24,5 +24,5 @@ mod undo;
 
 pub use forwarder::{Forwarder, Leader};
 pub use gateway::Gateway;
-pub use multiplexer::{CallOrigin, CurrentRoutes, Multiplexer};
+pub use multiplexer::{CallOrigin, CurrentRoutes, MetaReplica, Multiplexer};
 pub use packet::{Downstream, ForwarderMessage, GatewayMessage, Upstream};

@@ -1,10 +1,11 @@
 //! A settlement that follows its queue to another group. The test answers for the engines.
 
-use tanda_forward::{Gateway, Leader, Multiplexer};
+use tanda_forward::{Gateway, Leader, MetaReplica, Multiplexer};
 use tanda_model::{
     AdminReply, ConnId, ConnLimits, ConnRequest, DeliveryBatch, DeliveryItem, Event, GroupId,
-    GroupReply, Located, MessageId, Millis, NodeId, Place, QueueEvent, QueueId, QueueRequest,
-    ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue, Settlement, Span, VhostId,
+    GroupReply, Located, MessageId, Millis, NodeId, Outcome, Place, QueueEvent, QueueId,
+    QueueRequest, ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue, Settlement,
+    Span, VhostId,
 };
 
 const NOW: Millis = Millis(1);
@@ -29,6 +30,8 @@ struct Group {
     /// The delivery counts of the leases that the connection claimed when it attached.
     attached: Vec<u32>,
     settled: Vec<SettleQueue>,
+    /// Lookups fail, as they do while their queue is paused.
+    is_moving: bool,
 }
 
 impl Group {
@@ -38,6 +41,7 @@ impl Group {
             conn: CONN,
             attached: Vec::new(),
             settled: Vec::new(),
+            is_moving: false,
         }
     }
 
@@ -55,6 +59,10 @@ impl Group {
             ..
         } = request
         {
+            if self.is_moving {
+                let outcome = Outcome::NotExecuted;
+                return (self.gateway).on_event(conn, Event::Unavailable { token, outcome });
+            }
             let place = Place {
                 id: QUEUE,
                 vhost: VhostId::DEFAULT,
@@ -74,6 +82,8 @@ impl Group {
 struct Node {
     multiplexer: Multiplexer,
     groups: [Group; 2],
+    now: Millis,
+    events: Vec<(ConnId, Event)>,
 }
 
 impl Node {
@@ -82,6 +92,8 @@ impl Node {
         let mut node = Self {
             multiplexer: Multiplexer::new(1, true),
             groups: [1, 1].map(Group::new),
+            now: NOW,
+            events: Vec::new(),
         };
         node.elect(SOURCE, 1);
         node.elect(TARGET, 1);
@@ -128,12 +140,13 @@ impl Node {
             is_local: true,
         };
         self.multiplexer
-            .set_leader(NOW, GroupId(group), Some(leader));
+            .set_leader(self.now, GroupId(group), Some(leader));
         self.run();
     }
 
     fn request(&mut self, request: Request) {
-        self.multiplexer.on_request(NOW, request);
+        self.multiplexer
+            .on_request(self.now, request, MetaReplica::default());
         self.run();
     }
 
@@ -148,10 +161,21 @@ impl Node {
         self.run();
     }
 
+    /// Returns how long it took until a request failed, up to `ms_max`.
+    fn until_failure(&mut self, ms_max: u64) -> Option<u64> {
+        (100..=ms_max).step_by(100).find(|_| {
+            self.now = self.now.after_ms(100);
+            self.run();
+            let mut events = self.events.drain(..);
+            events.any(|it| matches!(it.1, Event::Unavailable { .. }))
+        })
+    }
+
     fn run(&mut self) {
         for _ in 0..10 {
-            self.multiplexer.run(NOW);
-            self.multiplexer.drain_events(NOW, &mut Vec::new());
+            self.multiplexer.run(self.now, MetaReplica::default());
+            self.multiplexer
+                .drain_events(self.now, MetaReplica::default(), &mut self.events);
             while let Some((group, _, packet)) = self.multiplexer.take_upstream() {
                 self.group(group.0).gateway.on_upstream(NOW, NODE, packet);
             }
@@ -160,7 +184,7 @@ impl Node {
                     group.on_request(request);
                 }
                 while let Some((_, packet)) = group.gateway.take_downstream() {
-                    self.multiplexer.on_downstream(NOW, (id, NODE), packet);
+                    self.multiplexer.on_downstream(self.now, (id, NODE), packet);
                 }
             }
         }
@@ -278,4 +302,32 @@ fn a_timed_delivery_is_reported_to_later_leaders_and_groups_until_it_is_acked() 
         node.settle_in(plain, Settlement::Ack);
         assert_eq!(node.group(TARGET).settled, [expected, expected, plain]);
     }
+}
+
+/// The queue has left the source, and the meta leader cannot tell yet where it is.
+fn paused() -> Node {
+    let mut node = Node::settling(Settlement::Ack);
+    node.group(SOURCE).is_moving = true;
+    node.emit(SOURCE, [refused(SettleError::Elsewhere)]);
+    node
+}
+
+#[test]
+fn a_request_outlasts_a_slow_move() {
+    let mut node = paused();
+    assert_eq!(node.until_failure(30_000), None);
+    node.group(SOURCE).is_moving = false;
+    assert_eq!(node.until_failure(200), None);
+    assert_eq!(node.group(TARGET).settled.len(), 1);
+}
+
+#[test]
+fn a_request_fails_if_its_move_is_stuck_or_a_group_has_no_leader() {
+    let waited_ms = paused().until_failure(60_000).unwrap();
+    assert!(waited_ms >= 55_000, "{waited_ms}");
+
+    let mut node = paused();
+    node.multiplexer.set_leader(NOW, GroupId(TARGET), None);
+    let waited_ms = node.until_failure(6_000).unwrap();
+    assert!(waited_ms >= 5_000, "{waited_ms}");
 }

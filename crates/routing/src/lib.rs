@@ -23,7 +23,7 @@ mod watch_index;
 pub use last_route::LastRoute;
 pub use scoped_name::{ScopedName, ScopedNameRef};
 pub use search::{RouteSearch, SearchScratch};
-pub use tables::RouteTables;
+pub use tables::{CatalogQueue, RouteTables};
 pub use topology::cascade::Cascade;
 pub use topology::record::{Declaration, TopologyRecord};
 pub use topology::snapshot::TopologyCursor;

@@ -19,6 +19,8 @@ mod graces;
 mod membership;
 mod net;
 mod partial_failures;
+mod places;
+mod publisher;
 mod recovery;
 mod routes;
 mod settings;

@@ -98,6 +98,7 @@ impl Host {
 }
 
 type Drops = dyn Fn(usize, usize, &Packet) -> bool;
+type Delay = dyn FnMut(usize, usize, &Packet) -> u64;
 
 pub(crate) struct Net {
     pub(crate) hosts: Vec<Host>,
@@ -106,6 +107,10 @@ pub(crate) struct Net {
     pub(crate) cut: BTreeSet<usize>,
     /// Whether a packet from one host to another is lost.
     pub(crate) drops: Box<Drops>,
+    /// How long a packet from one host to another takes.
+    pub(crate) delay_ms: Box<Delay>,
+    /// The delayed packets, with their arrival times and recipients.
+    in_flight: Vec<(Millis, usize, Bytes)>,
     /// Packets that were delivered, with their recipients, if the test wants them.
     pub(crate) recorded: Option<Vec<(usize, Bytes)>>,
     pub(crate) counter: u32,
@@ -157,6 +162,8 @@ impl Net {
             now: START,
             cut: BTreeSet::new(),
             drops: Box::new(|_, _, _| false),
+            delay_ms: Box::new(|_, _, _| 0),
+            in_flight: Vec::new(),
             recorded: None,
             counter: 0,
         }
@@ -305,6 +312,10 @@ impl Net {
 
     fn step(&mut self) {
         self.now = self.now.after_ms(STEP_MS);
+        let arrived = self.in_flight.extract_if(.., |it| it.0 <= self.now);
+        for (_, to, bytes) in arrived.collect::<Vec<_>>() {
+            self.deliver(to, bytes);
+        }
         for _ in 0..4 {
             (0..self.hosts.len()).for_each(|host| self.turn(host));
         }
@@ -331,15 +342,24 @@ impl Net {
             return;
         };
         assert!(packet.bytes.len() <= packet.class.packet_bytes_max());
+        match (self.delay_ms)(from, to, &packet) {
+            0 => self.deliver(to, packet.bytes),
+            ms => self
+                .in_flight
+                .push((self.now.after_ms(ms), to, packet.bytes)),
+        }
+    }
+
+    fn deliver(&mut self, to: usize, bytes: Bytes) {
         self.recorded
             .iter_mut()
-            .for_each(|all| all.push((to, packet.bytes.clone())));
+            .for_each(|all| all.push((to, bytes.clone())));
         let (now, it) = (self.time_of(to), &mut self.hosts[to]);
         let routes = it.member.as_ref().map(|it| RelayRoutes(it.view()));
-        if let Some(packet) = routes.and_then(|it| it.relay(&packet.bytes)) {
+        if let Some(packet) = routes.and_then(|it| it.relay(&bytes)) {
             self.carry(to, packet);
-        } else if let Some(member) = it.member_of(Packet::group_of(&packet.bytes)) {
-            member.on_packet(now, packet.bytes);
+        } else if let Some(member) = it.member_of(Packet::group_of(&bytes)) {
+            member.on_packet(now, bytes);
         }
     }
 

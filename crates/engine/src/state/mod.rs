@@ -26,11 +26,11 @@ use tanda_kv::Keyspaces;
 use tanda_model::ids::QueueIndex;
 use tanda_model::parameter::USER_QUOTA_COMPONENT;
 use tanda_model::{
-    ApiKeyId, EngineConfig, Lsn, ParameterKey, QueueId, QuotaTable, ReplayError, Subject, VhostInfo,
+    ApiKeyId, EngineConfig, Lsn, ParameterKey, QueueId, QueueKey, QuotaTable, ReplayError, Subject,
+    VhostInfo,
 };
-use tanda_routing::RouteTables;
-use tanda_routing::Topology;
 use tanda_routing::TopologyRecord;
+use tanda_routing::{CatalogQueue, RouteTables, Topology};
 
 use self::api_keys::ApiKeys;
 use self::messages::MessageChange;
@@ -79,6 +79,23 @@ impl<Q: QueueRole> RouteTables for State<Q> {
     fn queue_of_data_group(&self, index: QueueIndex) -> Option<QueueId> {
         let queue = self.queues.get(index)?.state();
         (!queue.placement().is_here()).then(|| queue.identity().id)
+    }
+
+    fn find_queue(&self, key: &QueueKey) -> Option<CatalogQueue<'_>> {
+        let index = match key {
+            QueueKey::Name(vhost, name) => self.queues.find_in(*vhost, name),
+            QueueKey::Id(id) => self.queues.index_of(*id),
+        };
+        let queue = self.queues.get(index?)?.state();
+        let identity = queue.identity();
+        Some(CatalogQueue {
+            id: identity.id,
+            vhost: identity.vhost,
+            name: &identity.name,
+            placement: queue.placement(),
+            is_durable: !queue.is_transient(),
+            is_dead_letter: queue.is_dead_letter(),
+        })
     }
 }
 

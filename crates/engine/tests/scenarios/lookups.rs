@@ -86,3 +86,25 @@ fn a_lookup_after_a_refusal_pauses_only_if_the_group_is_unreachable() {
         assert!(meta.advance(100).iter().any(|it| it.conn == CONN));
     }
 }
+
+#[test]
+fn a_declaration_waits_for_a_slow_group_while_it_has_a_leader() {
+    for (leader, wait_ms) in [(Some(NodeId(1)), 60_000), (None, 5_000)] {
+        let mut meta = engine(GroupId::META);
+        let hint = |leader| GroupHint {
+            group: DATA,
+            leader,
+            is_open: true,
+        };
+        (meta.engine).set_groups(meta.now, vec![hint(Some(NodeId(1)))], false);
+        let spec = Box::new(QueueSpec {
+            name: "q".to_owned(),
+            ..QueueSpec::default()
+        });
+        let request = AdminRequest::CreateQueue(spec);
+        assert!(!is_answered(&mut meta, None, request));
+        meta.engine.set_groups(meta.now, vec![hint(leader)], false);
+        let fails = |_: &u64| meta.advance(1_000).iter().any(|it| it.conn == CONN);
+        assert_eq!((1_000..70_000).step_by(1_000).find(fails), Some(wait_ms));
+    }
+}

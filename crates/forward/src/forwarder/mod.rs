@@ -48,6 +48,8 @@ pub struct Forwarder {
     session: Option<ForwarderSession>,
     sessions_opened: u64,
     availability: Availability,
+    /// The last session was paused for a planned handover, and the next is not open yet.
+    is_handing_over: bool,
     connections: Connections,
 }
 
@@ -95,6 +97,7 @@ impl Forwarder {
             session: None,
             sessions_opened: 0,
             availability: Availability::Starting,
+            is_handing_over: false,
             connections: Connections::default(),
         }
     }
@@ -151,6 +154,7 @@ impl Forwarder {
         }
         if let Phase::Opening { .. } = session.phase {
             (session.phase, self.availability) = (Phase::Open, Availability::Available);
+            self.is_handing_over = false;
             self.connections.on_session_opened();
         }
         while let Some(message) = session.stream.next_message() {
@@ -162,6 +166,7 @@ impl Forwarder {
                         ends_at: None,
                     };
                     self.availability = Availability::Waiting(now.after_ms(WAIT_MS));
+                    self.is_handing_over = true;
                 }
                 GatewayMessage::Pause => {}
                 GatewayMessage::Closed => return self.restart(Ending::Handover),
@@ -245,6 +250,16 @@ impl Forwarder {
     /// Whether a session is open and not paused.
     pub(crate) fn has_session(&self) -> bool {
         self.availability == Availability::Available
+    }
+
+    /// Whether there is no session, for another reason than a planned handover.
+    pub(crate) fn has_lost_leader(&self) -> bool {
+        !self.has_session() && !self.is_handing_over
+    }
+
+    /// Whether requests fail at once, because the wait for a session has ended.
+    pub(crate) fn is_refusing(&self) -> bool {
+        self.availability == Availability::Refusing
     }
 
     /// All consumers while there is no session, since they would miss a move of their queue.

@@ -13,9 +13,9 @@ use tanda_model::{
     Settlement,
 };
 
-use super::item_queues::{group_settlements, queue_name, settle_key};
+use super::item_queues::{copy_key, group_settlements, queue_name, settle_key};
 use super::local_router::RoutedItems;
-use super::places::Places;
+use super::resolver::Resolver;
 use super::sub_batch::{Failure, SubBatch, joined};
 use crate::request_kind::RequestKind;
 
@@ -53,7 +53,7 @@ impl SplitBatch {
     pub(super) fn start(
         request: QueueRequest,
         routed: RoutedItems,
-        places: &Places,
+        resolver: &mut Resolver<'_>,
     ) -> Option<(Self, Option<QueueRequest>)> {
         let (kind, publish, settle) = match request {
             QueueRequest::Publish(it) => (RequestKind::Publish, it, SettleBatch::default()),
@@ -79,7 +79,7 @@ impl SplitBatch {
             failure: None,
             placed: BTreeMap::new(),
         };
-        let sub_batch = batch.meta_sub_batch(&routed.items, places);
+        let sub_batch = batch.meta_sub_batch(&routed.items, resolver);
         let is_needed = !sub_batch.items.is_empty()
             || !sub_batch.settlements.is_empty()
             || !batch.has_unsent() && routed.items.is_empty();
@@ -87,7 +87,7 @@ impl SplitBatch {
         Some((batch, request))
     }
 
-    fn meta_sub_batch(&mut self, mut routed: &[u32], places: &Places) -> SubBatch {
+    fn meta_sub_batch(&mut self, mut routed: &[u32], resolver: &mut Resolver<'_>) -> SubBatch {
         let (mut sub_batch, mut last) = (SubBatch::default(), None);
         for (at, item) in (0..).zip(&self.publish.items) {
             if let Some(rest) = routed.strip_prefix(&[at]) {
@@ -97,7 +97,9 @@ impl SplitBatch {
             let name = queue_name(&self.publish, item);
             let is_known = match last {
                 Some((known, is_known)) if known == name => is_known,
-                _ => name.is_some_and(|it| places.of_name(self.publish.vhost, it).is_some()),
+                _ => {
+                    name.is_some() && resolver.is_addressable(&copy_key(&self.publish, name, None))
+                }
             };
             last = Some((name, is_known));
             match is_known {
@@ -109,9 +111,7 @@ impl SplitBatch {
         for (at, item) in (0..).zip(&self.settle.items) {
             let is_known = match last {
                 Some((known, is_known)) if self.settle.is_same_queue(known, item.queue) => is_known,
-                _ => places
-                    .of_key(&settle_key(&self.settle, item.queue))
-                    .is_some(),
+                _ => resolver.is_in_data_group(&settle_key(&self.settle, item.queue)),
             };
             last = Some((item.queue, is_known));
             let is_refused = matches!(item.settlement, Settlement::Refused(_));
@@ -134,6 +134,27 @@ impl SplitBatch {
         self.failure.is_none() && (!self.copies.is_empty() || !self.settlements.is_empty())
     }
 
+    /// The number of unsent copies and settlements.
+    pub(super) const fn unsent(&self) -> usize {
+        self.copies.len() + self.settlements.len()
+    }
+
+    /// The queues of the unsent copies and settlements.
+    pub(super) fn unsent_keys(&self) -> Vec<QueueKey> {
+        let copies = self.copies.iter().filter_map(|(at, id)| {
+            let name = queue_name(&self.publish, self.publish.items.get(*at as usize)?);
+            Some(copy_key(&self.publish, name, *id))
+        });
+        let settlements = self.settlements.iter().filter_map(|at| {
+            let item = self.settle.items.get(*at as usize)?;
+            Some(settle_key(&self.settle, item.queue))
+        });
+        let mut keys: Vec<_> = copies.chain(settlements).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
     pub(super) fn is_in_flight(&self) -> bool {
         !self.sub_batches.is_empty()
     }
@@ -142,7 +163,7 @@ impl SplitBatch {
     /// may be in flight.
     pub(super) fn next_sub_batches(
         &mut self,
-        places: &Places,
+        resolver: &mut Resolver<'_>,
     ) -> Result<Vec<(GroupId, QueueRequest)>, Vec<QueueKey>> {
         if !self.unrouted.is_empty() {
             let sub_batch = SubBatch {
@@ -153,8 +174,9 @@ impl SplitBatch {
             return Ok(vec![(GroupId::META, request)]);
         }
         let (mut sub_batches, mut unknown) = (BTreeMap::<GroupId, SubBatch>::new(), Vec::new());
-        self.add_copies(places, &mut sub_batches, &mut unknown);
-        let settlements = group_settlements(&self.settle, &self.settlements, places, &mut unknown);
+        self.add_copies(resolver, &mut sub_batches, &mut unknown);
+        let settlements =
+            group_settlements(&self.settle, &self.settlements, resolver, &mut unknown);
         if !unknown.is_empty() {
             return Err(unknown);
         }
@@ -176,13 +198,16 @@ impl SplitBatch {
                 sub_batches.entry(group).or_default().settlements = items;
             }
         }
-        let send = |(group, it)| (group, self.send(group, it, Some(places.as_of(group))));
+        let send = |(group, it): (_, SubBatch)| {
+            let as_of = resolver.as_of(group, &it.routes);
+            (group, self.send(group, it, Some(as_of)))
+        };
         Ok(sub_batches.into_iter().map(send).collect())
     }
 
     fn add_copies(
         &mut self,
-        places: &Places,
+        resolver: &mut Resolver<'_>,
         sub_batches: &mut BTreeMap<GroupId, SubBatch>,
         unknown: &mut Vec<QueueKey>,
     ) {
@@ -191,19 +216,12 @@ impl SplitBatch {
         for (at, id) in &self.copies {
             let item = self.publish.items.get(*at as usize);
             let name = item.and_then(|it| queue_name(&self.publish, it));
-            // Prefer the name to the ID: the queue may have been deleted and declared again.
             let target = (name, *id);
             let found = match last {
                 Some((known, found)) if known == target => found,
                 _ => {
-                    let by_name = |it: &str| QueueKey::Name(self.publish.vhost, it.into());
-                    let mut key =
-                        name.map_or_else(|| QueueKey::Id(id.unwrap_or_default()), by_name);
-                    // The lookup of the name may be older than the queue with this ID.
-                    if let (Some(None), Some(id)) = (places.resolve(&key), id) {
-                        key = QueueKey::Id(*id);
-                    }
-                    let found = places.resolve(&key);
+                    let key = copy_key(&self.publish, name, *id);
+                    let found = resolver.resolve(&key);
                     if let (Some(Some((_, group))), QueueKey::Name(_, name)) = (found, &key) {
                         self.placed.insert(Arc::clone(name), group);
                     }
@@ -267,7 +285,7 @@ impl SplitBatch {
         if sub_batch.is_check {
             return self.on_checked(&sub_batch, event);
         }
-        let unsent = self.copies.len() + self.settlements.len();
+        let unsent = self.unsent();
         let is_routed = !sub_batch.routed.is_empty();
         match event {
             Event::Queue(_, QueueEvent::Published(results)) => {
@@ -287,8 +305,7 @@ impl SplitBatch {
                 self.fail(Failure::Storage);
             }
         }
-        self.copies.len() + self.settlements.len() > unsent
-            || is_routed && !sub_batch.targets.is_empty()
+        self.unsent() > unsent || is_routed && !sub_batch.targets.is_empty()
     }
 
     fn on_checked(&mut self, sub_batch: &SubBatch, event: Event) -> bool {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::{
     AdminRequest, AttachedConsumer, ConnId, ConnLimits, ConnRequest, Event, GroupId, Located,
-    QueueRequest, ReplyTo, Request, SubId, SubRequest,
+    QueueKey, QueueRequest, ReplyTo, Request, SubId, SubRequest,
 };
 
 use super::batch::SplitBatch;
@@ -15,18 +15,17 @@ use super::dispatcher::Dispatcher;
 use super::forwarders::Cx;
 use super::gather;
 use super::local_router::RoutedItems;
-use super::operation::{Gather, Single, Work};
+use super::lookups::Scope;
+use super::operation::{Gather, Single, Work, is_declaration};
 use crate::Forwarder;
 use crate::request_kind::RequestKind;
-
-/// The delay before a failed lookup is retried.
-const RETRY_MS: u64 = 100;
 
 #[derive(Debug)]
 pub(super) struct MultiplexedConnection {
     dispatcher: Dispatcher,
-    /// An unanswered declaration or deletion. Later requests wait in `held` until it completes.
-    barrier: Option<u64>,
+    /// An unanswered deletion, or unanswered declarations. Later requests wait in `held` until
+    /// these complete.
+    barriers: VecDeque<u64>,
     held: VecDeque<Request>,
     /// The connection may have an unanswered request that changes routes.
     may_change_routes: bool,
@@ -36,7 +35,7 @@ impl MultiplexedConnection {
     pub(super) fn new(limits: ConnLimits) -> Self {
         Self {
             dispatcher: Dispatcher::new(limits),
-            barrier: None,
+            barriers: VecDeque::new(),
             held: VecDeque::new(),
             may_change_routes: false,
         }
@@ -56,7 +55,7 @@ impl MultiplexedConnection {
     /// Whether the node may route the next publish. One that follows an unanswered bind must go to
     /// the meta leader, which handles both in order.
     pub(super) fn may_route(&mut self, conn: ConnId, meta: &Forwarder) -> bool {
-        if self.barrier.is_some() || !self.held.is_empty() {
+        if !self.barriers.is_empty() || !self.held.is_empty() {
             return false;
         }
         self.may_change_routes = self.may_change_routes && meta.may_change_routes(conn);
@@ -89,18 +88,24 @@ impl MultiplexedConnection {
                     Ok(true) => {}
                     Ok(false) => break,
                     Err(keys) => {
-                        self.dispatcher.look_up(cx, keys);
+                        let it = &mut self.dispatcher;
+                        it.locator.look_up(cx, &mut it.pipeline, keys);
                         break;
                     }
                 }
             }
-            if self.dispatcher.pipeline.waiting().next().is_none() {
-                self.dispatcher.places.expire_fresh();
+            let pipeline = &mut self.dispatcher.pipeline;
+            if pipeline.next().is_none() {
+                self.dispatcher.locator.on_idle();
             }
-            self.barrier
-                .take_if(|it| self.dispatcher.pipeline.get(*it).is_none());
+            while (self.barriers.pop_front_if(|it| pipeline.get(*it).is_none())).is_some() {}
+            let barrier = self.barriers.front().and_then(|it| pipeline.get(*it));
+            // Declarations need not wait for each other.
+            let only_declares = barrier
+                .map(|it| matches!(&it.work, Work::Single(it) if is_declaration(&it.request)));
             let may_start = |next: &mut Request| {
-                self.barrier.is_none() && !self.dispatcher.pipeline.would_overtake(next)
+                only_declares.is_none_or(|it| it && is_declaration(next))
+                    && !pipeline.would_overtake(next)
             };
             match self.held.pop_front_if(may_start) {
                 Some(request) => self.accept(cx, request),
@@ -134,8 +139,8 @@ impl MultiplexedConnection {
         request: QueueRequest,
         routed: RoutedItems,
     ) {
-        let Some((batch, first)) = SplitBatch::start(request, routed, &self.dispatcher.places)
-        else {
+        let resolver = &mut self.dispatcher.locator.resolver(cx.replica, u64::MAX);
+        let Some((batch, first)) = SplitBatch::start(request, routed, resolver) else {
             return;
         };
         let work = Work::Batch(Box::new(batch));
@@ -161,8 +166,9 @@ impl MultiplexedConnection {
             }
             // Only the group that has the queue acts on it.
             ConnRequest::GotUndelivered(ref batch) => {
-                let found = self.dispatcher.places.of_id(batch.queue_id);
-                let group = found.map_or(GroupId::META, |it| it.1);
+                let places = &mut self.dispatcher.locator.places;
+                let found = places.last_group(&QueueKey::Id(batch.queue_id), cx.replica);
+                let group = found.unwrap_or(GroupId::META);
                 self.dispatcher
                     .flow
                     .send(cx, group, Request::Conn(conn, request));
@@ -175,19 +181,16 @@ impl MultiplexedConnection {
     }
 
     fn accept_single(&mut self, cx: &mut Cx<'_>, token: u32, single: Single) {
-        let group = self
-            .dispatcher
-            .places
-            .of_key(&single.key)
-            .map_or(GroupId::META, |it| it.1);
-        let is_barrier = single.changes_name(group);
+        let mut resolver = self.dispatcher.locator.resolver(cx.replica, u64::MAX);
+        let is_in_data_group = resolver.is_in_data_group(&single.key);
+        let is_barrier = single.changes_name(is_in_data_group);
         let is_admin = single.kind == RequestKind::Admin;
-        let is_direct = group.is_meta() && !single.needs_leader();
+        let is_direct = !is_in_data_group && !single.needs_leader();
         let number = self
             .dispatcher
             .pipeline
             .add(cx.now, token, Work::Single(Box::new(single)));
-        self.barrier = is_barrier.then_some(number);
+        self.barriers.extend(is_barrier.then_some(number));
         if !is_admin {
             self.dispatcher.opening.insert(token, number);
         }
@@ -239,11 +242,11 @@ impl MultiplexedConnection {
         if ends {
             self.dispatcher.opening.remove(&token);
             self.dispatcher.pipeline.remove(number);
-            group.inspect(|it| {
-                self.dispatcher
-                    .pipeline
-                    .on_answered(*it, (token, RequestKind::Get), number)
-            });
+            if let Some(group) = group {
+                let it = &mut self.dispatcher;
+                (it.pipeline).on_answered(group, (token, RequestKind::Get), number);
+                it.locator.places.in_flight.on_answered(group, number);
+            }
         }
         None
     }
@@ -276,13 +279,12 @@ impl MultiplexedConnection {
         }
     }
 
-    pub(super) fn on_located(&mut self, cx: &mut Cx<'_>, located: Option<Located>) {
-        let has_failed = located.is_none();
-        self.dispatcher.places.on_located(located);
-        match has_failed {
-            true => _ = cx.retries.insert((cx.now.after_ms(RETRY_MS), cx.conn)),
-            false => self.advance(cx),
-        }
+    pub(super) fn on_located(&mut self, cx: &mut Cx<'_>, scope: Scope, located: Option<Located>) {
+        let Some(located) = located else {
+            return self.dispatcher.locator.lookups.on_failed(cx, scope);
+        };
+        self.dispatcher.locator.on_located(scope, located);
+        self.advance(cx);
     }
 
     pub(super) fn on_leader_changed(&mut self, cx: &mut Cx<'_>, group: GroupId) {

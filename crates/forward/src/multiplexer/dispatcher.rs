@@ -9,11 +9,11 @@ use tanda_model::{
 };
 
 use super::flow::ConnectionFlow;
-use super::forwarders::{Cx, Requester};
+use super::forwarders::Cx;
 use super::gather;
-use super::operation::{Work, is_deletion};
+use super::locator::Locator;
+use super::operation::{Work, consumer_key, is_deletion};
 use super::pipeline::Pipeline;
-use super::places::Places;
 use super::subscriptions::Subscriptions;
 use crate::event::batch_of;
 use crate::request_kind::RequestKind;
@@ -21,7 +21,7 @@ use crate::request_kind::RequestKind;
 #[derive(Debug)]
 pub(super) struct Dispatcher {
     pub(super) flow: ConnectionFlow,
-    pub(super) places: Places,
+    pub(super) locator: Locator,
     pub(super) pipeline: Pipeline,
     pub(super) subscriptions: Subscriptions,
     /// The unanswered gets and subscribes, by token.
@@ -32,7 +32,7 @@ impl Dispatcher {
     pub(super) fn new(limits: ConnLimits) -> Self {
         Self {
             flow: ConnectionFlow::new(limits),
-            places: Places::default(),
+            locator: Locator::default(),
             pipeline: Pipeline::default(),
             subscriptions: Subscriptions::default(),
             opening: BTreeMap::new(),
@@ -43,6 +43,7 @@ impl Dispatcher {
         if let Some((reply, kind)) = request.reply_to().zip(RequestKind::of_request(&request)) {
             self.pipeline.on_sent(group, (reply.token, kind), number);
         }
+        (self.locator.places.in_flight).on_sent(group, number, &request);
         self.flow.send(cx, group, request);
     }
 
@@ -53,23 +54,17 @@ impl Dispatcher {
         cx: &mut Cx<'_>,
         number: u64,
     ) -> Result<bool, Vec<QueueKey>> {
-        let Some(operation) = self.pipeline.get(number) else {
+        let operation = self.pipeline.get(number);
+        let Some(operation) = operation.filter(|it| self.locator.is_ready_for(it)) else {
             return Ok(false);
         };
-        let (token, conn, places) = (operation.token, cx.conn, &self.places);
-        let is_overdue = operation.deadline <= cx.now && !places.is_asking();
-        let resolve = |key: &QueueKey, must_ask: bool| {
-            let found = if must_ask {
-                places.fresh(key)
-            } else {
-                places.resolve(key)
-            };
-            found.ok_or_else(|| vec![key.clone()])
-        };
+        let (token, conn) = (operation.token, cx.conn);
+        let is_overdue = self.locator.lookups.is_overdue(operation);
+        let mut resolver = self.locator.resolver(cx.replica, operation.since);
         match &mut operation.work {
             Work::Batch(batch) if batch.is_in_flight() => return Ok(false),
             Work::Batch(batch) => {
-                let mut sub_batches = batch.next_sub_batches(places);
+                let mut sub_batches = batch.next_sub_batches(&mut resolver);
                 if sub_batches.is_err() && is_overdue {
                     batch.abandon();
                     sub_batches = Ok(Vec::new());
@@ -80,23 +75,21 @@ impl Dispatcher {
                 }
                 self.advance_batch(cx, number);
             }
-            Work::Single(it) => match resolve(&it.key, it.needs_leader()) {
-                Err(_) if is_overdue => self.answer(cx, number, unavailable(token)),
-                found => self.send_single(cx, number, found?.map(|it| it.1)),
+            Work::Single(it) => match it.find(&mut resolver, cx.forwarders) {
+                None if is_overdue => self.answer(cx, number, unavailable(token)),
+                None => return Err(vec![it.key.clone()]),
+                Some(found) => self.send_single(cx, number, found.map(|it| it.1)),
             },
             Work::Adopt(it) => {
-                let name = || QueueKey::Name(it.spec.vhost, it.spec.queue.as_str().into());
-                let found = resolve(&it.queue.map_or_else(name, QueueKey::Id), false);
+                let key = consumer_key(it);
                 // If the queue is not found, the meta group gets the consumer and ends its
                 // subscription.
-                let found = found.or_else(|keys| {
-                    (is_overdue && self.flow.is_closed)
-                        .then_some(None)
-                        .ok_or(keys)
-                })?;
+                let gives_up = is_overdue && self.flow.is_closed;
+                let found = resolver.resolve(&key).or(gives_up.then_some(None));
+                let found = found.ok_or_else(|| vec![key])?;
                 self.finish(cx, number, found.map_or(GroupId::META, |it| it.1));
             }
-            Work::Deleted(key, _) if !is_overdue && places.fresh(key).is_none() => {
+            Work::Deleted(key, _) if !is_overdue && resolver.looked_up(key).is_none() => {
                 return Err(vec![key.clone()]);
             }
             Work::Deleted(..) if Feature::LocalRouting.is_in(cx.cluster_version) && !is_overdue => {
@@ -225,38 +218,10 @@ impl Dispatcher {
         }
     }
 
-    pub(super) fn look_up(&mut self, cx: &mut Cx<'_>, mut keys: Vec<QueueKey>) {
-        if self.places.is_asking() {
-            return;
-        }
-        if self.places.is_full() {
-            return cx
-                .forwarders
-                .groups()
-                .into_iter()
-                .for_each(|it| self.forget_group(cx, it));
-        }
-        // Include the queues of later requests, which would each need a lookup otherwise.
-        let singles = self.pipeline.waiting().take(256).filter_map(|it| {
-            let Work::Single(single) = &it.work else {
-                return None;
-            };
-            Some(&single.key).filter(|key| self.places.of_key(key).is_none())
-        });
-        keys.extend(singles.cloned());
-        let request = GroupRequest::Locate(self.places.ask(keys));
-        cx.forwarders.ask(
-            cx.now,
-            GroupId::META,
-            request,
-            Requester::Connection(cx.conn),
-        );
-    }
-
-    fn forget_group(&mut self, cx: &mut Cx<'_>, group: GroupId) {
-        self.places.on_refused(group);
-        self.pipeline.on_refused(group);
-        cx.retries.insert((cx.now, cx.conn));
+    /// Handles a group's report that it does not serve a queue.
+    fn on_gone(&mut self, group: GroupId, key: QueueKey) {
+        let sequence = self.pipeline.next_sequence();
+        self.locator.on_refused(group, &[key], u64::MAX, sequence);
     }
 
     /// If another node now leads the group, ends the subscriptions that require a local leader.
@@ -273,7 +238,7 @@ impl Dispatcher {
 
     pub(super) fn on_event(&mut self, cx: &mut Cx<'_>, group: GroupId, event: Event) {
         if let Some(batch) = batch_of(&event) {
-            self.places.on_delivery(batch.queue_id, group);
+            (self.locator.places).on_delivery(batch.queue_id, group, cx.replica);
         }
         if let Some(reply) = RequestKind::answered_by(&event)
             && let Some((kind, number)) = self.pipeline.find_sent(group, reply)
@@ -299,11 +264,7 @@ impl Dispatcher {
         } else if let QueueEvent::Left(consumer) = event {
             let forwarder = cx.forwarders.existing(group);
             let taken = forwarder.and_then(|it| it.take_consumer(cx.conn, consumer));
-            self.forget_group(cx, group);
-            if let Some(queue) = taken.as_ref().and_then(|it| it.queue) {
-                self.pipeline.on_left(group, queue);
-            }
-            taken.into_iter().for_each(|it| self.on_left(cx, it));
+            taken.into_iter().for_each(|it| self.on_left(cx, group, it));
         } else if let QueueEvent::Routed(_) | QueueEvent::Reasons(_) = event {
             let reply = (token, RequestKind::Publish, RequestKind::Transaction);
             let found = self.pipeline.find_sent(group, reply);
@@ -321,7 +282,11 @@ impl Dispatcher {
         }
     }
 
-    fn on_left(&mut self, cx: &Cx<'_>, consumer: AttachedConsumer) {
+    fn on_left(&mut self, cx: &Cx<'_>, group: GroupId, consumer: AttachedConsumer) {
+        self.on_gone(group, consumer_key(&consumer));
+        if let Some(queue) = consumer.queue {
+            self.pipeline.on_left(group, queue);
+        }
         if consumer.state == ConsumerState::Live {
             self.subscriptions.set_group(consumer.token, None);
         }
@@ -332,17 +297,26 @@ impl Dispatcher {
     }
 
     fn on_reply(&mut self, cx: &mut Cx<'_>, group: GroupId, number: u64, mut event: Event) {
-        match self.pipeline.get(number).map(|it| &mut it.work) {
+        let sequence = self.pipeline.next_sequence();
+        let as_of = self.locator.places.in_flight.as_of_max(group);
+        self.locator.places.in_flight.on_answered(group, number);
+        let work = self.pipeline.get(number).map(|it| {
+            it.since = sequence;
+            &mut it.work
+        });
+        match work {
             Some(Work::Batch(batch)) => {
                 if batch.on_reply(group, event) {
-                    self.forget_group(cx, group);
+                    self.locator
+                        .on_refused(group, &batch.unsent_keys(), as_of, sequence);
                 }
                 self.advance_batch(cx, number);
             }
             Some(Work::Single(it)) if is_misdirected(&event) => {
                 it.sent_to = None;
+                let key = it.key.clone();
                 self.pipeline.set_waiting(number, true);
-                self.forget_group(cx, group);
+                self.on_gone(group, key);
             }
             Some(Work::Single(_)) => self.on_single_reply(cx, group, number, event),
             Some(Work::Gather(it)) => {
@@ -386,9 +360,10 @@ impl Dispatcher {
             && !group.is_meta()
             && let Event::Admin { reply, .. } = event
         {
-            operation.work = Work::Deleted(it.key.clone(), reply);
+            let key = it.key.clone();
+            operation.work = Work::Deleted(key.clone(), reply);
             self.pipeline.set_waiting(number, true);
-            return self.forget_group(cx, group);
+            return self.on_gone(group, key);
         }
         self.remove(number);
         self.flow.emit(cx, group, event);

@@ -6,7 +6,8 @@ use tanda_model::{
     ConnId, ConnLimits, ConnRequest, Event, GroupId, GroupRequest, Millis, ReplyTo, Request,
 };
 
-use super::CallOrigin;
+use super::lookups::Scope;
+use super::{CallOrigin, MetaReplica};
 use crate::{Forwarder, Leader};
 
 /// The node's own connection to every group. No client's connection has this ID.
@@ -16,7 +17,7 @@ pub(super) const OWN: ConnId = ConnId(u64::MAX - 2);
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Requester {
     Engine(CallOrigin),
-    Connection(ConnId),
+    Lookup(ConnId, Scope),
     Renewal,
     Report,
 }
@@ -36,6 +37,7 @@ pub(super) struct Cx<'a> {
     pub(super) now: Millis,
     pub(super) conn: ConnId,
     pub(super) cluster_version: u16,
+    pub(super) replica: MetaReplica<'a>,
     pub(super) forwarders: &'a mut Forwarders,
     pub(super) events: &'a mut Vec<(ConnId, Event)>,
     pub(super) retries: &'a mut BTreeSet<(Millis, ConnId)>,
@@ -90,7 +92,7 @@ impl Forwarders {
         let forwarder = self.entry(group);
         forwarder.on_request(now, request);
         // The requests for a group without a leader must not hold up those for the others.
-        if forwarder.is_congested() && !forwarder.has_session() && !group.is_meta() {
+        if forwarder.is_congested() && forwarder.has_lost_leader() && !group.is_meta() {
             forwarder.refuse_waiting(now);
         }
     }
@@ -134,6 +136,11 @@ impl Forwarders {
             .values()
             .filter_map(|it| it.next_deadline())
             .min()
+    }
+
+    /// Whether a group has been unreachable for so long that its requests fail.
+    pub(super) fn has_outage(&self) -> bool {
+        self.by_group.values().any(Forwarder::is_refusing)
     }
 
     pub(super) fn is_congested(&self) -> bool {

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use tanda_model::{
-    Content, GroupId, PublishBatch, PublishItem, PublishTarget, QueueKey, SettleBatch, SettleQueue,
+    Content, GroupId, PublishBatch, PublishItem, PublishTarget, QueueId, QueueKey, SettleBatch,
+    SettleQueue,
 };
 
-use super::places::Places;
+use super::resolver::Resolver;
 
 /// The name of an item's only queue, if no exchange is needed to find it.
 pub(super) fn queue_name<'a>(batch: &'a PublishBatch, item: &PublishItem) -> Option<&'a str> {
@@ -17,6 +18,13 @@ pub(super) fn queue_name<'a>(batch: &'a PublishBatch, item: &PublishItem) -> Opt
     let is_direct = item.target == PublishTarget::Route && item.extra_keys.len == 0;
 
     (is_direct && exchange.is_empty()).then_some(key)
+}
+
+/// The queue of a copy. The name takes precedence over the ID, because the queue may have been
+/// deleted and declared again.
+pub(super) fn copy_key(batch: &PublishBatch, name: Option<&str>, id: Option<QueueId>) -> QueueKey {
+    let by_name = |it: &str| QueueKey::Name(batch.vhost, it.into());
+    name.map_or_else(|| QueueKey::Id(id.unwrap_or_default()), by_name)
 }
 
 pub(super) fn settle_key(batch: &SettleBatch, queue: SettleQueue) -> QueueKey {
@@ -34,7 +42,7 @@ pub(super) fn settle_key(batch: &SettleBatch, queue: SettleQueue) -> QueueKey {
 pub(super) fn group_settlements(
     batch: &SettleBatch,
     indexes: &[u32],
-    places: &Places,
+    resolver: &mut Resolver<'_>,
     unknown: &mut Vec<QueueKey>,
 ) -> BTreeMap<GroupId, Vec<u32>> {
     let (mut groups, mut last) = (BTreeMap::<_, Vec<_>>::new(), None);
@@ -46,7 +54,7 @@ pub(super) fn group_settlements(
             Some((known, group)) if batch.is_same_queue(known, item.queue) => group,
             _ => {
                 let key = settle_key(batch, item.queue);
-                let found = places.resolve(&key);
+                let found = resolver.resolve(&key);
                 unknown.extend(found.is_none().then_some(key));
                 found.flatten().map_or(GroupId::META, |it| it.1)
             }

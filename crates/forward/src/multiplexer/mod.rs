@@ -1,9 +1,9 @@
 //! Sends each request of a node's connections to the groups that must handle it, and joins their
 //! replies (docs/internals/groups.md).
 //!
-//! A connection sends a request about an unknown queue to the meta group. A group that does not
-//! serve the queue refuses it without effect, and the connection then asks the meta group where the
-//! queue is, and sends the request again.
+//! The node's replica of the meta group tells a connection where a queue is. A group that does not
+//! serve the queue refuses a request without effect. The connection then finds the queue again, if
+//! necessary by asking the meta leader, and resends the request.
 
 mod batch;
 mod connection;
@@ -11,14 +11,19 @@ mod dispatcher;
 mod flow;
 mod forwarders;
 mod gather;
+mod in_flight;
 mod item_queues;
 mod local_router;
+mod locator;
+mod lookups;
+mod meta_replica;
 mod operation;
 mod pipeline;
 mod places;
 mod pools;
 mod receipts;
 mod renewal;
+mod resolver;
 mod sub_batch;
 mod subscriptions;
 
@@ -38,6 +43,7 @@ use self::renewal::Renewal;
 use crate::{Downstream, Leader, Upstream};
 
 pub use local_router::CurrentRoutes;
+pub use meta_replica::MetaReplica;
 
 /// The forwarders of one node, one for each group.
 #[derive(Debug)]
@@ -95,12 +101,17 @@ impl Multiplexer {
     /// Sets a group's leader; `None` if there is none, or if this node may not forward.
     pub fn set_leader(&mut self, now: Millis, group: GroupId, leader: Option<Leader>) {
         if self.forwarders.set_leader(now, group, leader) {
-            self.each_connection(now, |it, cx| it.on_leader_changed(cx, group));
+            for conn in self.connections.keys().copied().collect::<Vec<_>>() {
+                let act = |it: &mut MultiplexedConnection, cx: &mut Cx<'_>| {
+                    it.on_leader_changed(cx, group)
+                };
+                self.with_connection((now, MetaReplica::default()), conn, act);
+            }
         }
     }
 
     /// Accepts a request from a local connection. It is never [`Request::ScriptDone`].
-    pub fn on_request(&mut self, now: Millis, mut request: Request) {
+    pub fn on_request(&mut self, now: Millis, mut request: Request, replica: MetaReplica<'_>) {
         self.receipts.on_request(&mut request);
         if !Feature::ExtendedSettlements.is_in(self.cluster_version) {
             downgrade(&mut request);
@@ -122,7 +133,7 @@ impl Multiplexer {
                 .or_insert_with(|| MultiplexedConnection::new(limits));
         }
         match self.connections.contains_key(&conn) {
-            true => self.with_connection(now, conn, |it, cx| it.on_request(cx, request)),
+            true => self.with_connection((now, replica), conn, |it, cx| it.on_request(cx, request)),
             false => self.forwarders.send(now, GroupId::META, request),
         }
     }
@@ -134,6 +145,7 @@ impl Multiplexer {
         reply: ReplyTo,
         batch: PublishBatch,
         routes: CurrentRoutes<'_>,
+        replica: MetaReplica<'_>,
     ) {
         let connection = self.connections.get_mut(&reply.conn);
         let meta = self.forwarders.existing(GroupId::META);
@@ -141,10 +153,14 @@ impl Multiplexer {
             .zip(meta)
             .is_some_and(|(it, meta)| it.may_route(reply.conn, meta))
         {
-            return self.on_request(now, Request::Queue(reply, QueueRequest::Publish(batch)));
+            return self.on_request(
+                now,
+                Request::Queue(reply, QueueRequest::Publish(batch)),
+                replica,
+            );
         }
         let routed = self.router.route(now, routes, &batch);
-        self.with_connection(now, reply.conn, |it, cx| {
+        self.with_connection((now, replica), reply.conn, |it, cx| {
             it.accept_batch(cx, reply, QueueRequest::Publish(batch), routed);
             it.advance(cx);
         });
@@ -181,11 +197,11 @@ impl Multiplexer {
     }
 
     /// Runs the timers. Call [`Self::drain_events`] and [`Self::take_upstream`] afterwards.
-    pub fn run(&mut self, now: Millis) {
+    pub fn run(&mut self, now: Millis, replica: MetaReplica<'_>) {
         self.forwarders.iter_mut().for_each(|(_, it)| it.run(now));
         while let Some((at, conn)) = self.retries.first().copied().filter(|it| it.0 <= now) {
             self.retries.remove(&(at, conn));
-            self.with_connection(now, conn, MultiplexedConnection::advance);
+            self.with_connection((now, replica), conn, MultiplexedConnection::advance);
         }
         if self.has_groups && Feature::GraceHandover.is_in(self.cluster_version) {
             let migrating = self
@@ -215,15 +231,25 @@ impl Multiplexer {
     }
 
     /// Moves the events for local connections to `out`.
-    pub fn drain_events(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
+    pub fn drain_events(
+        &mut self,
+        now: Millis,
+        replica: MetaReplica<'_>,
+        out: &mut Vec<(ConnId, Event)>,
+    ) {
         let start = out.len();
-        self.drain_forwarders(now, out);
+        self.drain_forwarders(now, replica, out);
         for (conn, event) in out.iter().skip(start) {
             self.receipts.on_event(*conn, event);
         }
     }
 
-    fn drain_forwarders(&mut self, now: Millis, out: &mut Vec<(ConnId, Event)>) {
+    fn drain_forwarders(
+        &mut self,
+        now: Millis,
+        replica: MetaReplica<'_>,
+        out: &mut Vec<(ConnId, Event)>,
+    ) {
         if !self.has_groups {
             return self
                 .forwarders
@@ -234,16 +260,23 @@ impl Multiplexer {
         // An event may cause a request that a forwarder refuses at once.
         while let Some(group) = self.forwarders.next_events(&mut received) {
             for (conn, event) in received.drain(..) {
-                self.on_event(now, group, conn, event);
+                self.on_event((now, replica), group, conn, event);
             }
         }
         self.received = received;
         out.append(&mut self.events);
     }
 
-    fn on_event(&mut self, now: Millis, group: GroupId, conn: ConnId, event: Event) {
+    fn on_event(
+        &mut self,
+        (now, replica): (Millis, MetaReplica<'_>),
+        group: GroupId,
+        conn: ConnId,
+        event: Event,
+    ) {
         if conn != OWN {
-            return self.with_connection(now, conn, |it, cx| it.on_event(cx, group, event));
+            return self
+                .with_connection((now, replica), conn, |it, cx| it.on_event(cx, group, event));
         }
         let (token, reply) = match event {
             Event::Admin { token, reply } => (token, Some(*reply)),
@@ -263,11 +296,15 @@ impl Multiplexer {
             (Some(Requester::Renewal), Some(GroupReply::Served(queues))) => {
                 Renewal::on_served(&mut self.forwarders, group, queues);
             }
-            (Some(Requester::Connection(conn)), Some(GroupReply::Located(located))) => {
-                self.with_connection(now, conn, |it, cx| it.on_located(cx, Some(located)));
+            (Some(Requester::Lookup(conn, scope)), Some(GroupReply::Located(located))) => {
+                self.with_connection((now, replica), conn, |it, cx| {
+                    it.on_located(cx, scope, Some(located))
+                });
             }
-            (Some(Requester::Connection(conn)), _) => {
-                self.with_connection(now, conn, |it, cx| it.on_located(cx, None));
+            (Some(Requester::Lookup(conn, scope)), _) => {
+                self.with_connection((now, replica), conn, |it, cx| {
+                    it.on_located(cx, scope, None)
+                });
             }
             (Some(Requester::Renewal | Requester::Report) | None, _) => {}
         }
@@ -275,7 +312,7 @@ impl Multiplexer {
 
     fn with_connection(
         &mut self,
-        now: Millis,
+        (now, replica): (Millis, MetaReplica<'_>),
         conn: ConnId,
         act: impl FnOnce(&mut MultiplexedConnection, &mut Cx<'_>),
     ) {
@@ -286,6 +323,7 @@ impl Multiplexer {
             now,
             conn,
             cluster_version: self.cluster_version,
+            replica,
             forwarders: &mut self.forwarders,
             events: &mut self.events,
             retries: &mut self.retries,
@@ -293,16 +331,6 @@ impl Multiplexer {
         act(connection, cx);
         if connection.finish_closing(cx) {
             self.connections.remove(&conn);
-        }
-    }
-
-    fn each_connection(
-        &mut self,
-        now: Millis,
-        act: impl Fn(&mut MultiplexedConnection, &mut Cx<'_>),
-    ) {
-        for conn in self.connections.keys().copied().collect::<Vec<_>>() {
-            self.with_connection(now, conn, &act);
         }
     }
 

@@ -8,13 +8,20 @@ use tanda_model::{
 };
 
 use super::batch::SplitBatch;
+use super::forwarders::Forwarders;
+use super::places::FoundQueue;
+use super::resolver::Resolver;
 use crate::request_kind::RequestKind;
 
 #[derive(Debug)]
 pub(super) struct Operation {
     pub(super) token: u32,
-    /// When the operation stops waiting for its queue to be located.
-    pub(super) deadline: Millis,
+    pub(super) accepted_at: Millis,
+    /// When the operation first held up the connection, because it needed a lookup.
+    pub(super) stalled_at: Option<Millis>,
+    /// The sequence number of the operation's arrival or of its last reply. Earlier lookups cannot
+    /// tell it that a queue is missing.
+    pub(super) since: u64,
     pub(super) work: Work,
 }
 
@@ -55,6 +62,19 @@ pub(super) struct Gather {
     pub(super) replies: BTreeMap<GroupId, AdminReply>,
     pub(super) unanswered: usize,
     pub(super) failure: Option<Event>,
+}
+
+impl Work {
+    /// The queues for which something is left to send.
+    pub(super) fn unsent_keys(&self) -> Vec<QueueKey> {
+        match self {
+            Self::Batch(it) => it.unsent_keys(),
+            Self::Single(it) => vec![it.key.clone()],
+            Self::Adopt(it) => vec![consumer_key(it)],
+            Self::Deleted(key, _) => vec![key.clone()],
+            Self::Gather(_) | Self::Slice | Self::Change(_) | Self::Unbinding(_) => Vec::new(),
+        }
+    }
 }
 
 impl Gather {
@@ -99,20 +119,43 @@ impl Single {
     }
 
     /// Whether the request may create or delete a queue, in which case later requests must wait.
-    pub(super) const fn changes_name(&self, group: GroupId) -> bool {
-        let is_declaration = matches!(
-            self.request,
-            Request::Admin {
-                request: AdminRequest::DeclareQueue(_),
-                ..
-            }
-        );
-        is_declaration && !group.is_meta() || is_deletion(&self.request)
+    pub(super) const fn changes_name(&self, is_in_data_group: bool) -> bool {
+        is_declaration(&self.request) && is_in_data_group || is_deletion(&self.request)
+    }
+
+    /// `None` if the queue must be looked up.
+    pub(super) fn find(
+        &self,
+        resolver: &mut Resolver<'_>,
+        forwarders: &Forwarders,
+    ) -> Option<FoundQueue> {
+        let found = resolver.resolve(&self.key);
+        let leader = found.flatten().and_then(|it| forwarders.leader(it.1));
+        // No refusal would correct a stale place if the client is redirected to another node.
+        match self.needs_leader() && !leader.is_some_and(|it| it.is_local) {
+            true => resolver.looked_up(&self.key),
+            false => found,
+        }
     }
 
     pub(super) const fn needs_leader(&self) -> bool {
         matches!(&self.request, Request::Sub(_, SubRequest::Subscribe(it)) if it.needs_leader)
     }
+}
+
+pub(super) fn consumer_key(it: &AttachedConsumer) -> QueueKey {
+    let name = || QueueKey::Name(it.spec.vhost, it.spec.queue.as_str().into());
+    it.queue.map_or_else(name, QueueKey::Id)
+}
+
+pub(super) const fn is_declaration(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::Admin {
+            request: AdminRequest::DeclareQueue(_),
+            ..
+        }
+    )
 }
 
 pub(super) const fn is_deletion(request: &Request) -> bool {

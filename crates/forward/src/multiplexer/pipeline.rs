@@ -7,25 +7,21 @@ use tanda_model::{AttachedConsumer, GroupId, Millis, QueueId, Request};
 use super::operation::{Operation, Work, is_update};
 use crate::request_kind::RequestKind;
 
-/// How long an operation waits for its queue to be located.
-const WAIT_MS: u64 = 5_000;
 /// Lower operation numbers are reserved for migrating consumers, so that those are sent first.
 const FIRST_NUMBER: u64 = 1 << 62;
 
 #[derive(Debug, Default)]
 pub(super) struct Pipeline {
     all: BTreeMap<u64, Operation>,
+    /// The last sequence number.
     count: u64,
     /// The operations with something left to send. Only the first may send.
     waiting: BTreeSet<u64>,
     /// The requests in flight. Tokens are not unique: a connection uses one token for all requests
     /// whose replies it ignores.
     sent: BTreeSet<(GroupId, u32, RequestKind, u64)>,
-    /// For each group, the number of requests in flight that must keep their order.
-    ordered: BTreeMap<GroupId, usize>,
-    /// Groups that have refused a request. Sending pauses until their requests in flight are
-    /// answered, since those may be refused too and must be resent in order.
-    draining: BTreeSet<GroupId>,
+    /// The number of requests in flight that must keep their order.
+    ordered: usize,
 }
 
 impl Pipeline {
@@ -43,11 +39,19 @@ impl Pipeline {
         };
         let operation = Operation {
             token,
-            deadline: now.after_ms(WAIT_MS),
+            accepted_at: now,
+            stalled_at: None,
+            since: self.count,
             work,
         };
         self.all.insert(first + self.count, operation);
         first + self.count
+    }
+
+    /// A new sequence number. These order the connection's operations, replies and lookups.
+    pub(super) const fn next_sequence(&mut self) -> u64 {
+        self.count += 1;
+        self.count
     }
 
     pub(super) fn get(&mut self, number: u64) -> Option<&mut Operation> {
@@ -67,12 +71,8 @@ impl Pipeline {
     }
 
     /// The operation whose turn it is to send.
-    pub(super) fn next(&mut self) -> Option<u64> {
-        (self.draining).retain(|it| self.ordered.get(it).is_some_and(|count| *count > 0));
-        self.waiting
-            .first()
-            .copied()
-            .filter(|_| self.draining.is_empty())
+    pub(super) fn next(&self) -> Option<u64> {
+        self.waiting.first().copied()
     }
 
     /// The consumers that one group has released and that have not been sent to the next.
@@ -117,7 +117,7 @@ impl Pipeline {
         number: u64,
     ) {
         self.sent.insert((group, token, kind, number));
-        *self.ordered.entry(group).or_default() += usize::from(kind.is_ordered());
+        self.ordered += usize::from(kind.is_ordered());
     }
 
     /// The oldest request in flight that has this token and a kind in this range.
@@ -139,19 +139,12 @@ impl Pipeline {
         number: u64,
     ) {
         if self.sent.remove(&(group, token, kind, number)) && kind.is_ordered() {
-            self.ordered.entry(group).and_modify(|count| *count -= 1);
-        }
-    }
-
-    pub(super) fn on_refused(&mut self, group: GroupId) {
-        // Requests for the meta group are never held back, so it might never drain.
-        if !group.is_meta() {
-            self.draining.insert(group);
+            self.ordered -= 1;
         }
     }
 
     /// Whether no request must still be sent, now or after a refusal.
     pub(super) fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.ordered.values().all(|count| *count == 0)
+        self.waiting.is_empty() && self.ordered == 0
     }
 }

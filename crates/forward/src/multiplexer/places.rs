@@ -1,128 +1,233 @@
-//! One connection's cache of the groups that serve its queues.
+//! The groups to which one connection sends the requests for its queues (ADR 33).
 //!
-//! An entry is invalidated only when its group refuses a request. The cache is not shared, so that
-//! a connection switches to a queue's new group only when that keeps its requests in order.
+//! An entry comes from the node's replica, a lookup or a delivery. It stays until its group refuses
+//! a request for that queue, even if the replica knows better, because a request for the new group
+//! could overtake one that the old group has yet to refuse.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tanda_model::{GroupId, Located, QueueId, QueueKey, VhostId};
+use tanda_model::{GroupId, Place, QueueId, QueueKey, VhostId};
 
-/// The cache is cleared when it reaches this size.
-const ENTRIES_MAX: usize = 32 << 10;
-/// The most keys in one lookup.
-const KEYS_MAX: usize = 4096;
+use super::in_flight::InFlight;
+use super::meta_replica::MetaReplica;
+
+/// A connection forgets its places when it has this many.
+pub(super) const PLACES_MAX: usize = 32 << 10;
 
 /// A queue and its group; `None` if the queue does not exist.
 pub(super) type FoundQueue = Option<(QueueId, GroupId)>;
 
 #[derive(Debug, Default)]
 pub(super) struct Places {
-    by_name: BTreeMap<VhostId, BTreeMap<Arc<str>, QueueId>>,
-    /// Only queues of data groups.
-    by_id: BTreeMap<QueueId, GroupId>,
-    /// For each group, the [`Located::as_of`] of the oldest lookup that its entries rely on.
-    as_of: BTreeMap<GroupId, u64>,
-    /// The answers of the last lookup, also for missing queues and those of the meta group.
-    fresh: BTreeMap<QueueKey, FoundQueue>,
-    /// The keys of the lookup in flight, and whether a group has refused a request since.
-    asked: Option<(Vec<QueueKey>, bool)>,
-    /// The group that last refused a request.
-    suspect: Option<GroupId>,
+    by_id: BTreeMap<QueueId, Entry>,
+    /// The entries that have a name.
+    by_name: BTreeMap<(VhostId, Arc<str>), QueueId>,
+    pub(super) in_flight: InFlight,
+}
+
+#[derive(Debug)]
+struct Entry {
+    group: GroupId,
+    /// The newest [stamp](tanda_model::Located::as_of) at which the group served the queue.
+    as_of: u64,
+    name: Option<(VhostId, Arc<str>)>,
+    state: State,
+    /// The sequence number of the last refusal.
+    refused_at: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Valid,
+    /// The group has refused a publish with a stamp older than the entry's. The queue may have
+    /// arrived there in between, so the group gets a second attempt.
+    Doubted,
+    /// Valid, with no second attempt left.
+    Retried,
+    Refused,
+}
+
+impl Entry {
+    const fn new(group: GroupId, as_of: u64) -> Self {
+        Self {
+            group,
+            as_of,
+            name: None,
+            state: State::Valid,
+            refused_at: 0,
+        }
+    }
+
+    const fn renew(&mut self, group: GroupId, as_of: u64) {
+        (self.group, self.as_of, self.state) = (group, as_of, State::Valid);
+    }
 }
 
 impl Places {
-    pub(super) fn of_name(&self, vhost: VhostId, name: &str) -> FoundQueue {
-        self.of_id(*self.by_name.get(&vhost)?.get(name)?)
+    /// The group that the connection last knew for a queue, or else the one in the replica.
+    pub(super) fn last_group(
+        &mut self,
+        key: &QueueKey,
+        replica: MetaReplica<'_>,
+    ) -> Option<GroupId> {
+        if let Some((_, entry)) = self.entry(key) {
+            return Some(entry.group);
+        }
+        self.insert(self.offered(key, replica)?, replica.as_of());
+        self.entry(key).map(|it| it.1.group)
     }
 
-    pub(super) fn of_id(&self, id: QueueId) -> FoundQueue {
-        Some((id, *self.by_id.get(&id)?))
+    /// Where to send a request now; `None` if a lookup must tell. No group may be draining.
+    pub(super) fn find(&mut self, key: &QueueKey, replica: MetaReplica<'_>) -> FoundQueue {
+        let as_of = replica.as_of();
+        if self.entry(key).is_none() && self.insert(self.offered(key, replica)?, as_of) {
+            return None;
+        }
+        let (id, entry) = self.entry(key)?;
+        if entry.as_of < as_of {
+            if replica.place(key).map(|it| (it.id, it.group)) == Some((id, entry.group)) {
+                entry.as_of = as_of;
+            } else if matches!(entry.state, State::Doubted | State::Refused) {
+                entry.state = State::Refused;
+                // The meta group does not drain, but it answers a lookup after earlier requests.
+                let may_follow = !entry.group.is_meta();
+                return may_follow.then(|| self.follow(key, id, replica))?;
+            }
+        }
+        if entry.state == State::Doubted {
+            entry.state = State::Retried;
+        }
+        (entry.state != State::Refused).then_some((id, entry.group))
     }
 
-    /// The cached ID and group of a queue. Queues of the meta group are not cached.
-    pub(super) fn of_key(&self, key: &QueueKey) -> FoundQueue {
-        match key {
-            QueueKey::Name(vhost, name) => self.of_name(*vhost, name),
-            QueueKey::Id(id) => self.of_id(*id),
+    /// Replaces the refused entry `id` by the replica's newer place.
+    fn follow(&mut self, key: &QueueKey, id: QueueId, replica: MetaReplica<'_>) -> FoundQueue {
+        let place = self.offered(key, replica)?;
+        if place.id != id {
+            self.insert(place, replica.as_of());
+            return None;
+        }
+        (self.by_id.get_mut(&id)?).renew(place.group, replica.as_of());
+        Some((id, place.group))
+    }
+
+    /// The replica's place, unless a request for it would overtake one that the meta group has.
+    fn offered(&self, key: &QueueKey, replica: MetaReplica<'_>) -> Option<Place> {
+        replica.place(key).filter(|it| {
+            let name = QueueKey::Name(it.vhost, Arc::clone(&it.name));
+            !self.in_flight.is_at_meta(name)
+        })
+    }
+
+    /// The stamp of a publish to these queues of a group.
+    pub(super) fn as_of(&self, group: GroupId, queues: &[QueueId]) -> u64 {
+        let distinct = queues.chunk_by(|a, b| a == b).filter_map(<[_]>::first);
+        let stamps = distinct.map(|id| self.by_id.get(id).map_or(0, |it| it.as_of));
+        let oldest = stamps.min().unwrap_or(0);
+        oldest.min(self.in_flight.as_of_max(group))
+    }
+
+    /// The data group that has refused a request for the queue, if any.
+    pub(super) fn suspect(&mut self, key: &QueueKey) -> Option<GroupId> {
+        let (_, entry) = self.entry(key)?;
+        (entry.state == State::Refused && !entry.group.is_meta()).then_some(entry.group)
+    }
+
+    /// Settlements must go to the group of their delivery until that group releases the consumer.
+    pub(super) fn on_delivery(&mut self, id: QueueId, group: GroupId, replica: MetaReplica<'_>) {
+        let is_durable = || {
+            let queue = replica.queue(&QueueKey::Id(id));
+            !group.is_meta() || queue.is_some_and(|it| it.is_durable)
+        };
+        // A temporary queue never moves.
+        if !self.by_id.contains_key(&id) && self.len() < PLACES_MAX && is_durable() {
+            self.by_id.insert(id, Entry::new(group, 0));
         }
     }
 
-    /// The answer of the last lookup, if it included this key.
-    pub(super) fn fresh(&self, key: &QueueKey) -> Option<FoundQueue> {
-        self.fresh.get(key).copied()
-    }
-
-    /// `None` if the key must be looked up.
-    pub(super) fn resolve(&self, key: &QueueKey) -> Option<FoundQueue> {
-        self.of_key(key).map(Some).or_else(|| self.fresh(key))
-    }
-
-    pub(super) fn as_of(&self, group: GroupId) -> u64 {
-        self.as_of.get(&group).copied().unwrap_or(0)
-    }
-
-    /// Caches the group that a delivery came from.
-    pub(super) fn on_delivery(&mut self, id: QueueId, group: GroupId) {
-        if !group.is_meta() && self.by_id.len() < ENTRIES_MAX {
-            self.by_id.entry(id).or_insert(group);
+    /// Handles the refusal of a request for a queue. `as_of` is the request's stamp, or `u64::MAX`
+    /// if it had none.
+    pub(super) fn on_refused(&mut self, key: &QueueKey, group: GroupId, as_of: u64, sequence: u64) {
+        let entry = self.entry(key).map(|it| it.1);
+        if let Some(it) = entry.filter(|it| it.group == group && it.state != State::Refused) {
+            it.refused_at = sequence;
+            it.state = match it.state != State::Retried && as_of < it.as_of {
+                true => State::Doubted,
+                false => State::Refused,
+            };
         }
     }
 
-    /// Forgets the entries of a group that has refused a request.
-    pub(super) fn on_refused(&mut self, group: GroupId) {
-        self.by_id.retain(|_, it| *it != group);
-        for names in self.by_name.values_mut() {
-            names.retain(|_, id| self.by_id.contains_key(id));
+    /// `asked_at` is the sequence number of the lookup.
+    pub(super) fn on_located(&mut self, place: Place, as_of: u64, asked_at: u64) {
+        if let Some(entry) = self.by_id.get_mut(&place.id) {
+            if entry.state == State::Refused && entry.refused_at < asked_at {
+                entry.renew(place.group, as_of);
+            } else if entry.group == place.group {
+                entry.as_of = entry.as_of.max(as_of);
+            }
         }
-        self.as_of.remove(&group);
-        self.fresh.clear();
-        self.suspect = Some(group).filter(|it| !it.is_meta()).or(self.suspect);
-        if let Some((_, is_outdated)) = &mut self.asked {
-            *is_outdated |= !group.is_meta();
-        }
+        self.insert(place, as_of);
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.by_id.len() >= ENTRIES_MAX
-    }
-
-    pub(super) const fn is_asking(&self) -> bool {
-        self.asked.is_some()
-    }
-
-    /// Starts a lookup, and returns its request.
-    pub(super) fn ask(&mut self, mut keys: Vec<QueueKey>) -> Vec<(QueueKey, Option<GroupId>)> {
-        keys.sort_unstable();
-        keys.dedup();
-        keys.truncate(KEYS_MAX);
-        let suspect = self.suspect.take();
-        let request = keys.iter().map(|key| (key.clone(), suspect)).collect();
-        self.asked = Some((keys, false));
-        request
-    }
-
-    pub(super) fn on_located(&mut self, located: Option<Located>) {
-        let (Some((keys, false)), Some(located)) = (self.asked.take(), located) else {
+    /// Call with a lookup's answer once no request waits for it. Publishes to a name that no data
+    /// group has then go straight to the meta group again.
+    pub(super) fn on_expired(&mut self, key: &QueueKey, found: FoundQueue) {
+        let Some((id, entry)) = self.entry(key) else {
             return;
         };
-        for (key, place) in keys.into_iter().zip(located.places) {
-            self.fresh
-                .insert(key, place.as_ref().map(|it| (it.id, it.group)));
-            let Some(place) = place else { continue };
-            if place.group.is_meta() {
-                self.as_of.insert(place.group, located.as_of);
-                continue;
-            }
-            self.as_of.entry(place.group).or_insert(located.as_of);
-            self.by_id.entry(place.id).or_insert(place.group);
-            let names = self.by_name.entry(place.vhost).or_default();
-            names.entry(place.name).or_insert(place.id);
+        if found.is_none() && entry.state == State::Refused {
+            self.remove(id);
+        } else if let Some(name) = entry.name.take_if(|_| entry.group.is_meta()) {
+            self.by_name.remove(&name);
         }
     }
 
-    /// Discards the last lookup's answers, because a missing queue may be created at any time.
-    pub(super) fn expire_fresh(&mut self) {
-        self.fresh.clear();
+    pub(super) fn clear(&mut self) {
+        self.by_id.clear();
+        self.by_name.clear();
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    fn entry(&mut self, key: &QueueKey) -> Option<(QueueId, &mut Entry)> {
+        let id = match key {
+            QueueKey::Name(vhost, name) => *self.by_name.get(&(*vhost, Arc::clone(name)))?,
+            QueueKey::Id(id) => *id,
+        };
+        Some((id, self.by_id.get_mut(&id)?))
+    }
+
+    /// Adds a queue unless it has an entry. Returns whether it took the name of a deleted queue, in
+    /// which case the requests that were addressed to that queue must go first.
+    fn insert(&mut self, place: Place, as_of: u64) -> bool {
+        let new = || Entry::new(place.group, as_of);
+        self.by_id.entry(place.id).or_insert_with(new);
+        let name = (place.vhost, place.name);
+        let holder = self.by_name.get(&name).copied();
+        if let Some(id) = holder {
+            let is_newer = |it: &Entry| it.as_of > as_of && it.state != State::Refused;
+            if id == place.id || self.by_id.get(&id).is_some_and(is_newer) {
+                return false;
+            }
+            self.remove(id);
+        }
+        self.by_name.insert(name.clone(), place.id);
+        self.by_id
+            .entry(place.id)
+            .and_modify(|it| it.name = Some(name));
+        holder.is_some()
+    }
+
+    fn remove(&mut self, id: QueueId) {
+        if let Some(entry) = self.by_id.remove(&id) {
+            self.in_flight.drain(entry.group);
+            if let Some(name) = entry.name {
+                self.by_name.remove(&name);
+            }
+        }
     }
 }

@@ -15,6 +15,8 @@ use crate::leader::store::QueueStore;
 
 /// How long a request waits for a queue to be created or moved.
 const WAIT_MS: u64 = 5_000;
+/// How long a declaration waits while the group of its queue has a leader.
+const DECLARATION_WAIT_MS: u64 = 60_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
@@ -36,8 +38,8 @@ pub(crate) struct Directory {
 #[derive(Debug)]
 pub(super) enum HeldRequest {
     Locate(Vec<QueueKey>),
-    /// The reply to a declaration of this queue.
-    Reply(QueueId, Box<AdminReply>),
+    /// The reply to a declaration of this queue, and when it stops waiting for a slow group.
+    Reply(QueueId, Box<AdminReply>, Millis),
 }
 
 #[derive(Debug)]
@@ -218,7 +220,8 @@ impl Placements<'_> {
         let Some(index) = index.filter(|it| !self.store.placement(*it).is_here()) else {
             return Some(reply);
         };
-        let waiter = HeldRequest::Reply(self.store.queue(index).identity().id, Box::new(reply));
+        let id = self.store.queue(index).identity().id;
+        let waiter = HeldRequest::Reply(id, Box::new(reply), now.after_ms(DECLARATION_WAIT_MS));
         self.directory.hold(now, to, waiter);
         None
     }

@@ -165,10 +165,13 @@ impl Locator<'_> {
 
     /// Answers the requests whose queues have settled, and fails those that have waited too long.
     pub(crate) fn answer_waiting(&mut self, cx: &mut Cx<'_>) {
-        let waiting = &mut self.directory.waiting;
-        while let Some(overdue) = waiting.pop_front_if(|it| it.deadline <= cx.now) {
+        while let Some(overdue) = (self.directory.waiting).pop_front_if(|it| it.deadline <= cx.now)
+        {
             match overdue.request {
                 HeldRequest::Locate(_) => give_up(cx, overdue.to, Outcome::NotExecuted),
+                HeldRequest::Reply(id, _, until) if cx.now < until && self.has_leader(id) => {
+                    self.directory.hold(cx.now, overdue.to, overdue.request);
+                }
                 HeldRequest::Reply(..) => give_up(cx, overdue.to, Outcome::Unknown),
             }
         }
@@ -182,10 +185,18 @@ impl Locator<'_> {
         }
     }
 
+    /// Whether the group that is to serve a queue has a leader.
+    fn has_leader(&self, id: QueueId) -> bool {
+        self.store.index_of(id).is_some_and(|index| {
+            let group = self.store.placement(index).group(GroupId::META);
+            !self.directory.lacks_leader(group)
+        })
+    }
+
     fn reply_for(&self, cx: &Cx<'_>, waiter: &HeldRequest) -> Option<AdminReply> {
         match waiter {
             HeldRequest::Locate(keys) => self.located(cx, keys),
-            HeldRequest::Reply(id, reply) => {
+            HeldRequest::Reply(id, reply, _) => {
                 let index = self.store.index_of(*id);
                 (index.is_none_or(|it| self.directory.is_settled(self.store, it)))
                     .then(|| AdminReply::clone(reply))
