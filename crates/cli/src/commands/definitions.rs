@@ -63,11 +63,6 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
     http.timeout = IMPORT_TIMEOUT;
     let answer = http.ask(&path, &document).await?;
     let report: ImportReport = decode(&answer)?;
-    if args.dry_run && report.losses.is_none() {
-        note(format_args!(
-            "this broker cannot tell which queues would lose messages; upgrade it to find out"
-        ));
-    }
     json_or_text(target.json, &answer, |out| {
         if args.dry_run {
             out.line("dry run: nothing was changed")?;

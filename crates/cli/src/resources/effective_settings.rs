@@ -1,10 +1,8 @@
 //! The effective settings of a queue.
 
-use serde_json::{Value, json};
-use tanda_api::{
-    queue::{Config, KeyKind, KeyPart},
-    settings::{EffectiveSetting, SettingSource, Settings},
-};
+use hyper::Method;
+use serde_json::Value;
+use tanda_api::settings::{SettingSource, Settings};
 use tanda_text::durations;
 
 use crate::{
@@ -17,58 +15,9 @@ use crate::{
 pub(crate) struct Effective(pub(crate) Settings);
 
 impl Effective {
-    /// `None` if the queue is missing, or the broker is of release 0.1.1.
-    pub(crate) async fn read(api: &HttpClient, queue_path: &str) -> Result<Option<Self>, Failure> {
-        match api.read(&format!("{queue_path}/settings")).await {
-            Err(Failure::NotFound(_)) => Ok(None),
-            response => Ok(Some(Self(decode(&response?)?))),
-        }
-    }
-
-    /// What release 0.1.1 reports, which has no sources.
-    pub(crate) fn of_config(config: &Config) -> Self {
-        let attempts = Some(config.retry.max_attempts).filter(|it| *it < u32::MAX);
-        let values = [
-            (
-                Setting::VisibilityTimeout,
-                json!(config.visibility_timeout_ms),
-            ),
-            (Setting::Durability, json!(config.delivery_durability)),
-            (Setting::ReclaimGrace, json!(config.reclaim_grace_ms)),
-            (Setting::MaxAttempts, json!(attempts)),
-            (Setting::RetryBackoff, json!(config.retry.backoff)),
-            (Setting::RetryInitial, json!(config.retry.initial_ms)),
-            (Setting::RetryMax, json!(config.retry.max_ms)),
-            (Setting::Ordering, json!(config.ordering.by)),
-            (
-                Setting::OrderingKey,
-                json!(config.ordering.key.as_deref().map(key)),
-            ),
-            (Setting::MissingOrderingKey, json!(config.ordering.missing)),
-            (
-                Setting::DedupKey,
-                json!(config.dedup_key.as_deref().map(key)),
-            ),
-            (Setting::DedupWindow, json!(config.dedup_window_ms)),
-            (Setting::ScriptFailure, json!(config.script_failure)),
-            (
-                Setting::ParkDeadLetterAfter,
-                json!(config.park_dead_letter_after),
-            ),
-        ];
-        let settings = values.map(|(setting, value)| {
-            (
-                setting.into(),
-                EffectiveSetting {
-                    value,
-                    ..EffectiveSetting::default()
-                },
-            )
-        });
-        Self(Settings {
-            settings: settings.into(),
-            ..Settings::default()
-        })
+    pub(crate) async fn read(api: &HttpClient, queue_path: &str) -> Result<Self, Failure> {
+        let path = format!("{queue_path}/settings");
+        decode(&api.call_recent(Method::GET, &path, None).await?).map(Self)
     }
 
     /// The settings that have a value or a pending change, in the order of the manual.
@@ -203,41 +152,4 @@ pub(crate) fn warn_of_cap(max_ms: u64) {
         "warning: --retry-max is below --retry-initial, and limits an exponential backoff to {}",
         durations::exact(max_ms)
     ));
-}
-
-fn key(parts: &[KeyPart]) -> Vec<String> {
-    let part = |KeyPart { kind, name }: &KeyPart| match name.as_str() {
-        "" if *kind == KeyKind::AllHeaders => "headers".to_owned(),
-        "" => kind.to_string().replace('_', "-"),
-        name => format!("{kind}:{name}"),
-    };
-    parts.iter().map(part).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_settings_of_an_older_broker_are_shown_as_they_are_typed() {
-        let key = json!([{"kind": "header", "name": "a"}, {"kind": "fairness_key", "name": ""}]);
-        let config = json!({
-            "visibility_timeout_ms": 90_000,
-            "ordering": {"by": "key", "key": key, "missing": "reject"},
-            "dedup_key": [{"kind": "all_headers", "name": ""}],
-        });
-        let lines = Effective::of_config(&decode(&config).unwrap())
-            .table()
-            .lines();
-        for row in [
-            ["visibility-timeout", "1m30s"],
-            ["ordering-key", "header:a,fairness-key"],
-            ["dedup-key", "headers"],
-        ] {
-            assert!(
-                lines.iter().any(|it| it.split_whitespace().take(2).eq(row)),
-                "{lines:#?}"
-            );
-        }
-    }
 }

@@ -115,10 +115,14 @@ fn forwarded_ports_work_only_if_they_lead_to_the_named_broker() {
                 ("exchange declare x --addr", 0),
                 ("amaquet server.ping --http", 1),
             ] {
-                let ran = run_with(format!("{line} {}", own[named]));
-                assert_eq!(ran.code, 0, "{release:?} {line}: {ran:?}");
-                let ran = run_with(format!("{line} {}", other[named]));
-                assert!(is_refused(&ran), "{release:?} {line}: {ran:?}");
+                let ran = [&own, &other].map(|it| run_with(format!("{line} {}", it[named])));
+                let is_expected = match release {
+                    Release::Current => ran[0].code == 0 && is_refused(&ran[1]),
+                    Release::WithoutIdentity => ran
+                        .iter()
+                        .all(|it| it.code == 1 && it.err.contains("may name another broker")),
+                };
+                assert!(is_expected, "{release:?} {line}: {ran:?}");
             }
         }
     }

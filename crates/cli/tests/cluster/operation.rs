@@ -92,12 +92,10 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
 
 /// The CLI accepts the Fila address of one node with the HTTP address of another.
 fn purge_through_two_nodes(cluster: &Cluster, fila_node: usize, http_node: usize) {
-    for release in [Release::Current, Release::WithoutIdentity] {
-        let fila = forward(cluster.node(fila_node).address("fila"), release);
-        let http = forward(cluster.node(http_node).address("http"), release);
-        let line = format!("--http {http} queue purge jobs --yes --addr {fila}");
-        cluster.node(http_node).ok(&line);
-    }
+    let fila = forward(cluster.node(fila_node).address("fila"), Release::Current);
+    let http = forward(cluster.node(http_node).address("http"), Release::Current);
+    let line = format!("--http {http} queue purge jobs --yes --addr {fila}");
+    cluster.node(http_node).ok(&line);
 }
 
 #[test]

@@ -90,9 +90,7 @@ impl Connector {
         if self.target.is_encrypted() {
             builder = builder.tls(self.target.tls()?);
         }
-        Guard::new(&self.target, Protocol::Amaquet, None)
-            .check()
-            .await?;
+        Guard::new(&self.target, Protocol::Amaquet).check().await?;
         let connected = builder.connect().await;
         connected.map_err(|error| {
             if has_token && matches!(error, ConnectError::Token(_) | ConnectError::Refused(_)) {

@@ -90,7 +90,7 @@ impl ConnectionArgs {
             FireLogin::GuestThenKey => (None, target.key_or_token().transpose()),
         };
         Ok(Connector::Listener(Box::new(ListenerConnector {
-            guard: Guard::new(&target, Protocol::FireMq, credentials.clone()),
+            guard: Guard::new(&target, Protocol::FireMq),
             builder: builder(credentials)?,
             fallback: key.map(|key| builder(Some(key?))),
             address: shown.into_owned(),

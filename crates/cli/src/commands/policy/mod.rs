@@ -7,6 +7,7 @@ mod write;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use hyper::Method;
 use serde_json::{Value, json};
 use tanda_api::policy::{Policy, PolicyStatus};
 
@@ -206,18 +207,13 @@ impl Remote {
         }
     }
 
-    /// The caller has found the objects in the path, so a 404 means that the route is missing.
     async fn dry_run(mut self, action: &str, body: &Value) -> Result<(), Failure> {
         self.api.timeout = DRY_RUN_TIMEOUT;
         let path = self.precheck(action, body).path;
-        let answer = match self.api.ask(&path, body).await {
-            Err(Failure::NotFound(_)) => {
-                let text = "this broker has no dry run for policies, and nothing was changed; \
-                            upgrade it to 0.1.2 or later";
-                return Err(Failure::Refused(text.to_owned()));
-            }
-            answer => answer?,
-        };
+        let answer = self
+            .api
+            .call_recent(Method::POST, &path, Some(body))
+            .await?;
         losses::report(&answer, &report::displaced(&decode(&answer)?), self.is_json)
     }
 

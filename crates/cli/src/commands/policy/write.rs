@@ -208,7 +208,7 @@ impl Change {
             for queue in status.queues.iter().take(CHECKED_QUEUES_MAX) {
                 let path = queue_path(Some(&policy.vhost), &queue.name);
                 // The policy is stored by now, so a failed read does not fail the command.
-                let Ok(Some(settings)) = Effective::read(&policy.api, &path).await else {
+                let Ok(settings) = Effective::read(&policy.api, &path).await else {
                     continue;
                 };
                 settings.warn_of_policy_cap();

@@ -8,7 +8,7 @@ use tanda_api::{controls::Controls, queue::Details};
 use tanda_text::durations;
 
 use crate::{
-    connect::{HttpClient, TargetArgs, decode, queue_path, segment},
+    connect::{TargetArgs, decode, queue_path, segment},
     failure::Failure,
     output::done,
     text::{counted, note},
@@ -118,14 +118,6 @@ pub(super) async fn limit(args: LimitArgs, before: TargetArgs) -> Result<(), Fai
         .map(drop)
 }
 
-/// `None` if the queue is missing, or the broker is of release 0.1.1.
-pub(super) async fn read(api: &HttpClient, queue_path: &str) -> Result<Option<Value>, Failure> {
-    match api.read(&format!("{queue_path}/controls")).await {
-        Err(Failure::NotFound(_)) => Ok(None),
-        response => response.map(Some),
-    }
-}
-
 impl Subject {
     fn text(&self) -> String {
         match &self.fairness_key {
@@ -156,14 +148,7 @@ impl Subject {
             segment(&vhost),
             segment(&self.name)
         );
-        match api.put(&route, &body).await {
-            Err(Failure::NotFound(_)) if api.exists(&path).await? => {
-                let text =
-                    format!("this broker has no `queue {verb}`; upgrade it to 0.1.2 or later");
-                return Err(Failure::Refused(text));
-            }
-            outcome => outcome?,
-        };
+        api.put(&route, &body).await?;
         let controls = api.read(&format!("{path}/controls")).await;
         let controls = controls.inspect_err(|_| note(format_args!("{sentence}")))?;
         done(target.json, &controls, sentence)?;

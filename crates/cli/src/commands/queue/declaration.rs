@@ -31,7 +31,11 @@ impl Declaration {
     /// Labelled lines: one for each field that has a value, or for each item of a collection.
     pub(super) fn rows(&self) -> Vec<(&'static str, String)> {
         let mut rows = Vec::new();
-        for (key, label) in FIELDS {
+        // The settings have the type, and RabbitMQ's format reports the type fila as classic.
+        for (key, label) in FIELDS
+            .into_iter()
+            .filter(|(key, _)| !["type", "durable"].contains(key))
+        {
             match self.0.get(key) {
                 None | Some(Value::Null) => {}
                 Some(Value::String(text)) => rows.push((label, text.clone())),

@@ -58,7 +58,7 @@ pub(super) async fn run(args: DeclareArgs, before: TargetArgs) -> Result<(), Fai
     let api = target.http()?;
     api.put(&path, &queue).await?;
     // The queue exists by now, so a failed read does not fail the command.
-    if let Ok(Some(settings)) = Effective::read(&api, &queue_path(Some(&vhost), &args.name)).await {
+    if let Ok(settings) = Effective::read(&api, &queue_path(Some(&vhost), &args.name)).await {
         settings.warn(&Given::new());
     }
     done(

@@ -42,10 +42,6 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
 /// The server writes the sentences; they are escaped again because it is not trusted with the
 /// terminal.
 fn print(out: &mut Output, explained: &Explanation) -> Result<(), Failure> {
-    if explained.summary.is_empty() {
-        let text = "the broker is too old to describe its findings; upgrade it, or add --json";
-        return Err(Failure::Refused(text.to_owned()));
-    }
     if explained.message.is_none() {
         out.line(escape_controls(&explained.summary))?;
     }

@@ -6,7 +6,7 @@ use tanda_api::controls::{Controls, Pause};
 use tanda_api::queue::{Config, Details, FairnessKey, Script, Stats};
 use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
-use super::{controls, declaration::Declaration, ledger};
+use super::{declaration::Declaration, ledger};
 use crate::{
     connect::{Target, TargetArgs, decode, queue_path},
     failure::Failure,
@@ -43,11 +43,7 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
     let details: Details = decode(&response)?;
     let declaration = Declaration::read(&api, &details.vhost, &name).await?;
     let settings = Effective::read(&api, &path).await?;
-    let controls = controls::read(&api, &path).await?;
-    let mut declared = declaration.rows();
-    // RabbitMQ's format reports the type fila as classic.
-    declared.retain(|(label, _)| settings.is_none() || !["type", "durable"].contains(label));
-    let settings = settings.unwrap_or_else(|| Effective::of_config(&details.config));
+    let controls = api.read(&format!("{path}/controls")).await?;
     let (mut keys, throttles) = if vhost.is_none() && !target.is_user() && !target.has_url() {
         fila_stats(&target, &name).await?
     } else {
@@ -62,7 +58,7 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
         if let Some(fields) = response.as_object_mut() {
             fields.extend(declaration.0);
             fields.insert("settings".to_owned(), json!(settings.0.settings));
-            fields.insert("controls".to_owned(), controls.into());
+            fields.insert("controls".to_owned(), controls);
             let keys = keys.iter().map(key_json).collect();
             fields.insert("fairness_keys".to_owned(), keys);
             let throttles = throttles.iter().map(summary_json).collect();
@@ -71,7 +67,7 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
         out.document(&response)?;
         return out.flush();
     }
-    for (label, value) in facts(&details).into_iter().chain(declared) {
+    for (label, value) in facts(&details).into_iter().chain(declaration.rows()) {
         out.line(format_args!("{label:<22}{value}"))?;
     }
     out.line("")?;
@@ -80,9 +76,7 @@ pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failur
         out.line("")?;
         out.table(&ledger::table(ledger))?;
     }
-    if let Some(controls) = controls {
-        print_controls(&mut out, &decode(&controls)?)?;
-    }
+    print_controls(&mut out, &decode(&controls)?)?;
     if !throttles.is_empty() {
         out.line("")?;
         out.table(&throttles_table(&throttles))?;

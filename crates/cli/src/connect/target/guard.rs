@@ -3,40 +3,35 @@
 use std::pin::Pin;
 
 use tanda_api::identity::Identity;
-use tanda_model::Feature;
+
 use tokio::sync::OnceCell;
 
 use super::{
     Target,
     addresses::{Address, Protocol},
-    legacy::LegacyCheck,
     listener::Listener,
 };
-use crate::{connect::login::Credentials, failure::Failure};
+use crate::failure::Failure;
 
 /// Checks the address of one protocol, once, before the first connection to it.
 #[derive(Debug)]
 pub(crate) struct Guard {
     target: Target,
     needed: Address,
-    /// The command's login, so that a [`LegacyCheck`] does not prompt for it again.
-    credentials: Option<Credentials>,
     passed: OnceCell<()>,
 }
 
 /// A listener that responded.
-type Reached = (Listener, Option<Identity>);
+struct Reached {
+    listener: Listener,
+    identity: Option<Identity>,
+}
 
 impl Guard {
-    pub(crate) fn new(
-        target: &Target,
-        protocol: Protocol,
-        credentials: Option<Credentials>,
-    ) -> Self {
+    pub(crate) fn new(target: &Target, protocol: Protocol) -> Self {
         Self {
             target: target.clone(),
             needed: target.address_of(protocol),
-            credentials,
             passed: OnceCell::new(),
         }
     }
@@ -78,17 +73,9 @@ impl Guard {
 
     async fn is_same_broker(&self, named: &Address) -> Result<bool, Failure> {
         let (named, needed) = (self.reach(named).await?, self.reach(&self.needed).await?);
-        let legacy = LegacyCheck {
-            target: &self.target,
-            credentials: self.credentials.as_ref(),
-        };
-        for (named, named_identity) in &named {
-            for (needed, identity) in &needed {
-                let is_same = match compare(named_identity.as_ref(), identity.as_ref()) {
-                    Some(is_same) => is_same,
-                    None => legacy.is_same_broker(named, needed).await?,
-                };
-                if !is_same {
+        for named in &named {
+            for needed in &needed {
+                if !named.is_same_broker(needed)? {
                     return Ok(false);
                 }
             }
@@ -101,7 +88,7 @@ impl Guard {
         let (mut reached, mut failure) = (Vec::new(), None);
         for listener in Listener::all_of(address, &self.target.encryption)? {
             match listener.identity().await {
-                Ok(identity) => reached.push((listener, identity)),
+                Ok(identity) => reached.push(Reached { listener, identity }),
                 Err(error) => failure = Some(error),
             }
         }
@@ -111,18 +98,19 @@ impl Guard {
     }
 }
 
-/// Whether two listeners belong to one broker or cluster; `None` if the identities do not tell.
-fn compare(one: Option<&Identity>, other: Option<&Identity>) -> Option<bool> {
-    match (one, other) {
-        (Some(one), Some(other)) => Some(one.is_same_broker(other)),
-        (Some(known), None) | (None, Some(known)) => {
-            let all_report = known
-                .cluster
-                .as_ref()
-                .is_none_or(|it| Feature::BrokerIdentity.is_in(it.version));
-            all_report.then_some(false)
+impl Reached {
+    /// Whether two listeners belong to one broker or cluster. Fails if neither reports an identity.
+    fn is_same_broker(&self, other: &Self) -> Result<bool, Failure> {
+        let (own, others) = (&self.listener.authority, &other.listener.authority);
+        match (&self.identity, &other.identity) {
+            (Some(one), Some(other)) => Ok(one.is_same_broker(other)),
+            (Some(_), None) | (None, Some(_)) => Ok(false),
+            // A proxy may refuse the request, which has no credentials.
+            (None, None) if own == others => Ok(true),
+            (None, None) => Err(Failure::Refused(format!(
+                "neither {own} nor {others} reports the identity of Tanda 0.1.2 or later"
+            ))),
         }
-        (None, None) => None,
     }
 }
 
@@ -133,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identities_decide_unless_a_cluster_may_have_older_nodes() {
+    fn a_listener_without_an_identity_matches_no_other() {
         let node = |instance: &str, cluster: Option<(&str, &str, u16)>| Identity {
             instance_id: instance.to_owned(),
             cluster: cluster.map(|(node, peer, version)| ClusterIdentity {
@@ -144,14 +132,29 @@ mod tests {
         };
         let (single, member) = (node("a", None), node("b", Some(("x", "y", 2))));
         let upgrading = node("c", Some(("y", "x", 1)));
+        let reached = |authority: &str, identity: Option<&Identity>| Reached {
+            listener: Listener {
+                protocol: Protocol::Http,
+                authority: authority.to_owned(),
+                tls: None,
+            },
+            identity: identity.cloned(),
+        };
+        let compare = |one, other| {
+            reached("a:1", one)
+                .is_same_broker(&reached("b:1", other))
+                .ok()
+        };
+        assert_eq!(compare(None, None), None);
+        let (other_single, other_member) = (node("d", None), node("d", Some(("y", "z", 2))));
         for (one, other, expected) in [
             (&single, Some(&single), Some(true)),
-            (&single, Some(&node("d", None)), Some(false)),
+            (&single, Some(&other_single), Some(false)),
             (&member, Some(&upgrading), Some(true)),
-            (&member, Some(&node("d", Some(("y", "z", 2)))), Some(false)),
+            (&member, Some(&other_member), Some(false)),
             (&single, None, Some(false)),
             (&member, None, Some(false)),
-            (&upgrading, None, None),
+            (&upgrading, None, Some(false)),
         ] {
             assert_eq!(compare(Some(one), other), expected);
             assert_eq!(compare(other, Some(one)), expected);

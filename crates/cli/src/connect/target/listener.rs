@@ -5,26 +5,23 @@ use std::{io, time::Duration};
 use hyper::Method;
 use tanda_api::identity::{self, Identity};
 use tanda_client::Tls;
+use tanda_http::Stream;
 use tanda_text::Endpoint;
 use tanda_wire::firemq::Scheme;
 use tokio::{
-    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
     time::timeout,
 };
 
 use super::addresses::{Address, Protocol};
 use crate::{
-    connect::{HttpAddress, HttpClient, encryption::Encryption, login::Credentials},
+    connect::{HttpAddress, HttpClient, encryption::Encryption},
     failure::{Failure, IS_IT_RUNNING},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const IDENTITY_BYTES_MAX: u64 = 64 << 10;
-
-pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 #[derive(Clone, Debug)]
 pub(super) struct Listener {
@@ -46,11 +43,7 @@ impl Listener {
             .collect()
     }
 
-    pub(super) fn parse(
-        address: &Address,
-        node: &str,
-        encryption: &Encryption,
-    ) -> Result<Self, Failure> {
+    fn parse(address: &Address, node: &str, encryption: &Encryption) -> Result<Self, Failure> {
         let invalid = |problem: &str| Failure::Usage(format!("cannot use {address}: {problem}"));
         let mut endpoint = Endpoint::parse(node).map_err(|it| invalid(&it.to_string()))?;
         let (mut protocol, scheme) = (address.protocol, endpoint.scheme.as_deref());
@@ -88,10 +81,12 @@ impl Listener {
     /// `None` if the listener belongs to Tanda 0.1.1 or to another program.
     pub(super) async fn identity(&self) -> Result<Option<Identity>, Failure> {
         if self.protocol == Protocol::Http {
-            let (_, body) = self
-                .http(None)
-                .fetch(Method::GET, identity::PATH, None)
-                .await?;
+            let address = HttpAddress {
+                is_encrypted: self.tls.is_some(),
+                authority: self.authority.clone(),
+            };
+            let unguarded = HttpClient::new(address, None, self.tls.clone(), None);
+            let (_, body) = unguarded.fetch(Method::GET, identity::PATH, None).await?;
             return Ok(serde_json::from_slice(&body).ok());
         }
         let asked = self.with_timeout(self.ask_identity()).await;
@@ -109,7 +104,14 @@ impl Listener {
     }
 
     async fn ask_identity(&self) -> io::Result<Option<Identity>> {
-        let stream = self.send(identity::REQUEST).await?;
+        let socket = TcpStream::connect(&self.authority).await?;
+        let (host, _) = self.authority.rsplit_once(':').unwrap_or_default();
+        let mut stream: Box<dyn Stream> = match &self.tls {
+            Some(tls) => Box::new(tls.encrypt(host, socket).await?),
+            None => Box::new(socket),
+        };
+        stream.write_all(identity::REQUEST).await?;
+        stream.flush().await?;
         let mut line = Vec::new();
         let mut reader = BufReader::new(stream.take(IDENTITY_BYTES_MAX));
         match reader.read_until(b'\n', &mut line).await {
@@ -119,20 +121,7 @@ impl Listener {
         }
     }
 
-    /// Opens a connection that starts with `bytes`.
-    pub(super) async fn send(&self, bytes: &[u8]) -> io::Result<Box<dyn Stream>> {
-        let socket = TcpStream::connect(&self.authority).await?;
-        let (host, _) = self.authority.rsplit_once(':').unwrap_or_default();
-        let mut stream: Box<dyn Stream> = match &self.tls {
-            Some(tls) => Box::new(tls.encrypt(host, socket).await?),
-            None => Box::new(socket),
-        };
-        stream.write_all(bytes).await?;
-        stream.flush().await?;
-        Ok(stream)
-    }
-
-    pub(super) async fn with_timeout<T>(
+    async fn with_timeout<T>(
         &self,
         work: impl Future<Output = io::Result<T>>,
     ) -> Result<T, Failure> {
@@ -143,14 +132,5 @@ impl Listener {
                 "cannot reach the {protocol} listener at {authority}: {error}; {IS_IT_RUNNING}"
             ))
         })
-    }
-
-    /// A client without a guard, for the guard's own requests.
-    pub(super) fn http(&self, credentials: Option<Credentials>) -> HttpClient {
-        let address = HttpAddress {
-            is_encrypted: self.tls.is_some(),
-            authority: self.authority.clone(),
-        };
-        HttpClient::new(address, credentials, self.tls.clone(), None)
     }
 }

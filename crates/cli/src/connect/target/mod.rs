@@ -5,7 +5,6 @@
 mod addresses;
 mod args;
 mod guard;
-mod legacy;
 mod listener;
 
 use std::{
@@ -165,7 +164,7 @@ impl Target {
         if self.encryption.is_enabled() {
             builder = builder.tls(self.encryption.load()?);
         }
-        Guard::new(self, Protocol::Fila, None).check().await?;
+        Guard::new(self, Protocol::Fila).check().await?;
         builder.connect().await.map_err(|source| {
             let is_login = matches!(source, ConnectError::Token(_) | ConnectError::Rejected(_));
             if is_login && self.key.has_token() {
@@ -310,8 +309,7 @@ impl Target {
             }
             false => None,
         };
-        let credentials = credentials(userinfo)?;
-        let guard = Guard::new(self, protocol, credentials.clone());
+        let (credentials, guard) = (credentials(userinfo)?, Guard::new(self, protocol));
         Ok(HttpClient::new(address, credentials, tls, Some(guard)))
     }
 
