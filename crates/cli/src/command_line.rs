@@ -7,15 +7,31 @@ use std::{
 };
 
 use clap::{
-    Arg, Command, Parser,
+    Arg, ArgMatches, Command, FromArgMatches, Parser,
     error::{ContextKind, ContextValue, ErrorKind},
 };
 use tanda_text::{escape_controls, escape_lines, redact_url};
 
-use crate::{connect::login::SHORT_NAMES, failure::Failure};
+use crate::{
+    connect::{TargetArgs, login::SHORT_NAMES},
+    failure::Failure,
+};
 
-/// Parses the arguments of the process. The error is the exit code; its message has been printed.
-pub(crate) fn parse<T: Parser>() -> Result<T, ExitCode> {
+/// The commands that connect to no broker. All others take the flags of [`TargetArgs`].
+const OFFLINE: [&str; 8] = [
+    "serve",
+    "check-config",
+    "doctor",
+    "restore",
+    "repair",
+    "force-recover",
+    "completions",
+    "man-pages",
+];
+
+/// Parses the arguments of the process, and the connection flags after the command. The error is
+/// the exit code; its message has been printed.
+pub(crate) fn parse<T: Parser>() -> Result<(T, TargetArgs), ExitCode> {
     let arguments = arguments();
     if let Some(flag) = secret_flag_without_value(&arguments) {
         return Err(Failure::Usage(format!(
@@ -25,7 +41,7 @@ pub(crate) fn parse<T: Parser>() -> Result<T, ExitCode> {
         .report());
     }
     let matches = definition::<T>().try_get_matches();
-    let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
+    let parsed = matches.and_then(|it| Ok((T::from_arg_matches(&it)?, target_args(&it)?)));
     parsed.map_err(|mut error| {
         if !error.use_stderr() {
             // The help or the version. A closed pipe is not a failure.
@@ -38,7 +54,15 @@ pub(crate) fn parse<T: Parser>() -> Result<T, ExitCode> {
     })
 }
 
-/// Like [`parse`], but prints nothing.
+fn target_args(matches: &ArgMatches) -> Result<TargetArgs, clap::Error> {
+    match matches.subcommand() {
+        Some((name, _)) if OFFLINE.contains(&name) => Ok(TargetArgs::default()),
+        Some((_, inner)) => target_args(inner),
+        None => TargetArgs::from_arg_matches(matches),
+    }
+}
+
+/// Like [`parse`] for an offline command, but prints nothing.
 pub(crate) fn parse_quietly<T: Parser>() -> Option<T> {
     if secret_flag_without_value(&arguments()).is_some() {
         return None;
@@ -53,7 +77,21 @@ fn arguments() -> Vec<String> {
 
 /// The commands and flags as they are parsed.
 pub(crate) fn definition<T: Parser>() -> Command {
-    adapt(T::command())
+    let root = T::command();
+    // The root has only the flags of `TargetArgs`.
+    let flags: Vec<Arg> = root.get_arguments().cloned().collect();
+    adapt(add_flags(root, &flags))
+}
+
+/// Adds `flags` to every command that connects to a broker.
+fn add_flags(command: Command, flags: &[Arg]) -> Command {
+    if OFFLINE.contains(&command.get_name()) {
+        command
+    } else if command.has_subcommands() {
+        command.mut_subcommands(|it| add_flags(it, flags))
+    } else {
+        command.args(flags)
+    }
 }
 
 /// Makes enumerations ignore case, and gives the login flags their short names where possible.
@@ -140,23 +178,20 @@ fn sanitize(error: &mut clap::Error, arguments: &[String]) {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
 
     use super::*;
     use crate::Cli;
 
     fn error_of(line: &str) -> Option<String> {
         let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        let mut error = adapt(Cli::command())
-            .try_get_matches_from(&arguments)
-            .err()?;
+        let mut error = definition::<Cli>().try_get_matches_from(&arguments).err()?;
         sanitize(&mut error, &arguments);
         Some(error.to_string())
     }
 
     #[test]
     fn no_command_has_two_flags_of_one_name() {
-        adapt(Cli::command()).debug_assert();
+        definition::<Cli>().debug_assert();
     }
 
     #[test]

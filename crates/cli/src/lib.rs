@@ -153,55 +153,56 @@ enum ServeCommand {
 /// Runs the command in the process's arguments. Only the `tanda` binary may call this.
 #[doc(hidden)]
 pub fn run() -> ExitCode {
-    let cli = match parse_serve().map_or_else(command_line::parse, Ok) {
-        Ok(cli) => cli,
+    let (cli, after) = match parse_serve().map_or_else(command_line::parse, Ok) {
+        Ok(parsed) => parsed,
         Err(code) => return code,
     };
+    let target = after.or(cli.target.clone());
     let outcome = match cli.command {
         Command::Serve(args) => return with_no_target(&cli.target, || serve::run(&args)),
         Command::CheckConfig { args, .. } => {
             return with_no_target(&cli.target.without_key(), || check_config::run(&args));
         }
         Command::Doctor(args) => doctor::run(&args, cli.target),
-        Command::Backup(args) => block_on(backup::backup(args, cli.target)),
-        Command::Restore(_) | Command::Repair(_) if cli.target.has_login_or_vhost() => {
+        Command::Backup(args) => block_on(backup::backup(args, target)),
+        Command::Restore(_) | Command::Repair(_) if target.has_login_or_vhost() => {
             let text =
                 "this command works on a whole data directory; omit --url, logins and --vhost";
             Err(Failure::Usage(text.to_owned()))
         }
-        Command::Restore(args) => backup::restore(&args, cli.target.json),
+        Command::Restore(args) => backup::restore(&args, target.json),
         Command::Repair(command) => {
-            return repair::run(&command, cli.target.json);
+            return repair::run(&command, target.json);
         }
-        Command::Queue(command) => block_on(queue::run(command, cli.target)),
-        Command::Message(command) => block_on(message::run(command, cli.target)),
-        Command::Send(args) => block_on(send::run(*args, cli.target)),
-        Command::Consume(args) => block_on(consume::run(*args, cli.target)),
-        Command::Exchange(command) => block_on(exchange::run(command, cli.target)),
-        Command::Amaquet(args) => block_on(amaquet::run(args, cli.target)),
-        Command::Redrive(args) => block_on(redrive::run(args, cli.target)),
-        Command::Connection(command) => block_on(connection::run(command, cli.target)),
-        Command::Consumer(command) => block_on(consumer::run(command, cli.target)),
-        Command::Config(command) => block_on(config::run(command, cli.target)),
-        Command::Throttle(command) => block_on(throttle::run(command, cli.target)),
-        Command::Key(command) => block_on(key::run(command, cli.target)),
-        Command::Acl(command) => block_on(acl::run(command, cli.target)),
-        Command::User(command) => block_on(user::run(command, cli.target)),
-        Command::Permission(command) => block_on(permission::run(command, cli.target)),
-        Command::TopicPermission(command) => block_on(permission::run_topic(command, cli.target)),
-        Command::Policy(command) => block_on(policy::run(command, cli.target)),
-        Command::Quota(command) => block_on(quota::run(command, cli.target)),
-        Command::Cluster(command) => block_on(cluster::run(command, cli.target)),
-        Command::Vhost(command) => block_on(vhost::run(command, cli.target)),
-        Command::Definitions(command) => block_on(definitions::run(command, cli.target)),
-        Command::Migrate(args) => block_on(migrate::run(*args, cli.target)),
-        Command::Top(args) => block_on(top::run(args, cli.target)),
-        Command::Bench(args) => block_on(bench::run(args, cli.target)),
-        Command::Demo(args) => block_on(demo::run(args, cli.target)),
+        Command::Queue(command) => block_on(queue::run(command, target)),
+        Command::Message(command) => block_on(message::run(command, target)),
+        Command::Send(args) => block_on(send::run(*args, target)),
+        Command::Consume(args) => block_on(consume::run(*args, target)),
+        Command::Exchange(command) => block_on(exchange::run(command, target)),
+        Command::Amaquet(args) => block_on(amaquet::run(args, target)),
+        Command::Redrive(args) => block_on(redrive::run(args, target)),
+        Command::Connection(command) => block_on(connection::run(command, target)),
+        Command::Consumer(command) => block_on(consumer::run(command, target)),
+        Command::Config(command) => block_on(config::run(command, target)),
+        Command::Throttle(command) => block_on(throttle::run(command, target)),
+        Command::Key(command) => block_on(key::run(command, target)),
+        Command::Acl(command) => block_on(acl::run(command, target)),
+        Command::User(command) => block_on(user::run(command, target)),
+        Command::Permission(command) => block_on(permission::run(command, target)),
+        Command::TopicPermission(command) => block_on(permission::run_topic(command, target)),
+        Command::Policy(command) => block_on(policy::run(command, target)),
+        Command::Quota(command) => block_on(quota::run(command, target)),
+        Command::Cluster(command) => block_on(cluster::run(command, target)),
+        Command::Vhost(command) => block_on(vhost::run(command, target)),
+        Command::Definitions(command) => block_on(definitions::run(command, target)),
+        Command::Migrate(args) => block_on(migrate::run(*args, target)),
+        Command::Top(args) => block_on(top::run(args, target)),
+        Command::Bench(args) => block_on(bench::run(args, target)),
+        Command::Demo(args) => block_on(demo::run(args, target)),
         Command::Status(args) => {
-            return block_on(status::run(args, cli.target)).unwrap_or_else(|it| it.report());
+            return block_on(status::run(args, target)).unwrap_or_else(|it| it.report());
         }
-        Command::Health(args) => block_on(health::run(args, cli.target)),
+        Command::Health(args) => block_on(health::run(args, target)),
         Command::Completions(args) => completions::run(&args, command_line::definition::<Cli>()),
         Command::ManPages { directory } => {
             man_pages::run(&directory, command_line::definition::<Cli>())
@@ -215,13 +216,13 @@ pub fn run() -> ExitCode {
 
 /// Parses a valid `tanda serve` without defining the other commands, which would leave 3 MiB
 /// resident in the broker. Help and errors come from [`Cli`].
-fn parse_serve() -> Option<Cli> {
+fn parse_serve() -> Option<(Cli, TargetArgs)> {
     env::args_os().nth(1).filter(|it| it == "serve")?;
     tanda_server::defer_huge_pages();
     let ServeCli { target, command } = command_line::parse_quietly()?;
     let ServeCommand::Serve(args) = command;
     let command = Command::Serve(args);
-    Some(Cli { target, command })
+    Some((Cli { target, command }, TargetArgs::default()))
 }
 
 /// Rejects connection flags for commands that do not connect to a broker.

@@ -6,7 +6,7 @@ use tanda_api::key::{ApiKey, Grant};
 use tanda_client::admin::{KeyAcl, Permission, PermissionKind};
 
 use crate::{
-    connect::{Target, TargetArgs, decode},
+    connect::{Target, decode},
     failure::Failure,
     output::Output,
     resources::grants::{Grants, KEYS_PATH, grant_json, parse_grants, set},
@@ -28,8 +28,6 @@ pub(crate) struct GetArgs {
     /// The key's ID, as `tanda key list` shows it
     #[arg(value_name = "KEY_ID")]
     id: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -50,22 +48,17 @@ pub(crate) struct SetArgs {
     /// Remove all grants
     #[arg(long, conflicts_with = "grants")]
     none: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(command: AclCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: AclCommand, target: Target) -> Result<(), Failure> {
     match command {
-        AclCommand::Show(args) => read(args, before).await,
-        AclCommand::Update(args) => {
-            set(args.id, args.grants.concat(), args.target.or(before)).await
-        }
+        AclCommand::Show(args) => read(args, target).await,
+        AclCommand::Update(args) => set(args.id, args.grants.concat(), target).await,
     }
 }
 
-async fn read(args: GetArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn read(args: GetArgs, target: Target) -> Result<(), Failure> {
     let id = args.id;
-    let target = args.target.or(before);
     let acl = if target.has_url() {
         read_over_http(&target, &id).await?
     } else {

@@ -12,7 +12,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::{
-    connect::{TargetArgs, credentials::UnusedKeyArgs},
+    connect::{Target, credentials::UnusedKeyArgs},
     failure::Failure,
     output::{Output, done},
     text::grouped,
@@ -30,8 +30,6 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(150);
 pub(crate) struct BackupArgs {
     /// File to write; it must not exist
     file: PathBuf,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -46,8 +44,7 @@ pub(crate) struct RestoreArgs {
     _key: UnusedKeyArgs,
 }
 
-pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+pub(crate) async fn backup(args: BackupArgs, target: Target) -> Result<(), Failure> {
     let partial = partial_path(&args.file);
     if args.file.exists() {
         return Err(Failure::Usage(format!(

@@ -10,7 +10,7 @@ use tanda_client::{
 };
 
 use crate::{
-    connect::{Protocol, Target, TargetArgs},
+    connect::{Protocol, Target},
     failure::Failure,
     output::Output,
     text::{grouped, note, timestamps},
@@ -36,8 +36,6 @@ pub(crate) struct BenchArgs {
     #[arg(long, value_name = "N", default_value_t = 1_000,
           value_parser = clap::value_parser!(u32).range(1..=10_000))]
     batch: u32,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 fn parse_payload_size(text: &str) -> Result<u32, String> {
@@ -55,8 +53,7 @@ struct Measurements {
     single_p99: Duration,
 }
 
-pub(crate) async fn run(args: BenchArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.clone().or(before);
+pub(crate) async fn run(args: BenchArgs, target: Target) -> Result<(), Failure> {
     let client = target.connect().await?;
     let admin = client.admin();
     let queue = format!(

@@ -7,7 +7,7 @@ use tanda_client::RequestError;
 
 use crate::{
     args::verb::{Create, Object, Verb},
-    connect::{TargetArgs, segment},
+    connect::{Target, segment},
     failure::Failure,
     output::{Listing, Selection, done, json_or_text},
 };
@@ -33,8 +33,6 @@ pub(crate) enum ConfigCommand {
 #[derive(Args, Debug)]
 pub(crate) struct EntryArgs {
     key: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -43,8 +41,6 @@ pub(crate) struct SetArgs {
     key: String,
     /// At most 65,535 bytes; may be empty
     value: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -54,24 +50,21 @@ pub(crate) struct ListArgs {
     prefix: String,
     #[command(flatten)]
     selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(command: ConfigCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: ConfigCommand, target: Target) -> Result<(), Failure> {
     match command {
-        ConfigCommand::Show(args) => read(args, before).await,
-        ConfigCommand::Set(args) => set(Verb::Set, args, before).await,
-        ConfigCommand::Create(it) => set(it.verb(), it.args, before).await,
-        ConfigCommand::Update(args) => set(Verb::Update, args, before).await,
-        ConfigCommand::Delete(args) => delete(args, before).await,
-        ConfigCommand::List(args) => list(args, before).await,
+        ConfigCommand::Show(args) => read(args, target).await,
+        ConfigCommand::Set(args) => set(Verb::Set, args, target).await,
+        ConfigCommand::Create(it) => set(it.verb(), it.args, target).await,
+        ConfigCommand::Update(args) => set(Verb::Update, args, target).await,
+        ConfigCommand::Delete(args) => delete(args, target).await,
+        ConfigCommand::List(args) => list(args, target).await,
     }
 }
 
-async fn read(args: EntryArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn read(args: EntryArgs, target: Target) -> Result<(), Failure> {
     let key = args.key;
-    let target = args.target.or(before);
     let admin = target.connect().await?.admin();
     let found = admin.config(&key).await.map_err(failed("read", &key))?;
     let Some(value) = found else {
@@ -83,9 +76,8 @@ async fn read(args: EntryArgs, before: TargetArgs) -> Result<(), Failure> {
     json_or_text(target.json, &document, |out| out.payload(value.as_bytes()))
 }
 
-async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn set(verb: Verb, args: SetArgs, target: Target) -> Result<(), Failure> {
     let (key, value) = (args.key, args.value);
-    let target = args.target.or(before);
     let admin = target.connect().await?.admin();
     let exists = async {
         Ok(admin
@@ -116,8 +108,7 @@ async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failur
     done(target.json, &document, &sentence)
 }
 
-async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn list(args: ListArgs, target: Target) -> Result<(), Failure> {
     let admin = target.connect().await?.admin();
     let entries = admin
         .list_config(&args.prefix)
@@ -131,8 +122,8 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
 }
 
 /// Fila has no request that removes a key.
-async fn delete(args: EntryArgs, before: TargetArgs) -> Result<(), Failure> {
-    let (key, mut target) = (args.key, args.target.or(before));
+async fn delete(args: EntryArgs, mut target: Target) -> Result<(), Failure> {
+    let key = args.key;
     let query = target
         .take_vhost()
         .map(|it| format!("?vhost={}", segment(&it)));

@@ -5,11 +5,10 @@ use serde_json::{Value, json};
 use tanda_api::connection::{Channel, Connection};
 
 use crate::{
-    args::list::ListArgs,
-    connect::{HttpClient, TargetArgs, decode, segment},
+    connect::{HttpClient, Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Cell, Listing, Output, cells, done},
+    output::{Cell, Listing, Output, Selection, cells, done},
     resources::lists::name_missing_vhost,
     text::{
         Table, counted, grouped,
@@ -20,7 +19,7 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConnectionCommand {
     /// List the open connections.
-    List(ListArgs),
+    List(Selection),
     /// Show a connection with its client properties and channels.
     Show(ShowArgs),
     /// Close a connection, or all connections of a user.
@@ -32,8 +31,6 @@ pub(crate) enum ConnectionCommand {
 pub(crate) struct ShowArgs {
     /// Connection name, or only the client's address that it starts with
     name: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -49,20 +46,17 @@ pub(crate) struct CloseArgs {
     reason: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(command: ConnectionCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: ConnectionCommand, target: Target) -> Result<(), Failure> {
     match command {
-        ConnectionCommand::List(args) => list(args, before).await,
-        ConnectionCommand::Show(args) => show(args, before).await,
-        ConnectionCommand::Delete(args) => close(args, before).await,
+        ConnectionCommand::List(selection) => list(selection, target).await,
+        ConnectionCommand::Show(args) => show(args, target).await,
+        ConnectionCommand::Delete(args) => close(args, target).await,
     }
 }
 
-async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn list(selection: Selection, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost();
     let path = match &vhost {
         Some(vhost) => format!("/api/vhosts/{}/connections", segment(vhost)),
@@ -97,11 +91,10 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
             cells(texts, [Cell::from(connection.channels as u64), age]),
         );
     }
-    listing.print(&args.selection, target.json)
+    listing.print(&selection, target.json)
 }
 
-async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn show(args: ShowArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let path = path(&full_name(&api, &args.name).await?);
     let connection = api.read(&path).await?;
@@ -188,8 +181,7 @@ fn channel_table(channels: &[Channel]) -> Table {
     table
 }
 
-async fn close(args: CloseArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn close(args: CloseArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let (path, closed, what) = if let Some(user) = args.of_user {
         let path = format!("/api/connections/username/{}", segment(&user));

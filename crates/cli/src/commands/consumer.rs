@@ -5,7 +5,7 @@ use serde_json::Value;
 use tanda_api::connection::Consumer;
 
 use crate::{
-    connect::{TargetArgs, decode, segment},
+    connect::{Target, decode, segment},
     failure::Failure,
     output::{Cell, Listing, Selection, cells},
     resources::lists::name_missing_vhost,
@@ -24,13 +24,10 @@ pub(crate) struct ListArgs {
     queue: Option<String>,
     #[command(flatten)]
     selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(command: ConsumerCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: ConsumerCommand, mut target: Target) -> Result<(), Failure> {
     let ConsumerCommand::List(args) = command;
-    let mut target = args.target.or(before);
     let vhost = target.take_vhost();
     let path = format!(
         "/api/consumers/{}?name={}",

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
 
 use crate::{
-    connect::{Target, TargetArgs, decode, segment},
+    connect::{Target, decode, segment},
     failure::Failure,
     output::{Output, json_or_text},
     resources::{
@@ -27,7 +27,7 @@ pub(crate) enum DefinitionsCommand {
     /// host.
     Import(ImportArgs),
     /// Print the definitions. Without --vhost they include password hashes, so keep them secret.
-    Export(ExportArgs),
+    Export,
 }
 
 #[derive(Args, Debug)]
@@ -37,25 +37,16 @@ pub(crate) struct ImportArgs {
     /// Report what the import would do and which queues would lose messages, and change nothing
     #[arg(long)]
     dry_run: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-#[derive(Args, Debug)]
-pub(crate) struct ExportArgs {
-    #[command(flatten)]
-    target: TargetArgs,
-}
-
-pub(crate) async fn run(command: DefinitionsCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: DefinitionsCommand, target: Target) -> Result<(), Failure> {
     match command {
-        DefinitionsCommand::Import(args) => import(args, before).await,
-        DefinitionsCommand::Export(args) => export(args, before).await,
+        DefinitionsCommand::Import(args) => import(args, target).await,
+        DefinitionsCommand::Export => export(target).await,
     }
 }
 
-async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn import(args: ImportArgs, mut target: Target) -> Result<(), Failure> {
     let base = if args.dry_run { DRY_RUN_PATH } else { PATH };
     let path = path(base, &mut target);
     let document = read(&args.file)?;
@@ -113,8 +104,7 @@ fn read(path: &Path) -> Result<Value, Failure> {
         .map_err(|problem| Failure::Usage(format!("cannot import {shown}: {problem}")))
 }
 
-async fn export(args: ExportArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn export(mut target: Target) -> Result<(), Failure> {
     let path = path(PATH, &mut target);
     let document = target.http()?.read(&path).await?;
     let mut out = Output::new();

@@ -10,7 +10,7 @@ use tanda_text::durations;
 use tokio::time::sleep;
 
 use crate::{
-    connect::{Target, TargetArgs, decode},
+    connect::{Target, decode},
     failure::Failure,
     output::{done, json_or_text},
     resources::health::{alarms, note_warnings, summary},
@@ -32,12 +32,9 @@ pub(crate) struct HealthArgs {
     /// credentials
     #[arg(long, conflicts_with = "probe")]
     wait_to_stop: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+pub(crate) async fn run(args: HealthArgs, target: Target) -> Result<(), Failure> {
     if args.probe {
         return probe(&target).await;
     }

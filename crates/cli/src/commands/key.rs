@@ -11,13 +11,10 @@ use tanda_api::{
 use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permission};
 
 use crate::{
-    args::{
-        list::ListArgs,
-        verb::{Create, Object},
-    },
-    connect::{Target, TargetArgs, decode, segment},
+    args::verb::{Create, Object},
+    connect::{Target, decode, segment},
     failure::Failure,
-    output::{Listing, Output, done},
+    output::{Listing, Output, Selection, done},
     resources::grants::{self, Grants, KEYS_PATH, grants, parse_grants},
     text::{note, printable, timestamps},
 };
@@ -27,7 +24,7 @@ pub(crate) enum KeyCommand {
     /// Create an API key and print its secret, which is shown only once.
     Create(Create<CreateArgs>),
     /// List the API keys, without their secrets; with --vhost, those bound to it.
-    List(ListArgs),
+    List(Selection),
     /// Show an API key with its grants.
     Show(IdArgs),
     /// Replace all grants of an API key.
@@ -44,14 +41,6 @@ Only the secret is printed on standard output, so it can be redirected to a file
 A key without grants can do nothing; `tanda key update` replaces a key's grants.
 With --vhost, the key is bound: its connections use that virtual host, and see no other.")]
 pub(crate) struct CreateArgs {
-    #[command(flatten)]
-    key: NewKeyArgs,
-    #[command(flatten)]
-    target: TargetArgs,
-}
-
-#[derive(Args, Debug)]
-struct NewKeyArgs {
     /// Name of the key in listings and logs
     name: String,
     /// Give the key all permissions
@@ -71,8 +60,6 @@ pub(crate) struct IdArgs {
     /// The key's ID, as `tanda key list` shows it; not its secret
     #[arg(value_name = "KEY_ID")]
     id: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -88,21 +75,21 @@ pub(crate) struct UpdateArgs {
     key: IdArgs,
 }
 
-pub(crate) async fn run(command: KeyCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: KeyCommand, mut target: Target) -> Result<(), Failure> {
     match command {
         KeyCommand::Create(Create { if_absent, args }) => {
-            let (mut target, name) = (args.target.or(before), &args.key.name);
+            let name = &args.name;
             if if_absent && exists(&mut target, name).await? {
                 return Object { noun: "key", name }.report_kept(target.json);
             }
-            create(args.key, target).await
+            create(args, target).await
         }
-        KeyCommand::Show(args) => show(args, before).await,
+        KeyCommand::Show(args) => show(args, target).await,
         KeyCommand::Update(UpdateArgs { grant, key, .. }) => {
-            grants::set(key.id, grant.concat(), key.target.or(before)).await
+            grants::set(key.id, grant.concat(), target).await
         }
-        KeyCommand::List(args) => list(args, before).await,
-        KeyCommand::Delete(args) => revoke(args, before).await,
+        KeyCommand::List(selection) => list(selection, target).await,
+        KeyCommand::Delete(args) => revoke(args, target).await,
     }
 }
 
@@ -114,7 +101,7 @@ async fn exists(target: &mut Target, name: &str) -> Result<bool, Failure> {
     Ok(keys.iter().any(|it| it.name == name && it.vhost == vhost))
 }
 
-async fn create(args: NewKeyArgs, mut target: Target) -> Result<(), Failure> {
+async fn create(args: CreateArgs, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost();
     if vhost.is_some() && args.superadmin {
         let text = "--superadmin cannot be used with --vhost; for all permissions in one virtual \
@@ -175,7 +162,7 @@ async fn create(args: NewKeyArgs, mut target: Target) -> Result<(), Failure> {
 /// Fila's frames have no field for a password or a virtual host.
 async fn create_over_http(
     target: &Target,
-    args: &NewKeyArgs,
+    args: &CreateArgs,
     expiry: ApiKeyExpiry,
     vhost: Option<String>,
 ) -> Result<CreatedApiKey, Failure> {
@@ -246,14 +233,13 @@ const fn expires_at_ms(expiry: ApiKeyExpiry) -> Option<u64> {
     }
 }
 
-async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn list(selection: Selection, mut target: Target) -> Result<(), Failure> {
     let keys = read_keys(&mut target, None).await?;
-    listing(&keys, timestamps::now_ms(), as_json).print(&args.selection, target.json)
+    listing(&keys, timestamps::now_ms(), as_json).print(&selection, target.json)
 }
 
-async fn show(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
-    let (name, mut target) = (args.id.as_str(), args.target.or(before));
+async fn show(args: IdArgs, mut target: Target) -> Result<(), Failure> {
+    let name = args.id.as_str();
     let keys = read_keys(&mut target, Some(name)).await?;
     let key = keys.into_iter().find(|it| it.key_id == name);
     let key = key.ok_or_else(|| Object { noun: "key", name }.missing())?;
@@ -352,9 +338,8 @@ fn listing(keys: &[ApiKey], now_ms: u64, json: fn(&ApiKey) -> Value) -> Listing 
     listing
 }
 
-async fn revoke(args: IdArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn revoke(args: IdArgs, target: Target) -> Result<(), Failure> {
     let id = args.id;
-    let target = args.target.or(before);
     if target.has_url() {
         target
             .http()?

@@ -6,7 +6,7 @@ use tanda_api::message::{MessageDetails, MessageHistory};
 use tanda_client::MessageId;
 
 use crate::{
-    connect::{TargetArgs, decode, queue_path, segment},
+    connect::{Target, decode, queue_path, segment},
     failure::Failure,
     output::json_or_text,
     resources::messages,
@@ -54,8 +54,6 @@ pub(crate) struct MessageArgs {
     #[arg(long, group = "selector", value_name = "VALUE")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     message_id: Option<String>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 fn parse_id(text: &str) -> Result<MessageId, &'static str> {
@@ -64,26 +62,26 @@ fn parse_id(text: &str) -> Result<MessageId, &'static str> {
     text.parse().ok().ok_or(hint)
 }
 
-pub(crate) async fn run(command: MessageCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: MessageCommand, target: Target) -> Result<(), Failure> {
     match command {
         MessageCommand::Show {
             payload_bytes,
             message,
         } => {
             let suffix = format!("?payload_bytes={payload_bytes}&");
-            message.send(before, Method::GET, &suffix, describe).await
+            message.send(target, Method::GET, &suffix, describe).await
         }
         MessageCommand::Cancel { force, message } => {
             let print =
                 |it: &MessageDetails| vec![format!("cancelled message {} of {}", it.id, it.queue)];
             message
-                .send(before, Method::DELETE, &format!("?force={force}&"), print)
+                .send(target, Method::DELETE, &format!("?force={force}&"), print)
                 .await
         }
         MessageCommand::Release(message) => {
             let print =
                 |it: &MessageDetails| vec![format!("released message {} of {}", it.id, it.queue)];
-            message.send(before, Method::POST, "/release?", print).await
+            message.send(target, Method::POST, "/release?", print).await
         }
     }
 }
@@ -93,7 +91,7 @@ impl MessageArgs {
     /// another query parameter can start.
     async fn send(
         self,
-        before: TargetArgs,
+        mut target: Target,
         method: Method,
         suffix: &str,
         lines: fn(&MessageDetails) -> Vec<String>,
@@ -103,7 +101,6 @@ impl MessageArgs {
             (None, Some(key)) => ("idempotency_key", key),
             (None, None) => ("message_id", self.message_id.unwrap_or_default()),
         };
-        let mut target = self.target.or(before);
         let queue = queue_path(target.take_vhost().as_deref(), &self.queue);
         let path = format!("{queue}/messages/{}{suffix}by={by}", segment(&id));
         let response = target.http()?.call_recent(method, &path, None).await?;

@@ -10,7 +10,7 @@ use tanda_api::{
 
 use crate::{
     args::verb::{Create, Object, Verb},
-    connect::{Target, TargetArgs, decode, segment},
+    connect::{Target, decode, segment},
     failure::Failure,
     output::{Listing, Selection, done},
 };
@@ -46,16 +46,12 @@ pub(crate) struct SetArgs {
     write: String,
     /// Resources the user may read from
     read: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct UserArgs {
     /// User name
     user: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -66,8 +62,6 @@ pub(crate) struct ListArgs {
     user: Option<String>,
     #[command(flatten)]
     selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -101,8 +95,6 @@ pub(crate) struct SetTopicArgs {
     write: String,
     /// Routing keys the user may bind with
     read: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -111,32 +103,30 @@ pub(crate) struct TopicArgs {
     user: String,
     /// Only for this exchange
     exchange: Option<String>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(command: PermissionCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: PermissionCommand, target: Target) -> Result<(), Failure> {
     match command {
-        PermissionCommand::Create(it) => set(it.verb(), it.args, before).await,
-        PermissionCommand::List(args) => list(args, before, &PERMISSIONS).await,
-        PermissionCommand::Show(args) => show(args, before).await,
-        PermissionCommand::Update(args) => set(Verb::Update, args, before).await,
-        PermissionCommand::Delete(args) => clear(args, before).await,
-        PermissionCommand::Set(args) => set(Verb::Set, args, before).await,
+        PermissionCommand::Create(it) => set(it.verb(), it.args, target).await,
+        PermissionCommand::List(args) => list(args, target, &PERMISSIONS).await,
+        PermissionCommand::Show(args) => show(args, target).await,
+        PermissionCommand::Update(args) => set(Verb::Update, args, target).await,
+        PermissionCommand::Delete(args) => clear(args, target).await,
+        PermissionCommand::Set(args) => set(Verb::Set, args, target).await,
     }
 }
 
 pub(crate) async fn run_topic(
     command: TopicPermissionCommand,
-    before: TargetArgs,
+    target: Target,
 ) -> Result<(), Failure> {
     match command {
-        TopicPermissionCommand::Create(it) => set_topic(it.verb(), it.args, before).await,
-        TopicPermissionCommand::List(args) => list(args, before, &TOPIC_PERMISSIONS).await,
-        TopicPermissionCommand::Show(args) => show_topic(args, before).await,
-        TopicPermissionCommand::Update(args) => set_topic(Verb::Update, args, before).await,
-        TopicPermissionCommand::Delete(args) => clear_topic(args, before).await,
-        TopicPermissionCommand::Set(args) => set_topic(Verb::Set, args, before).await,
+        TopicPermissionCommand::Create(it) => set_topic(it.verb(), it.args, target).await,
+        TopicPermissionCommand::List(args) => list(args, target, &TOPIC_PERMISSIONS).await,
+        TopicPermissionCommand::Show(args) => show_topic(args, target).await,
+        TopicPermissionCommand::Update(args) => set_topic(Verb::Update, args, target).await,
+        TopicPermissionCommand::Delete(args) => clear_topic(args, target).await,
+        TopicPermissionCommand::Set(args) => set_topic(Verb::Set, args, target).await,
     }
 }
 
@@ -152,8 +142,7 @@ async fn put(target: &Target, path: &str, document: &impl Serialize) -> Result<(
     target.http()?.put(path, document).await.map(drop)
 }
 
-async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn set(verb: Verb, args: SetArgs, mut target: Target) -> Result<(), Failure> {
     let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let wanted = [Some(&user), Some(&vhost)];
     let exists = async { Ok(!PERMISSIONS.read(&target, &wanted).await?.is_empty()) };
@@ -180,8 +169,7 @@ async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failur
     done(target.json, &json!(permissions), &sentence)
 }
 
-async fn clear(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn clear(args: UserArgs, mut target: Target) -> Result<(), Failure> {
     let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let path = path("permissions", &vhost, &user);
     target.http()?.delete(&path).await?;
@@ -193,8 +181,7 @@ async fn clear(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
     done(target.json, &document, &sentence)
 }
 
-async fn set_topic(verb: Verb, args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn set_topic(verb: Verb, args: SetTopicArgs, mut target: Target) -> Result<(), Failure> {
     let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let wanted = [Some(&user), Some(&vhost), Some(&args.exchange)];
     let exists = async { Ok(!TOPIC_PERMISSIONS.read(&target, &wanted).await?.is_empty()) };
@@ -225,8 +212,7 @@ async fn set_topic(verb: Verb, args: SetTopicArgs, before: TargetArgs) -> Result
     done(target.json, &json!(permissions), &sentence)
 }
 
-async fn clear_topic(args: TopicArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn clear_topic(args: TopicArgs, mut target: Target) -> Result<(), Failure> {
     let (user, vhost) = (args.user, target.take_vhost_or_default().await?);
     let mut path = path("topic-permissions", &vhost, &user);
     if let Some(exchange) = &args.exchange {
@@ -247,8 +233,7 @@ async fn clear_topic(args: TopicArgs, before: TargetArgs) -> Result<(), Failure>
     done(target.json, &document, &sentence)
 }
 
-async fn show(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn show(args: UserArgs, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost_or_default().await?;
     let found = PERMISSIONS
         .read(&target, &[Some(&args.user), Some(&vhost)])
@@ -259,8 +244,7 @@ async fn show(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
     found.show(&[], target.json)
 }
 
-async fn show_topic(args: TopicArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn show_topic(args: TopicArgs, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost_or_default().await?;
     let wanted = [Some(&args.user), Some(&vhost), args.exchange.as_ref()];
     let found = TOPIC_PERMISSIONS.read(&target, &wanted).await?;
@@ -270,8 +254,7 @@ async fn show_topic(args: TopicArgs, before: TargetArgs) -> Result<(), Failure> 
     found.print(&Selection::default(), target.json)
 }
 
-async fn list(mut args: ListArgs, before: TargetArgs, kind: &Kind) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn list(mut args: ListArgs, mut target: Target, kind: &Kind) -> Result<(), Failure> {
     target.login.claim_user(&mut args.user);
     let vhost = target.take_vhost();
     let found = kind

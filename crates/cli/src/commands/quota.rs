@@ -5,8 +5,7 @@ use serde_json::{Value, json};
 use tanda_api::quota::Quota;
 
 use crate::{
-    args::list::ListArgs,
-    connect::{HttpClient, TargetArgs, decode, segment},
+    connect::{HttpClient, Target, decode, segment},
     failure::Failure,
     output::{Listing, Selection, cells, done},
 };
@@ -22,7 +21,7 @@ const LIMITS: [&str; 5] = [
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaCommand {
     /// List all limits with their use.
-    List(ListArgs),
+    List(Selection),
     /// Show the use of a virtual host, user or API key, and its limits.
     Show(SubjectArgs),
     /// Set limits; those that are not given keep their value.
@@ -40,8 +39,6 @@ pub(crate) struct SubjectArgs {
     kind: String,
     /// Name of the virtual host or user, or ID of the API key
     name: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -70,16 +67,16 @@ pub(crate) struct ClearArgs {
     #[command(flatten)]
     subject: SubjectArgs,
     /// The limits to remove [default: all]
-    #[arg(value_name = "LIMIT", value_parser = LIMITS, help_heading = None)]
+    #[arg(value_name = "LIMIT", value_parser = LIMITS)]
     limits: Vec<String>,
 }
 
 /// A limit's name, and its new value or `None` to remove it.
 type Change = (String, Option<u64>);
 
-pub(crate) async fn run(command: QuotaCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: QuotaCommand, target: Target) -> Result<(), Failure> {
     let (subject, changes) = match command {
-        QuotaCommand::List(args) => return list(args, before).await,
+        QuotaCommand::List(selection) => return list(selection, target).await,
         QuotaCommand::Show(subject) => (subject, Vec::new()),
         QuotaCommand::Update(args) => {
             let changes = args.changes()?;
@@ -93,7 +90,6 @@ pub(crate) async fn run(command: QuotaCommand, before: TargetArgs) -> Result<(),
             (subject, names.map(|it| (it.to_owned(), None)).collect())
         }
     };
-    let target = subject.target.or(before);
     let (api, kind) = (target.http()?, subject.kind.to_ascii_lowercase());
     let name = segment(&subject.name);
     change(&api, &format!("/api/{kind}-limits/{name}"), changes).await?;
@@ -140,10 +136,9 @@ async fn change(api: &HttpClient, path: &str, changes: Vec<Change>) -> Result<()
     Ok(())
 }
 
-async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn list(selection: Selection, target: Target) -> Result<(), Failure> {
     let quotas = decode(&target.http()?.read("/api/tanda/quotas").await?)?;
-    listing(quotas, Option::is_some)?.print(&args.selection, target.json)
+    listing(quotas, Option::is_some)?.print(&selection, target.json)
 }
 
 /// Has a row for each limit whose value `is_shown` accepts.

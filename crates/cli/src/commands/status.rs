@@ -11,7 +11,7 @@ use tanda_api::{
 use tanda_text::{counted, durations::rough, utc};
 
 use crate::{
-    connect::{TargetArgs, decode, segment},
+    connect::{Target, decode, segment},
     failure::Failure,
     output::Output,
     resources::{health::summary, lists::name_missing_vhost},
@@ -32,12 +32,9 @@ pub(crate) struct StatusArgs {
     /// Show at most this many queues
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(..=1000))]
     limit: u16,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(args: StatusArgs, before: TargetArgs) -> Result<ExitCode, Failure> {
-    let mut target = args.target.or(before);
+pub(crate) async fn run(args: StatusArgs, mut target: Target) -> Result<ExitCode, Failure> {
     let vhost = target.take_vhost();
     let filter = vhost.as_deref().map(|it| format!("&vhost={}", segment(it)));
     let path = format!(

@@ -16,7 +16,7 @@ use tanda_text::parse_duration;
 use tokio::time::sleep;
 
 use crate::{
-    connect::{HttpClient, TargetArgs, decode, queue_path},
+    connect::{HttpClient, Target, decode, queue_path},
     failure::Failure,
     input::StopSignals,
     output::Output,
@@ -39,15 +39,12 @@ pub(crate) struct TopArgs {
     /// Exit after this many refreshes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(args: TopArgs, mut target: Target) -> Result<(), Failure> {
     if args.interval.is_zero() {
         return Err(Failure::Usage("--interval must be above zero".to_owned()));
     }
-    let mut target = args.target.or(before);
     let vhost = target.take_vhost();
     let api = target.http()?;
     let mut signals = StopSignals::listen()?;

@@ -8,14 +8,11 @@ use tanda_api::{
 };
 
 use crate::{
-    args::{
-        list::ListArgs,
-        verb::{Create, Object, Verb},
-    },
-    connect::{TargetArgs, decode, segment},
+    args::verb::{Create, Object, Verb},
+    connect::{Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Listing, done},
+    output::{Listing, Selection, done},
 };
 
 #[derive(Debug, Subcommand)]
@@ -23,7 +20,7 @@ pub(crate) enum VhostCommand {
     /// Create a virtual host.
     Create(Create<AddArgs>),
     /// List the virtual hosts with their metadata.
-    List(ListArgs),
+    List(Selection),
     /// Show a virtual host.
     Show(ShowArgs),
     /// Change a virtual host's metadata; options that are not given keep their value.
@@ -47,8 +44,6 @@ pub(crate) struct AddArgs {
     /// The type of a queue that is declared without x-queue-type; existing queues keep theirs
     #[arg(long, value_name = "TYPE", value_parser = ["classic", "quorum"], ignore_case = true)]
     default_queue_type: Option<String>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 impl AddArgs {
@@ -67,26 +62,22 @@ pub(crate) struct DeleteArgs {
     name: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct ShowArgs {
     /// Virtual host name
     name: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(command: VhostCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: VhostCommand, target: Target) -> Result<(), Failure> {
     match command {
-        VhostCommand::Add(args) => add(Verb::Set, args, before).await,
-        VhostCommand::Create(it) => add(it.verb(), it.args, before).await,
-        VhostCommand::Show(args) => show(args, before).await,
-        VhostCommand::Update(args) => update(args, before).await,
-        VhostCommand::Delete(args) => delete(args, before).await,
-        VhostCommand::List(args) => list(args, before).await,
+        VhostCommand::Add(args) => add(Verb::Set, args, target).await,
+        VhostCommand::Create(it) => add(it.verb(), it.args, target).await,
+        VhostCommand::Show(args) => show(args, target).await,
+        VhostCommand::Update(args) => update(args, target).await,
+        VhostCommand::Delete(args) => delete(args, target).await,
+        VhostCommand::List(selection) => list(selection, target).await,
     }
 }
 
@@ -101,9 +92,8 @@ fn path(name: &str) -> String {
     format!("/api/vhosts/{}", segment(name))
 }
 
-async fn add(verb: Verb, args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn add(verb: Verb, args: AddArgs, target: Target) -> Result<(), Failure> {
     let body = args.body();
-    let target = args.target.or(before);
     let name = args.name;
     let (api, path) = (target.http()?, path(&name));
     if !verb
@@ -118,13 +108,12 @@ async fn add(verb: Verb, args: AddArgs, before: TargetArgs) -> Result<(), Failur
     done(target.json, &json!({ "name": name }), &sentence)
 }
 
-async fn update(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn update(args: AddArgs, target: Target) -> Result<(), Failure> {
     let body = args.body();
     if json!(body) == json!({}) {
         let text = "nothing to change: pass --description, --tags or --default-queue-type";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let target = args.target.or(before);
     let (api, path) = (target.http()?, path(&args.name));
     // The request below would create a virtual host whose name is misspelled.
     api.read(&path).await?;
@@ -133,8 +122,7 @@ async fn update(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
     done(target.json, &api.read(&path).await?, &sentence)
 }
 
-async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn delete(args: DeleteArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let name = args.name;
     args.confirm.ask(
@@ -150,14 +138,12 @@ async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
     )
 }
 
-async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn list(selection: Selection, target: Target) -> Result<(), Failure> {
     let vhosts = target.http()?.read("/api/vhosts").await?;
-    listing(decode(&vhosts)?)?.print(&args.selection, target.json)
+    listing(decode(&vhosts)?)?.print(&selection, target.json)
 }
 
-async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn show(args: ShowArgs, target: Target) -> Result<(), Failure> {
     let vhost = target.http()?.read(&path(&args.name)).await?;
     listing(vec![vhost])?.show(&[], target.json)
 }

@@ -10,7 +10,7 @@ use tanda_client::{
 };
 
 use crate::{
-    connect::{Guard, Protocol, Target, TargetArgs, login::Credentials, variable},
+    connect::{Guard, Protocol, Target, login::Credentials, variable},
     failure::{Failure, HOW_TO_GIVE, IS_IT_RUNNING},
 };
 
@@ -28,8 +28,6 @@ pub(crate) struct ConnectorArgs {
     /// TANDA_AMAQUET_NODE_KEY]
     #[arg(long, value_name = "KEY", hide_short_help = true)]
     node_key: Option<String>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 pub(super) struct Connector {
@@ -39,10 +37,8 @@ pub(super) struct Connector {
 }
 
 impl ConnectorArgs {
-    pub(super) fn or(self, before: TargetArgs) -> Result<Connector, Failure> {
-        let target = self
-            .target
-            .with_address(before, Protocol::Amaquet, self.amaquet);
+    pub(super) fn connector(self, target: Target) -> Result<Connector, Failure> {
+        let target = target.with_address(Protocol::Amaquet, self.amaquet);
         Ok(Connector {
             addr: match target.upgrades(Protocol::Amaquet) {
                 true => target.shown_address(Protocol::Amaquet),

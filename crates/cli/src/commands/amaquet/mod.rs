@@ -15,7 +15,7 @@ use std::io::{self, IsTerminal};
 
 use clap::Args;
 
-use crate::{connect::TargetArgs, failure::Failure};
+use crate::{connect::Target, failure::Failure};
 
 const AFTER_HELP: &str = "\
 Without a command, this starts a shell if standard input is a terminal. Otherwise it runs each \
@@ -34,12 +34,12 @@ pub(crate) struct AmaquetArgs {
     #[arg(value_name = "ARGUMENT", allow_negative_numbers = true)]
     arguments: Vec<String>,
     #[command(flatten)]
-    connector: connector::ConnectorArgs,
+    connection: connector::ConnectorArgs,
 }
 
-pub(crate) async fn run(args: AmaquetArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(args: AmaquetArgs, target: Target) -> Result<(), Failure> {
+    let connector = args.connection.connector(target)?;
     let Some(command) = args.command else {
-        let connector = args.connector.or(before)?;
         return if io::stdin().is_terminal() {
             shell::run(connector).await
         } else {
@@ -48,5 +48,5 @@ pub(crate) async fn run(args: AmaquetArgs, before: TargetArgs) -> Result<(), Fai
     };
     let mut words = vec![command];
     words.extend(args.arguments);
-    once::command(&args.connector.or(before)?, &words).await
+    once::command(&connector, &words).await
 }

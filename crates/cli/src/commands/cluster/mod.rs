@@ -17,7 +17,7 @@ use tanda_api::cluster::{Cluster, Placement, RebalancingMode, SetRebalancing};
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    connect::{HttpClient, TargetArgs, decode, queue_path, segment},
+    connect::{HttpClient, Target, decode, queue_path, segment},
     failure::Failure,
     input::ConfirmArgs,
     output::{Progress, done},
@@ -43,7 +43,7 @@ pub(crate) enum ClusterCommand {
     /// Remove a node for good; it can rejoin only with an empty data directory.
     Remove(RemoveArgs),
     /// Raise the cluster version once all nodes are upgraded; they cannot be downgraded afterwards.
-    Finalize(FinalizeArgs),
+    Finalize(ConfirmArgs),
     /// Continue from one stopped node after a majority has lost its data; this may lose messages.
     ForceRecover(force_recover::ForceRecoverArgs),
 }
@@ -53,8 +53,6 @@ pub(crate) struct StatusArgs {
     /// List all queues, however many there are
     #[arg(long)]
     queues: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -64,8 +62,6 @@ pub(crate) struct DrainArgs {
     /// End the drain, so that the node may lead again
     #[arg(long)]
     cancel: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -74,23 +70,19 @@ pub(crate) struct MoveArgs {
     queue: String,
     /// Node ID, as printed by `cluster status`
     node: u64,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RebalanceCommand {
     /// Enable rebalancing.
-    On(TargetArgs),
+    On,
     /// Disable rebalancing until it is enabled again.
-    Off(TargetArgs),
+    Off,
     /// Disable rebalancing for a time.
     Pause {
         /// Length of the pause, such as 30m
         #[arg(value_parser = tanda_text::parse_duration)]
         duration: Duration,
-        #[command(flatten)]
-        target: TargetArgs,
     },
 }
 
@@ -100,36 +92,26 @@ pub(crate) struct RemoveArgs {
     node: u64,
     #[command(flatten)]
     confirm: ConfirmArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-#[derive(Args, Debug)]
-pub(crate) struct FinalizeArgs {
-    #[command(flatten)]
-    confirm: ConfirmArgs,
-    #[command(flatten)]
-    target: TargetArgs,
-}
-
-pub(crate) async fn run(command: ClusterCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: ClusterCommand, target: Target) -> Result<(), Failure> {
     match command {
-        ClusterCommand::Show(args) => status::run(&args.target.or(before), args.queues).await,
-        ClusterCommand::Drain(args) => drain(args, before).await,
-        ClusterCommand::Move(args) => move_leader(args, before).await,
-        ClusterCommand::Rebalance(command) => rebalance(command, before).await,
-        ClusterCommand::ForceRecover(_) if before.has_login_or_vhost() => Err(Failure::Usage(
+        ClusterCommand::Show(args) => status::run(&target, args.queues).await,
+        ClusterCommand::Drain(args) => drain(args, target).await,
+        ClusterCommand::Move(args) => move_leader(args, target).await,
+        ClusterCommand::Rebalance(command) => rebalance(command, target).await,
+        ClusterCommand::ForceRecover(_) if target.has_login_or_vhost() => Err(Failure::Usage(
             "force-recover works on a data directory, and takes no --url, login or --vhost"
                 .to_owned(),
         )),
-        ClusterCommand::ForceRecover(args) => force_recover::run(&args, before.json),
-        ClusterCommand::Remove(args) => remove(args, before).await,
-        ClusterCommand::Finalize(args) => finalize(args, before).await,
+        ClusterCommand::ForceRecover(args) => force_recover::run(&args, target.json),
+        ClusterCommand::Remove(args) => remove(args, target).await,
+        ClusterCommand::Finalize(args) => finalize(args, target).await,
     }
 }
 
-async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
-    let (target, node) = (args.target.or(before), args.node);
+async fn drain(args: DrainArgs, target: Target) -> Result<(), Failure> {
+    let node = args.node;
     let (mut api, path) = (target.http()?, format!("{PATH}/nodes/{node}/drain"));
     api.timeout = CHANGE_TIMEOUT;
     let sentence = if args.cancel {
@@ -143,8 +125,8 @@ async fn drain(args: DrainArgs, before: TargetArgs) -> Result<(), Failure> {
     done(target.json, &document, &sentence)
 }
 
-async fn move_leader(args: MoveArgs, before: TargetArgs) -> Result<(), Failure> {
-    let (mut target, node) = (args.target.or(before), args.node);
+async fn move_leader(args: MoveArgs, mut target: Target) -> Result<(), Failure> {
+    let node = args.node;
     let queue = queue_path(target.take_vhost().as_deref(), &args.queue);
     let mut api = target.http()?;
     // Only the broker knows the default virtual host.
@@ -198,15 +180,12 @@ async fn follow_move(api: &HttpClient, vhost: &str, queue: &str) -> Failure {
     }
 }
 
-async fn rebalance(command: RebalanceCommand, before: TargetArgs) -> Result<(), Failure> {
-    let (target, mode, pause) = match command {
-        RebalanceCommand::On(target) => (target, RebalancingMode::Enabled, None),
-        RebalanceCommand::Off(target) => (target, RebalancingMode::Disabled, None),
-        RebalanceCommand::Pause { duration, target } => {
-            (target, RebalancingMode::Paused, Some(duration))
-        }
+async fn rebalance(command: RebalanceCommand, target: Target) -> Result<(), Failure> {
+    let (mode, pause) = match command {
+        RebalanceCommand::On => (RebalancingMode::Enabled, None),
+        RebalanceCommand::Off => (RebalancingMode::Disabled, None),
+        RebalanceCommand::Pause { duration } => (RebalancingMode::Paused, Some(duration)),
     };
-    let target = target.or(before);
     let sentence = format!("rebalancing is {mode}");
     let pause_ms = pause.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
     let body = SetRebalancing { mode, pause_ms };
@@ -215,8 +194,8 @@ async fn rebalance(command: RebalanceCommand, before: TargetArgs) -> Result<(), 
     done(target.json, &json!(body), &sentence)
 }
 
-async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
-    let (target, node) = (args.target.or(before), args.node);
+async fn remove(args: RemoveArgs, target: Target) -> Result<(), Failure> {
+    let node = args.node;
     let api = target.http()?;
     args.confirm.ask(
         &format!("remove node {node}"),
@@ -238,13 +217,12 @@ async fn remove(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
     done(target.json, &document, &format!("removed node {node}"))
 }
 
-async fn finalize(args: FinalizeArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn finalize(confirm: ConfirmArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let cluster: Cluster = decode(&api.read(PATH).await?)?;
     let version = cluster.newest_version();
     let sentence = if version > cluster.version {
-        args.confirm.ask(
+        confirm.ask(
             "finalize the upgrade",
             &format!(
                 "Raise the cluster to version {version}? Earlier releases then cannot run it."

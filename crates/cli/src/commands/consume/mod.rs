@@ -13,7 +13,7 @@ use tanda_client::{Client, ErrorCode, Subscription, Throttle};
 
 use crate::{
     args::throttle::parse_throttle,
-    connect::{Target, TargetArgs, WhenLost, queue_path},
+    connect::{Target, WhenLost, queue_path},
     failure::Failure,
     input::StopSignals,
 };
@@ -90,15 +90,12 @@ pub(crate) struct ConsumeArgs {
     /// Print only the payloads, each followed by a newline; byte-exact unless printed to a terminal
     #[arg(long, conflicts_with_all = ["json", "exec"])]
     raw: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 /// Default prefetch when printing.
 const PREFETCH: u32 = 100;
 
-pub(crate) async fn run(mut args: ConsumeArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = std::mem::take(&mut args.target).or(before);
+pub(crate) async fn run(mut args: ConsumeArgs, mut target: Target) -> Result<(), Failure> {
     if args.raw && target.json {
         return Err(Failure::Usage(
             "--raw cannot be used with --json".to_owned(),

@@ -13,7 +13,7 @@ use tanda_client::{
 use tokio::{task::JoinSet, time::sleep};
 
 use crate::{
-    connect::{HttpClient, Protocol, Target, TargetArgs, decode, queue_path, segment},
+    connect::{HttpClient, Protocol, Target, decode, queue_path, segment},
     failure::Failure,
     input::StopSignals,
     output::{self, Output},
@@ -61,12 +61,9 @@ pub(crate) struct DemoArgs {
     /// Keep the queues and the exchange
     #[arg(long)]
     keep: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(args: DemoArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+pub(crate) async fn run(args: DemoArgs, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost();
     let mut stop = StopSignals::listen()?;
     let client = target.connect().await?;

@@ -10,7 +10,7 @@ use tanda_text::{Endpoint, redact_url};
 
 use crate::{
     connect::{
-        Guard, Protocol, Target, TargetArgs,
+        Guard, Protocol, Target,
         login::{Credentials, FireLogin},
         segment,
     },
@@ -24,8 +24,6 @@ pub(crate) struct ConnectionArgs {
     /// [env: TANDA_FIREMQ] [default: fire://127.0.0.1:5673]
     #[arg(long, value_name = "URL", hide_short_help = true)]
     firemq: Option<String>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 /// A FireMQ connection and the output format.
@@ -50,15 +48,13 @@ pub(super) struct ListenerConnector {
 }
 
 impl ConnectionArgs {
-    pub(super) async fn open(self, before: TargetArgs) -> Result<Connection, Failure> {
-        self.connector(before)?.connect().await
+    pub(super) async fn open(self, target: Target) -> Result<Connection, Failure> {
+        self.connector(target)?.connect().await
     }
 
     /// Reads the credentials, which may prompt for a password.
-    pub(super) fn connector(self, before: TargetArgs) -> Result<Connector, Failure> {
-        let mut target = self
-            .target
-            .with_address(before, Protocol::FireMq, self.firemq);
+    pub(super) fn connector(self, target: Target) -> Result<Connector, Failure> {
+        let mut target = target.with_address(Protocol::FireMq, self.firemq);
         let vhost = target.take_vhost();
         if target.upgrades(Protocol::FireMq) {
             // Any prompt comes before the command listens for signals.

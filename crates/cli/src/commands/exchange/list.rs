@@ -5,8 +5,8 @@ use serde_json::Value;
 use tanda_api::topology::{Binding, DestinationType, Exchange};
 
 use crate::{
-    args::{list::ListArgs, verb::Object},
-    connect::{TargetArgs, decode, segment},
+    args::verb::Object,
+    connect::{Target, decode, segment},
     failure::Failure,
     output::{Listing, Selection},
     resources::lists::{flags, list_path},
@@ -16,8 +16,6 @@ use crate::{
 pub(crate) struct ShowArgs {
     /// Exchange name
     name: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -26,19 +24,16 @@ pub(crate) struct BindingsArgs {
     exchange: Option<String>,
     #[command(flatten)]
     selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+pub(super) async fn list(selection: Selection, mut target: Target) -> Result<(), Failure> {
     let path = list_path("exchanges", target.take_vhost().as_deref());
     let exchanges = target.http()?.read(&path).await?;
-    listing(decode(&exchanges)?)?.print(&args.selection, target.json)
+    listing(decode(&exchanges)?)?.print(&selection, target.json)
 }
 
-pub(super) async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
-    let (name, mut target) = (&args.name, args.target.or(before));
+pub(super) async fn show(args: ShowArgs, mut target: Target) -> Result<(), Failure> {
+    let name = &args.name;
     let all = list_path("exchanges", Some(&target.take_vhost_or_default().await?));
     let found = target
         .http()?
@@ -80,8 +75,7 @@ fn listing(exchanges: Vec<Value>) -> Result<Listing, Failure> {
     Ok(listing)
 }
 
-pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+pub(super) async fn bindings(args: BindingsArgs, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost();
     let http = target.http()?;
     let bindings = http.read(&list_path("bindings", vhost.as_deref())).await?;

@@ -9,7 +9,7 @@ use tanda_client::fire::{
 
 use super::{Connection, ConnectionArgs, refused};
 use crate::{
-    connect::TargetArgs,
+    connect::Target,
     failure::Failure,
     input::{StopSignals, lines::LineArgs, messages::Input},
     output::{Output, done},
@@ -67,7 +67,7 @@ pub(crate) struct ListenArgs {
     connection: ConnectionArgs,
 }
 
-pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn send(args: SendArgs, target: Target) -> Result<(), Failure> {
     let mut headers = Fields::new();
     for (name, value) in &args.header {
         headers = headers.set(name.as_str(), value.as_str());
@@ -77,7 +77,7 @@ pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failu
     if !args.allow_unroutable {
         template = template.mandatory();
     }
-    let Connection { fire, json } = args.connection.open(before).await?;
+    let Connection { fire, json } = args.connection.open(target).await?;
     // Read input only after the login, which may prompt for a password.
     let mut input = Input::of(args.messages, Vec::new(), args.lines);
     let mut sent = Sent::default();
@@ -152,9 +152,9 @@ impl Sent {
     }
 }
 
-pub(super) async fn listen(args: ListenArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn listen(args: ListenArgs, target: Target) -> Result<(), Failure> {
     // Prompt before installing the signal handlers, so that Ctrl-C aborts a password prompt.
-    let connector = args.connection.connector(before)?;
+    let connector = args.connection.connector(target)?;
     let mut signals = StopSignals::listen()?;
     let Connection { fire, json } = tokio::select! {
         connection = connector.connect() => connection?,

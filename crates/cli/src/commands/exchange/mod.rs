@@ -10,12 +10,10 @@ use clap::Subcommand;
 use tanda_client::fire::{ReplyCode, RequestError};
 
 use crate::{
-    args::{
-        list::ListArgs,
-        verb::{Create, Verb},
-    },
-    connect::TargetArgs,
+    args::verb::{Create, Verb},
+    connect::Target,
     failure::Failure,
+    output::Selection,
 };
 use connect::{Connection, ConnectionArgs};
 
@@ -24,7 +22,7 @@ pub(crate) enum ExchangeCommand {
     /// Create an exchange.
     Create(Create<topology::DeclareArgs>),
     /// List exchanges.
-    List(ListArgs),
+    List(Selection),
     /// Show an exchange.
     Show(list::ShowArgs),
     /// List bindings.
@@ -43,18 +41,18 @@ pub(crate) enum ExchangeCommand {
     Listen(messages::ListenArgs),
 }
 
-pub(crate) async fn run(command: ExchangeCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: ExchangeCommand, target: Target) -> Result<(), Failure> {
     match command {
-        ExchangeCommand::List(args) => list::list(args, before).await,
-        ExchangeCommand::Bindings(args) => list::bindings(args, before).await,
-        ExchangeCommand::Declare(args) => topology::declare(Verb::Set, args, before).await,
-        ExchangeCommand::Create(it) => topology::declare(it.verb(), it.args, before).await,
-        ExchangeCommand::Show(args) => list::show(args, before).await,
-        ExchangeCommand::Delete(args) => topology::delete(args, before).await,
-        ExchangeCommand::Bind(args) => topology::bind(args, before).await,
-        ExchangeCommand::Unbind(args) => topology::unbind(args, before).await,
-        ExchangeCommand::Send(args) => messages::send(args, before).await,
-        ExchangeCommand::Listen(args) => messages::listen(args, before).await,
+        ExchangeCommand::List(selection) => list::list(selection, target).await,
+        ExchangeCommand::Bindings(args) => list::bindings(args, target).await,
+        ExchangeCommand::Declare(args) => topology::declare(Verb::Set, args, target).await,
+        ExchangeCommand::Create(it) => topology::declare(it.verb(), it.args, target).await,
+        ExchangeCommand::Show(args) => list::show(args, target).await,
+        ExchangeCommand::Delete(args) => topology::delete(args, target).await,
+        ExchangeCommand::Bind(args) => topology::bind(args, target).await,
+        ExchangeCommand::Unbind(args) => topology::unbind(args, target).await,
+        ExchangeCommand::Send(args) => messages::send(args, target).await,
+        ExchangeCommand::Listen(args) => messages::listen(args, target).await,
     }
 }
 

@@ -7,7 +7,7 @@ use tanda_client::fire::{Binding, Exchange, Fields, ReplyCode};
 use super::{Connection, ConnectionArgs, refused};
 use crate::{
     args::verb::{Object, Verb},
-    connect::TargetArgs,
+    connect::Target,
     failure::Failure,
     output::done,
 };
@@ -124,13 +124,9 @@ impl DeclareArgs {
     }
 }
 
-pub(super) async fn declare(
-    verb: Verb,
-    args: DeclareArgs,
-    before: TargetArgs,
-) -> Result<(), Failure> {
+pub(super) async fn declare(verb: Verb, args: DeclareArgs, target: Target) -> Result<(), Failure> {
     let arguments = args.arguments()?;
-    let connection = args.connection.open(before).await?;
+    let connection = args.connection.open(target).await?;
     let name = args.name.as_str();
     let exists = async {
         match connection.fire.check_exchange(name).await {
@@ -175,8 +171,8 @@ pub(super) async fn declare(
     end(connection, &json!({ "exchange": args.name }), &sentence).await
 }
 
-pub(super) async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
-    let connection = args.connection.open(before).await?;
+pub(super) async fn delete(args: DeleteArgs, target: Target) -> Result<(), Failure> {
+    let connection = args.connection.open(target).await?;
     let name = args.name.as_str();
     let deleted = if args.if_unused {
         connection.fire.delete_unused_exchange(name).await
@@ -188,19 +184,19 @@ pub(super) async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), F
     end(connection, &json!({ "exchange": name }), &sentence).await
 }
 
-pub(super) async fn bind(args: BindArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn bind(args: BindArgs, target: Target) -> Result<(), Failure> {
     let binding = args.binding();
     let (text, facts) = (args.text(), args.facts());
-    let connection = args.connection.open(before).await?;
+    let connection = args.connection.open(target).await?;
     let bound = connection.fire.bind(binding).await;
     bound.map_err(|error| refused(&format!("bind {text}"), &error))?;
     end(connection, &facts, &format!("bound {text}")).await
 }
 
-pub(super) async fn unbind(args: BindArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn unbind(args: BindArgs, target: Target) -> Result<(), Failure> {
     let binding = args.binding();
     let (text, facts) = (args.text(), args.facts());
-    let connection = args.connection.open(before).await?;
+    let connection = args.connection.open(target).await?;
     let unbound = connection.fire.unbind(binding).await;
     unbound.map_err(|error| refused(&format!("unbind {text}"), &error))?;
     end(connection, &facts, &format!("unbound {text}")).await

@@ -38,7 +38,7 @@ use self::{
     transfer::Context,
 };
 use crate::{
-    connect::TargetArgs,
+    connect::Target,
     failure::Failure,
     input::{ConfirmArgs, StopSignals},
     output::Output,
@@ -71,12 +71,9 @@ pub(crate) struct MigrateArgs {
     plan: PlanArgs,
     #[command(flatten)]
     confirm: ConfirmArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(args: MigrateArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+pub(crate) async fn run(args: MigrateArgs, mut target: Target) -> Result<(), Failure> {
     let (vhost, is_json) = (target.take_vhost(), target.json);
     let (address, http) = (args.source.resolve()?, target.http()?);
     http.check_broker().await?;

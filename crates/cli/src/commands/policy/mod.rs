@@ -13,7 +13,7 @@ use tanda_api::policy::{Policy, PolicyStatus};
 
 use crate::{
     args::verb::{Create, Verb},
-    connect::{HttpClient, TargetArgs, decode, segment},
+    connect::{HttpClient, Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
     output::{Cell, Listing, Output, Selection, cells, done},
@@ -67,8 +67,6 @@ struct ScopeArgs {
     /// Use an operator policy, which caps the limits of policies and queue arguments
     #[arg(long)]
     operator: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -78,22 +76,20 @@ pub(crate) struct ListArgs {
     operator: bool,
     #[command(flatten)]
     selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(command: PolicyCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: PolicyCommand, target: Target) -> Result<(), Failure> {
     match command {
-        PolicyCommand::Set(args) => write::set(Verb::Set, *args, before).await,
-        PolicyCommand::Create(it) => write::set(it.verb(), it.args, before).await,
-        PolicyCommand::Update(args) => write::update(*args, before).await,
-        PolicyCommand::List(args) => list(args, before).await,
+        PolicyCommand::Set(args) => write::set(Verb::Set, *args, target).await,
+        PolicyCommand::Create(it) => write::set(it.verb(), it.args, target).await,
+        PolicyCommand::Update(args) => write::update(*args, target).await,
+        PolicyCommand::List(args) => list(args, target).await,
         PolicyCommand::Show(args) => {
-            let policy = Remote::new(args.name, args.scope, before).await?;
+            let policy = Remote::new(args.name, args.scope, target).await?;
             policy.print(&policy.status().await?)
         }
         PolicyCommand::Delete(args) => {
-            let policy = Remote::new(args.name, args.scope, before).await?;
+            let policy = Remote::new(args.name, args.scope, target).await?;
             if args.dry_run {
                 policy.status().await?;
                 return policy.dry_run("clear", &json!({})).await;
@@ -103,8 +99,7 @@ pub(crate) async fn run(command: PolicyCommand, before: TargetArgs) -> Result<()
     }
 }
 
-async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+async fn list(args: ListArgs, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost().map(|it| format!("/{}", segment(&it)));
     let api = target.http()?;
     let columns = &[
@@ -161,8 +156,7 @@ struct Remote {
 }
 
 impl Remote {
-    async fn new(name: String, scope: ScopeArgs, before: TargetArgs) -> Result<Self, Failure> {
-        let mut target = scope.target.or(before);
+    async fn new(name: String, scope: ScopeArgs, mut target: Target) -> Result<Self, Failure> {
         let vhost = target.take_vhost_or_default().await?;
         Ok(Self {
             api: target.http()?,

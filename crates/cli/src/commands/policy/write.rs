@@ -10,7 +10,7 @@ use crate::{
         settings::{Given, Setting, parse_name},
         verb::{Object, Verb},
     },
-    connect::{TargetArgs, decode, queue_path, segment},
+    connect::{Target, decode, queue_path, segment},
     failure::Failure,
     input::ConfirmArgs,
     resources::{effective_settings::Effective, losses},
@@ -66,7 +66,7 @@ struct CommonArgs {
     scope: ScopeArgs,
 }
 
-pub(super) async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn set(verb: Verb, args: SetArgs, target: Target) -> Result<(), Failure> {
     let (common, name) = (args.common, args.name.as_str());
     let definition = common.definition.build()?;
     if definition.is_empty() {
@@ -83,7 +83,7 @@ pub(super) async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result
         definition,
         ..Policy::default()
     };
-    let policy = Remote::new(name.to_owned(), common.scope, before).await?;
+    let policy = Remote::new(name.to_owned(), common.scope, target).await?;
     let change = Change::begin(policy, common.dry_run).await?;
     let exists = async { Ok(change.stored.is_some()) };
     if verb
@@ -102,7 +102,7 @@ pub(super) async fn set(verb: Verb, args: SetArgs, before: TargetArgs) -> Result
     Ok(())
 }
 
-pub(super) async fn update(args: UpdateArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn update(args: UpdateArgs, target: Target) -> Result<(), Failure> {
     let (common, name) = (args.common, args.name.as_str());
     let keys = common.definition.build()?;
     let has_option =
@@ -111,7 +111,7 @@ pub(super) async fn update(args: UpdateArgs, before: TargetArgs) -> Result<(), F
         let text = "nothing to change: pass a key, --unset, --pattern, --apply-to or --priority";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let policy = Remote::new(name.to_owned(), common.scope, before).await?;
+    let policy = Remote::new(name.to_owned(), common.scope, target).await?;
     let change = Change::begin(policy, common.dry_run).await?;
     let mut old = change.stored.clone().ok_or_else(|| {
         Object {

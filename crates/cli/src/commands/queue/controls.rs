@@ -8,7 +8,7 @@ use tanda_api::{controls::Controls, queue::Details};
 use tanda_text::durations;
 
 use crate::{
-    connect::{TargetArgs, decode, queue_path, segment},
+    connect::{Target, decode, queue_path, segment},
     failure::Failure,
     output::done,
     text::{counted, note},
@@ -22,8 +22,6 @@ pub(crate) struct Subject {
     /// Act only on this fairness key; '' selects the messages without one
     #[arg(long, value_name = "KEY")]
     fairness_key: Option<String>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -51,8 +49,6 @@ pub(crate) struct LimitArgs {
     /// The key's weight; `none` restores the weight of its messages
     #[arg(long, value_parser = Override::parse)]
     weight: Option<Override>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 /// `None` removes the key's own value.
@@ -69,7 +65,7 @@ impl Override {
     }
 }
 
-pub(super) async fn pause(args: PauseArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn pause(args: PauseArgs, target: Target) -> Result<(), Failure> {
     let ms = args
         .duration
         .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
@@ -79,15 +75,15 @@ pub(super) async fn pause(args: PauseArgs, before: TargetArgs) -> Result<(), Fai
     let sentence = format!("paused {}{time}", args.subject.text());
     let body = Map::from_iter([("duration_ms".to_owned(), json!(ms))]);
     args.subject
-        .change(before, "pause", body, &sentence)
+        .change(target, "pause", body, &sentence)
         .await
         .map(drop)
 }
 
-pub(super) async fn resume(subject: Subject, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn resume(subject: Subject, target: Target) -> Result<(), Failure> {
     let sentence = format!("{} is not paused now", subject.text());
     let left = subject
-        .change(before, "resume", Map::new(), &sentence)
+        .change(target, "resume", Map::new(), &sentence)
         .await?;
     let keys = left
         .fairness_keys
@@ -103,17 +99,16 @@ pub(super) async fn resume(subject: Subject, before: TargetArgs) -> Result<(), F
     Ok(())
 }
 
-pub(super) async fn limit(args: LimitArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn limit(args: LimitArgs, target: Target) -> Result<(), Failure> {
     let subject = Subject {
         name: args.name,
         fairness_key: Some(args.fairness_key),
-        target: args.target,
     };
     let given = [("limit", args.limit), ("weight", args.weight)].into_iter();
     let body = given.filter_map(|(name, value)| Some((name.to_owned(), json!(value?.0))));
     let sentence = format!("updated {}", subject.text());
     subject
-        .change(before, "limit", body.collect(), &sentence)
+        .change(target, "limit", body.collect(), &sentence)
         .await
         .map(drop)
 }
@@ -129,12 +124,11 @@ impl Subject {
     /// Sends the change, prints the result, and returns the queue's new controls.
     async fn change(
         self,
-        before: TargetArgs,
+        mut target: Target,
         verb: &str,
         mut body: Map<String, Value>,
         sentence: &str,
     ) -> Result<Controls, Failure> {
-        let mut target = self.target.or(before);
         let path = queue_path(target.take_vhost().as_deref(), &self.name);
         let api = target.http()?;
         // Only the broker knows the login's default virtual host.

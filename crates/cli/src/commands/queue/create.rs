@@ -15,7 +15,7 @@ use crate::{
         settings::{Given, NewQueue, Setting, SettingFlags},
         verb::{Create, Object},
     },
-    connect::{Target, TargetArgs, decode},
+    connect::{Target, decode},
     failure::Failure,
     output::done,
     resources::effective_settings::Effective,
@@ -28,16 +28,13 @@ pub(crate) struct CreateArgs {
     name: String,
     #[command(flatten)]
     settings: SettingFlags<NewQueue>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(command: Create<CreateArgs>, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(command: Create<CreateArgs>, mut target: Target) -> Result<(), Failure> {
     let Create { if_absent, args } = command;
     let (name, mut given) = (args.name.as_str(), args.settings.load()?);
     given.retain(|_, value| !value.is_null());
     check_ordering(&given).map_err(|text| Failure::Usage(text.to_owned()))?;
-    let mut target = args.target.or(before);
     let route = Route::choose(&mut target, name, fila_settings::creation(name, &given)).await?;
     let created = match route.send(Method::POST, &given).await? {
         Sent::Applied(settings) => Some(decode(&settings)?),

@@ -6,7 +6,7 @@ use serde_json::json;
 use tanda_api::dead_letters::DeadLetterGroups;
 
 use crate::{
-    connect::{HttpClient, TargetArgs, decode, queue_path, segment},
+    connect::{HttpClient, Target, decode, queue_path, segment},
     failure::Failure,
     output::Output,
     resources::dead_letters::{DEAD_LETTER_SUFFIX, Source, SourceFinder, Subset},
@@ -29,12 +29,9 @@ pub(crate) struct DeadLettersArgs {
     /// Count only the dead letters in the named queue that left this queue last
     #[arg(long, value_name = "QUEUE")]
     origin: Option<String>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: DeadLettersArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+pub(super) async fn run(args: DeadLettersArgs, mut target: Target) -> Result<(), Failure> {
     let (vhost, api) = (target.take_vhost(), target.http()?);
     let finder = SourceFinder {
         api: &api,

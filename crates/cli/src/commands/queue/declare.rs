@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     args::settings::{Given, Setting, ValueType},
-    connect::{TargetArgs, queue_path, segment},
+    connect::{Target, queue_path, segment},
     failure::Failure,
     output::done,
     resources::effective_settings::Effective,
@@ -31,11 +31,9 @@ pub(crate) struct DeclareArgs {
     /// JSON if it parses, and otherwise text
     #[arg(long = "arg", value_name = "NAME=VALUE", value_parser = parse_argument)]
     arguments: Vec<(String, Value)>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: DeclareArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: DeclareArgs, mut target: Target) -> Result<(), Failure> {
     let kind = args
         .kind
         .map(|it| ("x-queue-type".to_owned(), it.to_ascii_lowercase().into()));
@@ -45,7 +43,6 @@ pub(super) async fn run(args: DeclareArgs, before: TargetArgs) -> Result<(), Fai
             return Err(Failure::Usage(format!("{key} is given twice; remove one")));
         }
     }
-    let mut target = args.target.or(before);
     let vhost = target.take_vhost_or_default().await?;
     let path = format!("/api/queues/{}/{}", segment(&vhost), segment(&args.name));
     let queue = json!({

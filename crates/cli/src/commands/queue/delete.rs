@@ -6,7 +6,7 @@ use tanda_api::queue::Details;
 use tanda_client::ErrorCode;
 
 use crate::{
-    connect::{Target, TargetArgs, decode, queue_path, segment},
+    connect::{Target, decode, queue_path, segment},
     failure::Failure,
     input::ConfirmArgs,
     output::done,
@@ -19,13 +19,10 @@ pub(crate) struct DeleteArgs {
     name: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: DeleteArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.name;
-    let mut target = args.target.or(before);
     let vhost = target.take_vhost();
     if vhost.is_some() || target.is_user() {
         return over_http(&target, vhost.as_deref(), &name, args.confirm).await;

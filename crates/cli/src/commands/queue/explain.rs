@@ -6,7 +6,7 @@ use tanda_client::MessageId;
 use tanda_text::escape_controls;
 
 use crate::{
-    connect::{TargetArgs, decode, queue_path},
+    connect::{Target, decode, queue_path},
     failure::Failure,
     output::{Output, json_or_text},
 };
@@ -17,13 +17,10 @@ pub(crate) struct ExplainArgs {
     name: String,
     /// Message ID, as printed by `send`
     message: Option<MessageId>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: ExplainArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.name;
-    let mut target = args.target.or(before);
     let vhost = target.take_vhost();
     let query = args.message.map(|id| format!("?message={id}"));
     let queue = queue_path(vhost.as_deref(), &name);

@@ -13,7 +13,7 @@ use tanda_api::{
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    connect::{Target, TargetArgs, decode},
+    connect::{Target, decode},
     failure::Failure,
     output::{Listing, Selection, cells},
     resources::lists::{flags, list_path},
@@ -30,8 +30,6 @@ Without it, lists the queues of the virtual host that Fila serves.")]
 pub(crate) struct ListArgs {
     #[command(flatten)]
     selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Serialize)]
@@ -47,8 +45,7 @@ struct Row {
     controls: Option<ControlSummary>,
 }
 
-pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+pub(super) async fn run(args: ListArgs, mut target: Target) -> Result<(), Failure> {
     if let Some(vhost) = target.take_vhost() {
         let listing = of_vhost(&vhost, &target).await?;
         return print(&listing, &args.selection, target.json);

@@ -19,7 +19,7 @@ mod update;
 
 use clap::Subcommand;
 
-use crate::{args::verb::Create, connect::TargetArgs, failure::Failure};
+use crate::{args::verb::Create, connect::Target, failure::Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
@@ -54,21 +54,21 @@ pub(crate) enum QueueCommand {
     Explain(explain::ExplainArgs),
 }
 
-pub(crate) async fn run(command: QueueCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: QueueCommand, target: Target) -> Result<(), Failure> {
     match command {
-        QueueCommand::Create(args) => create::run(*args, before).await,
-        QueueCommand::Declare(args) => declare::run(args, before).await,
-        QueueCommand::Update(args) => update::run(*args, before).await,
-        QueueCommand::List(args) => list::run(args, before).await,
-        QueueCommand::Show(args) => show::run(args, before).await,
-        QueueCommand::Peek(args) => peek::run(args, before).await,
-        QueueCommand::DeadLetters(args) => dead_letters::run(args, before).await,
-        QueueCommand::Delete(args) => delete::run(args, before).await,
-        QueueCommand::Purge(args) => purge::run(args, before).await,
-        QueueCommand::Remove(args) => remove::run(args, before).await,
-        QueueCommand::Pause(args) => controls::pause(args, before).await,
-        QueueCommand::Resume(args) => controls::resume(args, before).await,
-        QueueCommand::Limit(args) => controls::limit(args, before).await,
-        QueueCommand::Explain(args) => explain::run(args, before).await,
+        QueueCommand::Create(args) => create::run(*args, target).await,
+        QueueCommand::Declare(args) => declare::run(args, target).await,
+        QueueCommand::Update(args) => update::run(*args, target).await,
+        QueueCommand::List(args) => list::run(args, target).await,
+        QueueCommand::Show(args) => show::run(args, target).await,
+        QueueCommand::Peek(args) => peek::run(args, target).await,
+        QueueCommand::DeadLetters(args) => dead_letters::run(args, target).await,
+        QueueCommand::Delete(args) => delete::run(args, target).await,
+        QueueCommand::Purge(args) => purge::run(args, target).await,
+        QueueCommand::Remove(args) => remove::run(args, target).await,
+        QueueCommand::Pause(args) => controls::pause(args, target).await,
+        QueueCommand::Resume(args) => controls::resume(args, target).await,
+        QueueCommand::Limit(args) => controls::limit(args, target).await,
+        QueueCommand::Explain(args) => explain::run(args, target).await,
     }
 }

@@ -4,7 +4,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::{
-    connect::{TargetArgs, queue_path},
+    connect::{Target, queue_path},
     failure::Failure,
     output::Output,
     resources::messages::{FilterArgs, lines, read_page},
@@ -32,12 +32,9 @@ pub(crate) struct PeekArgs {
     payload_bytes: u32,
     #[command(flatten)]
     filter: FilterArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: PeekArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+pub(super) async fn run(args: PeekArgs, mut target: Target) -> Result<(), Failure> {
     let queue = queue_path(target.take_vhost().as_deref(), &args.name);
     let api = target.http()?;
     let (bytes, filter) = (args.payload_bytes, args.filter.query());

@@ -4,7 +4,7 @@ use clap::Args;
 use tanda_api::queue::{Details, Purged};
 
 use crate::{
-    connect::{TargetArgs, decode, queue_path},
+    connect::{Target, decode, queue_path},
     failure::Failure,
     input::ConfirmArgs,
     output::json_or_text,
@@ -17,13 +17,10 @@ pub(crate) struct PurgeArgs {
     name: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: PurgeArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.name;
-    let mut target = args.target.or(before);
     let vhost = target.take_vhost();
     let api = target.http()?;
     let path = queue_path(vhost.as_deref(), &name);

@@ -7,7 +7,7 @@ use serde_json::Value;
 use tanda_api::removal::{Removal, StartRemoval};
 
 use crate::{
-    connect::{TargetArgs, decode, queue_path},
+    connect::{Target, decode, queue_path},
     failure::Failure,
     input::ConfirmArgs,
     output::Output,
@@ -41,17 +41,15 @@ pub(crate) struct RemoveArgs {
     confirm: ConfirmArgs,
     #[command(flatten)]
     filter: FilterArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: RemoveArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Failure> {
     if args.filter == FilterArgs::default() && !args.cancel {
         let text = "this command removes matching messages, not the queue itself; select them with \
                     --fairness-key, --state, --header, --contains, --reason or --error";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let (mut target, name) = (args.target.or(before), args.name);
+    let name = args.name;
     let path = queue_path(target.take_vhost().as_deref(), &name);
     let removals = Jobs::new(target.http()?, &path, "removal");
     if args.cancel {

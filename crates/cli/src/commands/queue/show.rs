@@ -8,7 +8,7 @@ use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
 use super::{declaration::Declaration, ledger};
 use crate::{
-    connect::{Target, TargetArgs, decode, queue_path},
+    connect::{Target, decode, queue_path},
     failure::Failure,
     output::Output,
     resources::{
@@ -29,13 +29,10 @@ pub(crate) struct ShowArgs {
     /// Also print the queue's scripts
     #[arg(long)]
     show_scripts: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.name;
-    let mut target = args.target.or(before);
     let vhost = target.take_vhost();
     let path = queue_path(vhost.as_deref(), &name);
     let api = target.http()?;

@@ -14,7 +14,7 @@ use crate::{
         settings::{Given, QueueChange, Setting, SettingFlags, parse_name},
         verb::Object,
     },
-    connect::{Target, TargetArgs, decode, queue_path},
+    connect::{Target, decode, queue_path},
     failure::Failure,
     input::ConfirmArgs,
     output::done,
@@ -44,11 +44,9 @@ pub(crate) struct UpdateArgs {
     confirm: ConfirmArgs,
     #[command(flatten)]
     settings: SettingFlags<QueueChange>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: UpdateArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: UpdateArgs, mut target: Target) -> Result<(), Failure> {
     let (name, mut given, mut unset) = (args.name.as_str(), args.settings.load()?, args.unset);
     unset.extend(args.remove_on_enqueue.then_some(Setting::OnEnqueue));
     unset.extend(args.remove_on_failure.then_some(Setting::OnFailure));
@@ -68,7 +66,6 @@ pub(super) async fn run(args: UpdateArgs, before: TargetArgs) -> Result<(), Fail
                     the settings";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let mut target = args.target.or(before);
     if args.dry_run {
         return dry_run(target, name, &given).await;
     }

@@ -10,7 +10,7 @@ use tanda_api::redrive::{self, Job, Start, State};
 use tanda_client::admin::Reclassify;
 
 use crate::{
-    connect::{TargetArgs, decode, queue_path},
+    connect::{Target, decode, queue_path},
     failure::Failure,
     output::{Selection, json_or_text},
     resources::{
@@ -46,8 +46,6 @@ pub(crate) struct RedriveArgs {
     job: JobArgs,
     #[command(flatten)]
     selection: Selection,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 /// The flags that need the HTTP API.
@@ -107,13 +105,12 @@ impl Mode {
     }
 }
 
-pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(args: RedriveArgs, mut target: Target) -> Result<(), Failure> {
     if args.selection.is_given() && !args.job.list {
         let text = "--filter, --sort, --reverse and --limit need --list; select the messages to \
                     move with --count, --header or --contains";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let mut target = args.target.or(before);
     let (flags, name) = (args.job, args.queue);
     let dlq = match flags.names_source(&name) {
         true => name.clone(),

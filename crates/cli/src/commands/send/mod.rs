@@ -8,7 +8,7 @@ use clap::Args;
 use tanda_client::{Client, ErrorCode, Message};
 
 use crate::{
-    connect::TargetArgs,
+    connect::Target,
     failure::Failure,
     input::{
         lines::LineArgs,
@@ -55,12 +55,9 @@ pub(crate) struct SendArgs {
     /// Do not print the IDs
     #[arg(long, short)]
     quiet: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(mut args: SendArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = std::mem::take(&mut args.target).or(before);
+pub(crate) async fn run(args: SendArgs, target: Target) -> Result<(), Failure> {
     let given = args.messages.len() + args.file.len();
     if args.idempotency_key.is_some() && given != 1 {
         return Err(Failure::Usage(

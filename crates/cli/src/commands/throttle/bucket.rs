@@ -5,8 +5,7 @@ use tanda_client::admin::BucketId;
 
 use super::{bucket_json, bucket_name, counts, next_capacity};
 use crate::{
-    connect::TargetArgs, failure::Failure, output::Output, resources::throttles::limit,
-    text::grouped,
+    connect::Target, failure::Failure, output::Output, resources::throttles::limit, text::grouped,
 };
 
 #[derive(Args, Debug)]
@@ -23,13 +22,10 @@ pub(crate) struct BucketArgs {
     /// Show the bucket shared by messages that lack the key
     #[arg(long, conflicts_with = "values")]
     shared: bool,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: BucketArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: BucketArgs, target: Target) -> Result<(), Failure> {
     let throttle = args.name;
-    let target = args.target.or(before);
     let admin = target.connect().await?.admin();
     let failed = |error| Failure::request(format!("read throttle {throttle:?}"), &error);
     let summary = admin

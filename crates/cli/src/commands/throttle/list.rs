@@ -4,18 +4,17 @@ use serde_json::json;
 use tanda_api::throttle::ThrottleList;
 
 use crate::{
-    args::{list::ListArgs, verb::Object},
-    connect::{TargetArgs, decode, segment},
+    args::verb::Object,
+    connect::{Target, decode, segment},
     failure::Failure,
-    output::{Listing, cells},
+    output::{Listing, Selection, cells},
     resources::throttles::{limits, summaries},
     text::key_parts,
 };
 
 const PATH: &str = "/api/tanda/throttles";
 
-pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let mut target = args.target.or(before);
+pub(super) async fn run(selection: Selection, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost();
     let api = target.http()?;
     let mut listing = Listing::new(
@@ -60,5 +59,5 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
         }
         .missing());
     }
-    listing.print(&args.selection, target.json)
+    listing.print(&selection, target.json)
 }

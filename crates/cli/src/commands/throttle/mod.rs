@@ -10,16 +10,16 @@ use tanda_client::admin::{BucketId, BucketStats, ThrottleSummary};
 use tanda_text::durations;
 
 use crate::{
-    args::list::ListArgs,
-    connect::TargetArgs,
+    connect::Target,
     failure::Failure,
+    output::Selection,
     text::{grouped, printable, timestamps},
 };
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ThrottleCommand {
     /// List the throttles of consumers, queues and policies.
-    List(ListArgs),
+    List(Selection),
     /// Show a throttle and the buckets with the most throttled messages.
     #[command(visible_alias = "stats")]
     Show(show::ShowArgs),
@@ -27,11 +27,11 @@ pub(crate) enum ThrottleCommand {
     Bucket(bucket::BucketArgs),
 }
 
-pub(crate) async fn run(command: ThrottleCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: ThrottleCommand, target: Target) -> Result<(), Failure> {
     match command {
-        ThrottleCommand::List(args) => list::run(args, before).await,
-        ThrottleCommand::Show(args) => show::run(args, before).await,
-        ThrottleCommand::Bucket(args) => bucket::run(args, before).await,
+        ThrottleCommand::List(selection) => list::run(selection, target).await,
+        ThrottleCommand::Show(args) => show::run(args, target).await,
+        ThrottleCommand::Bucket(args) => bucket::run(args, target).await,
     }
 }
 

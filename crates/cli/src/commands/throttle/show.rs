@@ -7,7 +7,7 @@ use tanda_text::durations;
 
 use super::{bucket_json, bucket_name, counts, room};
 use crate::{
-    connect::TargetArgs,
+    connect::Target,
     failure::Failure,
     output::Output,
     resources::throttles::{limits, summary_json},
@@ -21,13 +21,10 @@ pub(crate) struct ShowArgs {
     /// Number of buckets to show, those with the most throttled messages first
     #[arg(long, value_name = "N", default_value_t = 10)]
     top: u32,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(super) async fn run(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: ShowArgs, target: Target) -> Result<(), Failure> {
     let name = args.name;
-    let target = args.target.or(before);
     let admin = target.connect().await?.admin();
     let stats = admin
         .throttle_stats(&name, args.top)

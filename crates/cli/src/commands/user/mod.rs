@@ -12,14 +12,11 @@ use tanda_api::{
 use password::PasswordArgs;
 
 use crate::{
-    args::{
-        list::ListArgs,
-        verb::{Create, Object, Verb},
-    },
-    connect::{TargetArgs, decode, segment},
+    args::verb::{Create, Object, Verb},
+    connect::{Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Listing, done},
+    output::{Listing, Selection, done},
     resources::health,
 };
 
@@ -32,7 +29,7 @@ The command prompts for the password, or reads it from standard input if that is
   tanda user create anna --tag monitoring < anna.password")]
     Create(Create<UserArgs>),
     /// List the users.
-    List(ListArgs),
+    List(Selection),
     /// Show a user.
     Show(ShowArgs),
     /// Replace a user's tags or password; --tag '' removes all tags.
@@ -60,8 +57,6 @@ pub(crate) struct UserArgs {
     no_password: bool,
     #[command(flatten)]
     password: PasswordArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -70,16 +65,12 @@ pub(crate) struct DeleteArgs {
     name: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct ShowArgs {
     /// User name
     name: String,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -88,8 +79,6 @@ pub(crate) struct SetPasswordArgs {
     name: String,
     #[command(flatten)]
     password: PasswordArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -98,8 +87,6 @@ pub(crate) struct SetTagsArgs {
     name: String,
     /// New tags; omit to remove all tags
     tags: Vec<String>,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
 #[derive(Args, Debug)]
@@ -108,20 +95,18 @@ pub(crate) struct AuthenticateArgs {
     name: String,
     #[command(flatten)]
     password: PasswordArgs,
-    #[command(flatten)]
-    target: TargetArgs,
 }
 
-pub(crate) async fn run(command: UserCommand, before: TargetArgs) -> Result<(), Failure> {
+pub(crate) async fn run(command: UserCommand, target: Target) -> Result<(), Failure> {
     match command {
-        UserCommand::Create(it) => create(it.verb(), it.args, before).await,
-        UserCommand::Show(args) => show(args, before).await,
-        UserCommand::Update(args) => update(args, before).await,
-        UserCommand::Delete(args) => delete(args, before).await,
-        UserCommand::List(args) => list(args, before).await,
-        UserCommand::SetPassword(args) => set_password(args, before).await,
-        UserCommand::SetTags(args) => set_tags(args, before).await,
-        UserCommand::Authenticate(args) => authenticate(args, before).await,
+        UserCommand::Create(it) => create(it.verb(), it.args, target).await,
+        UserCommand::Show(args) => show(args, target).await,
+        UserCommand::Update(args) => update(args, target).await,
+        UserCommand::Delete(args) => delete(args, target).await,
+        UserCommand::List(selection) => list(selection, target).await,
+        UserCommand::SetPassword(args) => set_password(args, target).await,
+        UserCommand::SetTags(args) => set_tags(args, target).await,
+        UserCommand::Authenticate(args) => authenticate(args, target).await,
     }
 }
 
@@ -144,8 +129,7 @@ fn with_tags(tags: &[String]) -> PutUser {
     }
 }
 
-async fn create(verb: Verb, args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn create(verb: Verb, args: UserArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
     // Otherwise a typo could change another user's password.
@@ -176,8 +160,7 @@ async fn create(verb: Verb, args: UserArgs, before: TargetArgs) -> Result<(), Fa
     done(target.json, &json!({"name": name, "tags": tags}), &sentence)
 }
 
-async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn delete(args: DeleteArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let name = args.name;
     args.confirm.ask(
@@ -193,14 +176,12 @@ async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
     )
 }
 
-async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn list(selection: Selection, target: Target) -> Result<(), Failure> {
     let users = target.http()?.read("/api/users").await?;
-    listing(decode(&users)?)?.print(&args.selection, target.json)
+    listing(decode(&users)?)?.print(&selection, target.json)
 }
 
-async fn show(args: ShowArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn show(args: ShowArgs, target: Target) -> Result<(), Failure> {
     let user = target.http()?.read(&path(&args.name)).await?;
     listing(vec![user])?.show(&[], target.json)
 }
@@ -221,7 +202,7 @@ fn listing(users: Vec<Value>) -> Result<Listing, Failure> {
     Ok(listing)
 }
 
-async fn update(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
+async fn update(args: UserArgs, target: Target) -> Result<(), Failure> {
     let mut user = match args.tags.as_slice() {
         [] => PutUser::default(),
         tags => with_tags(&split_tags(tags)),
@@ -235,7 +216,7 @@ async fn update(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
                     set-password` prompts for a password";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let (name, target) = (args.name, args.target.or(before));
+    let name = args.name;
     let api = target.http()?;
     api.read(&path(&name)).await?;
     api.put(&path(&name), &user).await?;
@@ -246,8 +227,7 @@ async fn update(args: UserArgs, before: TargetArgs) -> Result<(), Failure> {
     )
 }
 
-async fn set_password(args: SetPasswordArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn set_password(args: SetPasswordArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let name = args.name;
     api.read(&path(&name)).await?;
@@ -265,8 +245,7 @@ async fn set_password(args: SetPasswordArgs, before: TargetArgs) -> Result<(), F
     )
 }
 
-async fn set_tags(args: SetTagsArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn set_tags(args: SetTagsArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
     api.read(&path(&name)).await?;
@@ -280,8 +259,7 @@ async fn set_tags(args: SetTagsArgs, before: TargetArgs) -> Result<(), Failure> 
     done(target.json, &json!({"name": name, "tags": tags}), &sentence)
 }
 
-async fn authenticate(args: AuthenticateArgs, before: TargetArgs) -> Result<(), Failure> {
-    let target = args.target.or(before);
+async fn authenticate(args: AuthenticateArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let name = args.name;
     let question = Authenticate {

@@ -99,7 +99,7 @@ impl fmt::Display for Address {
 }
 
 /// All addresses that the user gave.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Addresses {
     /// Serves the protocols that `given` lacks.
     url: Option<Address>,

@@ -50,22 +50,8 @@ impl TargetArgs {
         Self { key, ..self }
     }
 
-    pub(crate) fn has_login_or_vhost(&self) -> bool {
-        self.url.is_some() || self.login.is_given() || self.vhost.is_some()
-    }
-
     /// Merges with the flags given before the subcommand; `self` takes precedence.
     pub(crate) fn or(self, before: Self) -> Target {
-        self.with_address(before, Protocol::Fila, None)
-    }
-
-    /// Like [`Self::or`], for a command with an address flag of its own.
-    pub(crate) fn with_address(
-        self,
-        before: Self,
-        protocol: Protocol,
-        flag: Option<String>,
-    ) -> Target {
         let encryption = self.tls.or(before.tls);
         let mut addresses = Addresses::from_variables(encryption.is_enabled(), variable);
         addresses.apply_url(Source::FlagBefore, before.url);
@@ -74,7 +60,7 @@ impl TargetArgs {
         addresses.apply_url(Source::FlagAfter, self.url);
         addresses.apply_flag(Protocol::Fila, Source::FlagAfter, self.addr);
         addresses.apply_flag(Protocol::Http, Source::FlagAfter, self.http);
-        addresses.apply_flag(protocol, Source::FlagAfter, flag);
+
         Target {
             addresses: Arc::new(addresses),
             vhost: self.vhost.or(before.vhost),

@@ -62,6 +62,19 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 }
 
 impl Target {
+    /// Adds the value of a command's own address flag.
+    pub(crate) fn with_address(mut self, protocol: Protocol, flag: Option<String>) -> Self {
+        Arc::make_mut(&mut self.addresses).apply_flag(protocol, Source::FlagAfter, flag);
+        self
+    }
+
+    /// Whether a flag gives a URL, a login or a virtual host.
+    pub(crate) fn has_login_or_vhost(&self) -> bool {
+        let http = self.addresses.of(Protocol::Http);
+        let has_url = http.is_url() && http.source > Source::Variable;
+        has_url || self.login.is_given() || self.vhost.is_some()
+    }
+
     /// The value of `--vhost`. [`Self::http`] rejects the flag unless the command has called this.
     pub(crate) fn take_vhost(&mut self) -> Option<String> {
         self.is_vhost_taken = true;
