@@ -7,7 +7,7 @@ use tanda_model::{
 };
 use tanda_text::{counted, durations::rough, grouped};
 
-use super::{Draft, Facts, controls, message, text::quoted};
+use super::{Draft, Facts, message, text::quoted};
 
 /// A busy consumer is always at its limit, so only an older delivery is a warning.
 const SLOW_MS: u64 = 30_000;
@@ -15,7 +15,7 @@ const SLOW_MS: u64 = 30_000;
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let counts = &facts.queue.counts;
     let mut findings = Vec::new();
-    if controls::stops_delivery(facts) {
+    if facts.state().is_delivery_stopped() {
         return in_flight(facts).into_iter().collect();
     }
     if counts.depth + counts.in_flight + counts.dead_lettering == 0 {
@@ -285,7 +285,7 @@ fn in_flight(facts: &Facts<'_>) -> Option<Finding> {
     let MessageStatus::Leased { .. } = oldest.status else {
         return None;
     };
-    let age_ms = facts.age_ms(oldest.since);
+    let age_ms = facts.state().oldest_lease_ms()?;
     let mut finding = message::state(facts, oldest.id, &oldest.status);
     finding.severity = severity_of_age(age_ms);
     finding.cause = format!(

@@ -3,17 +3,14 @@
 use std::cmp::Reverse;
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_model::{
-    manage::controls::{KeyReport, PauseReport},
-    settings::Setting,
-};
+use tanda_model::{manage::controls::KeyReport, settings::Setting};
 use tanda_text::{counted, durations::rough, grouped};
 
 use super::{
     Draft, Facts,
     consumers::severity_of_age,
-    rules::is_held,
-    text::{flag, quoted},
+    rules::is_stopped,
+    text::{key_flag, key_or, quoted},
 };
 use crate::collections;
 
@@ -23,7 +20,7 @@ const LIMIT_ENDS: &str =
     "Delivery resumes when messages in flight are settled or their leases end.";
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
-    let mut keys: Vec<_> = stopped_keys(facts).collect();
+    let mut keys: Vec<_> = facts.state().stopped_keys().collect();
     collections::sort_by_key(&mut keys, |it| {
         (it.waiting == 0, it.pause.is_none(), Reverse(it.waiting))
     });
@@ -51,22 +48,13 @@ pub(super) fn of_message(facts: &Facts<'_>, key: &str) -> Vec<Finding> {
 
 pub(super) fn key_pause(facts: &Facts<'_>, key: &str) -> Option<Finding> {
     let key = facts.controls.keys.iter().find(|it| it.key == key)?;
-    Some(paused(facts, key.pause?, Some(key)))
-}
-
-/// Whether more or faster consumers would receive nothing.
-pub(super) fn stops_delivery(facts: &Facts<'_>) -> bool {
-    let (report, counts) = (facts.controls, &facts.queue.counts);
-    // The scheduler counts a key's messages as held only once a consumer could take one.
-    let waiting: u64 = stopped_keys(facts).map(|it| it.waiting).sum();
-    let ready = waiting.saturating_sub(counts.depth.saturating_sub(counts.ready));
-    report.pause.is_some() || report.held.max(ready) >= counts.ready.max(1)
+    paused(facts, Some(key))
 }
 
 pub(super) fn of_queue(facts: &Facts<'_>) -> Option<Finding> {
     let report = facts.controls;
-    if let Some(pause) = report.pause {
-        return Some(paused(facts, pause, None));
+    if let Some(finding) = paused(facts, None) {
+        return Some(finding);
     }
     let max = report
         .max_in_flight
@@ -76,17 +64,9 @@ pub(super) fn of_queue(facts: &Facts<'_>) -> Option<Finding> {
     Some(at_setting(facts, Setting::MaxInFlight, cause).ends(LIMIT_ENDS))
 }
 
-fn stopped_keys<'a>(facts: &Facts<'a>) -> impl Iterator<Item = &'a KeyReport> {
-    facts.controls.keys.iter().filter(|it| is_stopped(it))
-}
-
-fn is_stopped(key: &KeyReport) -> bool {
-    key.pause.is_some() || is_held(key) && key.waiting > 0
-}
-
 fn of_key(facts: &Facts<'_>, key: &KeyReport) -> Finding {
-    if let Some(pause) = key.pause {
-        return paused(facts, pause, Some(key));
+    if let Some(finding) = paused(facts, Some(key)) {
+        return finding;
     }
     let cause = format!(
         "Fairness key {} has reached its limit of {} in flight, with {} waiting.",
@@ -96,7 +76,7 @@ fn of_key(facts: &Facts<'_>, key: &KeyReport) -> Finding {
     );
     let mut draft = at_setting(facts, Setting::MaxInFlightPerKey, cause);
     if key.limit == key.max_in_flight {
-        let flags = flag("fairness-key", &key.key);
+        let flags = key_flag(Some(&key.key));
         let command = facts
             .commands()
             .queue("queue limit", &[&facts.queue.name, "none"], &flags);
@@ -119,8 +99,7 @@ fn of_unlisted_keys(facts: &Facts<'_>) -> Option<Finding> {
 
 /// A busy queue is always at its limit, so only an old delivery makes this a warning.
 fn at_setting(facts: &Facts<'_>, setting: Setting, mut cause: String) -> Draft {
-    let oldest = facts.details().oldest_lease.as_ref();
-    let severity = severity_of_age(oldest.map_or(0, |it| facts.age_ms(it.since)));
+    let severity = severity_of_age(facts.state().oldest_lease_ms().unwrap_or(0));
     // A policy's name must not go into the advice.
     let place = if let Some(name) = facts.policy_of(setting) {
         cause.push_str(&format!(
@@ -139,30 +118,22 @@ fn at_setting(facts: &Facts<'_>, setting: Setting, mut cause: String) -> Draft {
         ))
 }
 
-fn paused(facts: &Facts<'_>, pause: PauseReport, key: Option<&KeyReport>) -> Finding {
-    let name = &facts.queue.name;
-    let subject = key.map_or_else(
-        || "The queue".to_owned(),
-        |it| format!("Fairness key {}", quoted(&it.key)),
+fn paused(facts: &Facts<'_>, key: Option<&KeyReport>) -> Option<Finding> {
+    let (found, name) = (facts.state().paused(key)?, facts.queue.name.as_str());
+    let (subject, age) = (
+        key_or(found.key, "The queue"),
+        rough(found.pause.elapsed_ms),
     );
-    let waiting = counted(
-        key.map_or(facts.queue.counts.depth, |it| it.waiting),
-        "message",
-    );
-    let age = rough(pause.elapsed_ms);
+    let waiting = counted(found.waiting, "message");
     let cause = format!("{subject} was paused {age} ago, and has {waiting} waiting.");
-    let flags = key
-        .map(|it| flag("fairness-key", &it.key))
-        .unwrap_or_default();
+    let flags = key_flag(found.key);
     let command = facts.commands().queue("queue resume", &[name], &flags);
-    let (kind, object) = key.map_or((ObjectKind::Queue, name), |it| {
-        (ObjectKind::FairnessKey, &it.key)
-    });
-    let end = pause.remaining_ms.map(|ms| facts.now.after_ms(ms));
+    let kind = key.map_or(ObjectKind::Queue, |_| ObjectKind::FairnessKey);
+    let end = found.pause.remaining_ms.map(|ms| facts.now.after_ms(ms));
     let when = end.map_or_else(|| "only with a resume".to_owned(), |at| facts.when(at));
-    Draft::new("paused", Severity::Warning, cause)
-        .object(kind, object)
+    let draft = Draft::new("paused", Severity::Warning, cause)
+        .object(kind, found.key.unwrap_or(name))
         .advice(format!("{command} ends the pause now."))
-        .ends_at(end)
-        .ends(format!("The pause ends {when}."))
+        .ends_at(end);
+    Some(draft.ends(format!("The pause ends {when}.")))
 }

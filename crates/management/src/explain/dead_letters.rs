@@ -7,7 +7,10 @@ use tanda_model::{
 };
 use tanda_text::{counted, grouped};
 
-use super::{Draft, Facts, rules::exact_flag, text::quoted};
+use super::{
+    Draft, Facts,
+    text::{exact_flag, quoted},
+};
 
 /// Where a queue's dead letters go.
 #[derive(Clone, Copy)]

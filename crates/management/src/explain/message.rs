@@ -3,7 +3,10 @@
 use tanda_api::explain::{Finding, ObjectKind, Severity};
 use tanda_model::{
     MessageId, MessageStatus, Millis,
-    manage::{browse::MessageState, consumers::ConsumerStatus},
+    manage::{
+        browse::MessageState,
+        consumers::{ConsumerInfo, ConsumerStatus},
+    },
 };
 use tanda_text::{counted, grouped};
 
@@ -104,8 +107,14 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
         MessageStatus::Leased {
             expires_at,
             attempts,
-            consumer,
-        } => leased(facts, id, *expires_at, *attempts, *consumer),
+            ..
+        } => leased(
+            facts,
+            id,
+            *expires_at,
+            *attempts,
+            facts.state().holder(status),
+        ),
         MessageStatus::Parked {
             tries,
             error,
@@ -174,10 +183,8 @@ fn leased(
     id: MessageId,
     expires_at: Option<Millis>,
     attempt: u32,
-    holder: Option<u64>,
+    holder: Option<&ConsumerInfo>,
 ) -> Finding {
-    let mut described = facts.details().consumers.iter();
-    let holder = described.find(|it| Some(it.number) == holder);
     let name = match holder.map(|it| (it.status, consumers::identity(facts, it))) {
         None => "a consumer that has unsubscribed or disconnected".to_owned(),
         Some((ConsumerStatus::Fetching, name)) => format!("a client that fetched it, {name}"),

@@ -26,7 +26,10 @@ use tanda_model::{
 use tanda_runtime::alarms::Alarms;
 use tanda_text::{ahead, counted, grouped};
 
-use self::text::{Commands, quoted};
+use self::{
+    rules::QueueState,
+    text::{Commands, quoted},
+};
 use crate::{collections, settings::effective_value};
 
 /// What the caller may see.
@@ -109,7 +112,15 @@ pub(crate) fn summary(queue: &QueueExplanation) -> String {
     format!("Queue {name} holds {total}{colon}{states}.")
 }
 
-impl Facts<'_> {
+impl<'a> Facts<'a> {
+    const fn state(&self) -> QueueState<'a> {
+        QueueState {
+            queue: self.queue,
+            controls: self.controls,
+            now: self.now,
+        }
+    }
+
     fn details(&self) -> &ExplanationDetails {
         &self.queue.details
     }

@@ -15,6 +15,14 @@ pub(crate) fn quoted(text: &str) -> String {
     format!("\"{escaped}\"{more}")
 }
 
+/// The subject of a sentence: the fairness key, or else `otherwise`.
+pub(crate) fn key_or(key: Option<&str>, otherwise: &str) -> String {
+    key.map_or_else(
+        || otherwise.to_owned(),
+        |it| format!("Fairness key {}", quoted(it)),
+    )
+}
+
 /// Writes `tanda` commands for one virtual host, between backticks.
 #[derive(Clone, Copy)]
 pub(crate) struct Commands<'a> {
@@ -46,9 +54,23 @@ impl Commands<'_> {
 }
 
 /// A flag with its value, after a space.
-pub(crate) fn flag(name: &str, value: &str) -> String {
+fn flag(name: &str, value: &str) -> String {
     let separator = if value.starts_with('-') { '=' } else { ' ' };
     format!(" --{name}{separator}{}", shell_word(value))
+}
+
+/// The flag that selects a fairness key, if there is one.
+pub(crate) fn key_flag(key: Option<&str>) -> String {
+    key.map(|it| flag("fairness-key", it)).unwrap_or_default()
+}
+
+/// Without this flag, a command about the dead letters in `queue` would prefer the queue's own.
+pub(crate) fn exact_flag(queue: &str) -> &'static str {
+    if queue.ends_with(".dlq") {
+        ""
+    } else {
+        " --exact"
+    }
 }
 
 /// A command that takes no virtual host.

@@ -9,7 +9,7 @@ use tanda_model::{
     admin::admin_call,
     manage::{
         browse::{Filter, Peek},
-        consumers::{ConsumerInfo, ConsumerStatus},
+        consumers::ConsumerStatus,
         controls::{ControlReport, KeyReport},
         messages::{Action, OnMessage, Selector},
         monitor::ServedKeys,
@@ -27,7 +27,7 @@ use super::{
 use crate::http::deps::ApiDeps;
 use crate::http::monitor::{Monitor, QueueKey};
 use crate::http::queries::{content, controls};
-use crate::{explain::rules::is_held, settings};
+use crate::{explain::rules::QueueState, settings};
 
 /// A tenant whose jobs take less than this fraction of the threshold is not slow.
 const SLOW_JOB_DIVISOR: u64 = 60;
@@ -144,24 +144,20 @@ struct Inspector<'a> {
 }
 
 impl Inspector<'_> {
+    /// The pause of the queue, or else the longest one of a key with messages.
     fn pause(&self) -> Option<Condition> {
-        let keys = self.controls.keys.iter().filter(|it| it.waiting > 0);
-        let of_keys = keys.filter_map(|it| Some((it.pause?, Some(it))));
-        let of_queue = self.controls.pause.map(|it| (it, None));
-        let (pause, key) =
-            of_queue.or_else(|| of_keys.max_by_key(|(pause, _)| pause.elapsed_ms))?;
-        let now = self.deps.clock.wall_now();
+        let state = self.state();
+        let keys = state.stopped_keys().filter(|it| it.waiting > 0);
+        let of_keys = keys.filter_map(|it| state.paused(Some(it)));
+        let longest = of_keys.max_by_key(|it| it.pause.elapsed_ms);
+        let found = state.paused(None).or(longest)?;
         let names = AttentionSubject {
-            fairness_key: key.map(|it| it.key.clone()),
-            pause: Some(controls::describe_pause(pause, now)),
+            fairness_key: found.key.map(str::to_owned),
+            pause: Some(controls::describe_pause(found.pause, state.now)),
             ..AttentionSubject::default()
         };
-        let waiting = key.map_or(self.queue.counts.depth, |it| it.waiting);
-        Some(
-            Cause::Paused
-                .since(self.ago(pause.elapsed_ms))
-                .about(names, waiting),
-        )
+        let since = self.ago(found.pause.elapsed_ms);
+        Some(Cause::Paused.since(since).about(names, found.waiting))
     }
 
     /// Prefers the message of the last inspection, whose time then continues.
@@ -205,7 +201,7 @@ impl Inspector<'_> {
     /// A tenant that occupies most workers without receiving most deliveries, as a tenant with a
     /// high weight would.
     async fn slow_tenant(&self) -> Option<(Condition, Deliveries)> {
-        let key = self.dominant_key()?;
+        let key = self.slow_key()?;
         let request = ServedKeys {
             queues: vec![self.id],
             top: usize::MAX,
@@ -243,30 +239,20 @@ impl Inspector<'_> {
         (was_listed && !self.previous.has_missed_tenant).then_some(previous)
     }
 
-    /// The key that holds two thirds of the leases while other keys wait for a consumer.
-    fn dominant_key(&self) -> Option<&KeyReport> {
-        let keys = &self.controls.keys;
-        let top = keys.iter().max_by_key(|it| it.in_flight)?;
-
-        let held: u64 = keys
-            .iter()
-            .filter(|it| is_held(it))
-            .map(|it| it.waiting)
-            .sum();
-        let leases: u64 = keys.iter().map(|it| it.in_flight).sum();
+    /// The dominant key, unless its jobs are short.
+    fn slow_key(&self) -> Option<&KeyReport> {
         let is_slow = self.previous.slow_tenant.is_some()
-            || self.oldest_lease_ms()? >= self.threshold_ms / SLOW_JOB_DIVISOR;
-        let is_dominant = top.in_flight >= 2 && 3 * top.in_flight >= 2 * leases && !is_held(top);
-        let others_wait = self.queue.counts.ready > top.waiting + held;
-        (is_slow && is_dominant && others_wait && self.trend.totals.completed > 0).then_some(top)
+            || self.state().oldest_lease_ms()? >= self.threshold_ms / SLOW_JOB_DIVISOR;
+        let key = self.state().dominant_key();
+        key.filter(|_| is_slow && self.trend.totals.completed > 0)
     }
 
     fn overdue(&self) -> Option<Condition> {
-        let (details, age_ms) = (&self.queue.details, self.oldest_lease_ms()?);
+        let (details, age_ms) = (&self.queue.details, self.state().oldest_lease_ms()?);
         let lease = details.oldest_lease.as_ref()?;
         let thresholds = if details.groups.iter().any(|it| it.head == lease.id) {
             1
-        } else if self.consumer(&lease.status)?.status == ConsumerStatus::Ready {
+        } else if self.state().holder(&lease.status)?.status == ConsumerStatus::Ready {
             // A consumer without a prefetch limit never blocks, however much it holds.
             2 * LONG_JOB_THRESHOLDS
         } else {
@@ -279,7 +265,7 @@ impl Inspector<'_> {
     }
 
     fn holder(&self, id: MessageId, status: &MessageStatus) -> Arc<Subject> {
-        let consumer = self.consumer(status);
+        let consumer = self.state().holder(status);
         Arc::new(Subject {
             names: AttentionSubject {
                 consumer: consumer.map(|it| it.tag.to_string()),
@@ -291,20 +277,10 @@ impl Inspector<'_> {
         })
     }
 
-    fn consumer(&self, status: &MessageStatus) -> Option<&ConsumerInfo> {
-        let MessageStatus::Leased { consumer, .. } = status else {
-            return None;
-        };
-        self.queue
-            .details
-            .consumers
-            .iter()
-            .find(|it| Some(it.number) == *consumer)
-    }
-
     async fn holds_scheduled_task(&self) -> Option<bool> {
         let client = &self.deps.client;
-        if self.oldest_lease_ms()? < self.threshold_ms || !client.supports(Feature::MessageRequests)
+        if self.state().oldest_lease_ms()? < self.threshold_ms
+            || !client.supports(Feature::MessageRequests)
         {
             return None;
         }
@@ -375,9 +351,12 @@ impl Inspector<'_> {
         Some(page.messages.iter().any(content::has_expiration))
     }
 
-    fn oldest_lease_ms(&self) -> Option<u64> {
-        let lease = self.queue.details.oldest_lease.as_ref()?;
-        Some(lease.since.until(self.deps.clock.wall_now()))
+    fn state(&self) -> QueueState<'_> {
+        QueueState {
+            queue: &self.queue,
+            controls: &self.controls,
+            now: self.deps.clock.wall_now(),
+        }
     }
 
     fn ago(&self, ms: u64) -> Millis {

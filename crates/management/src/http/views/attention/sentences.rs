@@ -3,10 +3,7 @@
 use tanda_api::attention::AttentionSubject;
 use tanda_text::{counted, grouped};
 
-use crate::explain::{
-    rules::exact_flag,
-    text::{Commands, flag, quoted},
-};
+use crate::explain::text::{Commands, exact_flag, key_flag, key_or, quoted};
 use crate::http::monitor::attention::{
     condition::Cause,
     snapshot::Entry,
@@ -61,11 +58,11 @@ impl Sentences<'_> {
         if self.subject.pause.is_none() {
             return self.with_explain(format!("A pause holds back {held}."));
         }
-        let resume = self.command("queue resume", None, &self.key_flag());
+        let resume = self.command("queue resume", None, &key_flag(self.key()));
         (
             format!(
                 "{} is paused, with {held} waiting.",
-                self.key_or("The queue")
+                key_or(self.key(), "The queue")
             ),
             format!("{resume} ends the pause."),
         )
@@ -108,7 +105,7 @@ impl Sentences<'_> {
         let leases = self.entry.depths.unacked.max(self.held());
         let cause = format!(
             "{} holds {} of the {} in flight, while other keys wait.",
-            self.key_or("One fairness key"),
+            key_or(self.key(), "One fairness key"),
             grouped(self.held()),
             counted(leases, "message"),
         );
@@ -118,7 +115,7 @@ impl Sentences<'_> {
         let limit = self.command(
             "queue limit",
             Some(&(leases / 2).to_string()),
-            &self.key_flag(),
+            &key_flag(self.key()),
         );
         (
             cause,
@@ -165,16 +162,7 @@ impl Sentences<'_> {
         subject.map_or(self.entry.depths.unacked, |it| it.messages)
     }
 
-    fn key_or(&self, otherwise: &str) -> String {
-        let key = self.subject.fairness_key.as_deref();
-        key.map_or_else(
-            || otherwise.to_owned(),
-            |it| format!("Fairness key {}", quoted(it)),
-        )
-    }
-
-    fn key_flag(&self) -> String {
-        let key = self.subject.fairness_key.as_deref();
-        key.map(|it| flag("fairness-key", it)).unwrap_or_default()
+    fn key(&self) -> Option<&str> {
+        self.subject.fairness_key.as_deref()
     }
 }
