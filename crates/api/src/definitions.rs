@@ -128,6 +128,9 @@ pub struct ImportReport {
     /// Entries that failed, each with the reason.
     #[serde(rename = "refused")]
     pub rejected: Vec<String>,
+    /// The same entries, with the name and the reason in separate fields.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub refused_entries: Vec<RefusedEntry>,
     /// Entries and fields that are not supported, each with the reason.
     pub skipped: Vec<String>,
     /// Only in a dry run: the messages that the import's policies would remove.
@@ -139,6 +142,41 @@ pub struct ImportReport {
     /// The failed entries in one text, where RabbitMQ's tools look for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedEntry {
+    /// The list and the identifying fields, such as `queues "a" in virtual host "/"`.
+    pub entry: String,
+    pub reason: String,
+}
+
+/// The name of an entry of `list` in a report. `field` returns the entry's string fields, and
+/// `index` stands for an entry that has no identifying one.
+pub fn entry_label<'a>(
+    list: &str,
+    index: usize,
+    field: impl Fn(&str) -> Option<&'a str>,
+) -> String {
+    let destination = match field("destination_type") {
+        Some(kind) if kind.eq_ignore_ascii_case("exchange") => " to exchange",
+        _ => " to queue",
+    };
+    let parts = [
+        ("name", ""),
+        ("user", " of user"),
+        ("exchange", " for exchange"),
+        ("source", " from"),
+        ("destination", destination),
+        ("routing_key", " with key"),
+    ];
+    let part = |(key, words): &(&str, &str)| Some(format!("{words} {}", Value::from(field(key)?)));
+    let mut label: String = parts.iter().filter_map(part).collect();
+    if label.is_empty() {
+        label = format!("[{index}]");
+    }
+    let vhost = part(&("vhost", " in virtual host")).unwrap_or_default();
+    format!("{list}{label}{vhost}")
 }
 
 /// The `error` of a report, in the format of its route's other errors.

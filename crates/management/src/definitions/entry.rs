@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 use tanda_api::user::Tags;
 
-use super::{report::quote, unsupported};
+use super::unsupported;
 
 pub(super) type Object = Map<String, Value>;
 
@@ -33,30 +33,6 @@ impl Entry {
     pub(super) const fn new(fields: Object) -> Self {
         let notes = Vec::new();
         Self { fields, notes }
-    }
-
-    /// The entry's name in the report, built from its valid fields.
-    pub(super) fn label(&self, list: &str, index: usize) -> String {
-        let destination = match self.peek("destination_type") {
-            Some(kind) if kind.eq_ignore_ascii_case("exchange") => " to exchange",
-            _ => " to queue",
-        };
-        let parts = [
-            ("name", ""),
-            ("user", " of user"),
-            ("exchange", " for exchange"),
-            ("source", " from"),
-            ("destination", destination),
-            ("routing_key", " with key"),
-        ];
-        let part =
-            |(key, words): &(&str, &str)| Some(format!("{words} {}", quote(self.peek(key)?)));
-        let mut label: String = parts.iter().filter_map(part).collect();
-        if label.is_empty() {
-            label = format!("[{index}]");
-        }
-        let vhost = part(&("vhost", " in virtual host")).unwrap_or_default();
-        format!("{list}{label}{vhost}")
     }
 
     /// Returns a string field without removing it.

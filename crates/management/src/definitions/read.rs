@@ -3,6 +3,7 @@
 mod objects;
 
 use serde_json::Value;
+use tanda_api::definitions::entry_label;
 use tanda_model::{Destination, PolicyKind, Subject, manage::quotas::ChangeQuota};
 
 use super::{
@@ -229,7 +230,7 @@ impl Reader<'_> {
             let target = self.vhost.filter(|_| !is_broker_wide);
             let own = target.and_then(|vhost| fields.insert("vhost".to_owned(), vhost.into()));
             let entry = Entry::new(fields);
-            let label = entry.label(list, index);
+            let label = entry_label(list, index, |key| entry.peek(key));
             if self.vhost.is_some() && is_broker_wide {
                 let reason = "an import into one virtual host leaves this list out";
                 self.report.skipped.add(&label, reason);

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Display};
 
 use serde_json::Value;
-use tanda_api::definitions::ImportReport;
+use tanda_api::definitions::{ImportReport, RefusedEntry};
 use tanda_model::manage::policy::PolicyEntry;
 
 /// Maximum number of messages kept per kind; further ones are only counted.
@@ -33,6 +33,7 @@ impl Report {
                 .map(|(list, count)| ((*list).to_owned(), *count as u64))
                 .collect(),
             rejected: self.refused.lines(),
+            refused_entries: self.refused.entries.clone(),
             skipped: self.skipped.lines(),
             losses: None,
             error: None,
@@ -50,6 +51,8 @@ pub(super) fn quote(name: &str) -> String {
 #[derive(Debug, Default)]
 pub(crate) struct Messages {
     kept: Vec<String>,
+    /// The kept messages that are about one entry.
+    entries: Vec<RefusedEntry>,
     count: usize,
 }
 
@@ -60,6 +63,10 @@ impl Messages {
 
     pub(super) fn add(&mut self, label: &str, reason: impl Display) {
         self.push(format_args!("{label}: {reason}"));
+        if self.count <= MESSAGES_MAX {
+            let (entry, reason) = (label.to_owned(), reason.to_string());
+            self.entries.push(RefusedEntry { entry, reason });
+        }
     }
 
     pub(super) fn push(&mut self, message: impl Display) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use tanda_api::definitions::entry_label;
 
 use super::{
     history::{self, History},
@@ -204,19 +205,9 @@ pub(super) fn name_in(entry: &Value, key: &str) -> QueueName {
     }
 }
 
-/// The text with which the broker's import report starts a line about this entry.
+/// The name of this entry in the broker's import report.
 pub(super) fn report_label(list: &str, entry: &Value) -> String {
-    let destination = format!("to {} ", text(entry, "destination_type"));
-    let parts = [
-        ("", "name"),
-        ("of user ", "user"),
-        ("for exchange ", "exchange"),
-        ("from ", "source"),
-        (&destination, "destination"),
-        ("with key ", "routing_key"),
-        ("in virtual host ", "vhost"),
-    ];
-    describe(list, entry, &parts)
+    entry_label(list, 0, |key| entry.get(key)?.as_str())
 }
 
 /// Identifies an entry of [`REPLACED`].
@@ -228,11 +219,7 @@ fn label(kind: &str, entry: &Value) -> String {
         ("in ", "vhost"),
     ];
     let is_limits = text(entry, "component") == "vhost-limits";
-    describe(if is_limits { "quota" } else { kind }, entry, &parts)
-}
-
-/// `kind`, then each field that the entry has, after its words.
-fn describe(kind: &str, entry: &Value, parts: &[(&str, &str)]) -> String {
+    let kind = if is_limits { "quota" } else { kind };
     let parts = parts
         .iter()
         .filter_map(|(words, key)| Some(format!(" {words}{}", entry.get(key)?)));

@@ -138,12 +138,20 @@ impl Plan {
     pub(super) async fn import(self, tanda: &Api) -> Result<RefusedDefinitions, Failure> {
         let imported: ImportReport = decode(&self.http.ask(PATH, &self.document.0).await?)?;
         let lines = BTreeSet::from_iter(imported.rejected);
+        let entries = imported.refused_entries.iter();
+        let reasons: BTreeMap<_, _> = entries.map(|it| (&it.entry, &it.reason)).collect();
+        let is_ignored = self.ignored.contains(&Problem::RefusedDefinitions);
+        // Release 0.1.2 names no entries, so messages could move to a queue that it has refused.
+        if let Some(line) = lines.first().filter(|_| reasons.is_empty() && !is_ignored) {
+            return Err(Failure::Refused(format!(
+                "Tanda refused {line}; remove the cause, upgrade Tanda so that the other queues \
+                 can move, or pass --ignore refused-definitions"
+            )));
+        }
         let (mut refused, mut queues) = (BTreeSet::new(), BTreeMap::new());
         for (list, entry) in self.document.entries() {
             let label = report_label(list, entry);
-            let start = format!("{label}: ");
-            let line = lines.range(start.clone()..).next();
-            let Some(reason) = line.and_then(|it| it.strip_prefix(&start)) else {
+            let Some(&reason) = reasons.get(&label) else {
                 continue;
             };
             if list == "queues" {
@@ -160,7 +168,7 @@ impl Plan {
         for line in lines {
             note(format_args!("warning: Tanda refused {line}"));
         }
-        Ok(match self.ignored.contains(&Problem::RefusedDefinitions) {
+        Ok(match is_ignored {
             true => RefusedDefinitions::default(),
             false => RefusedDefinitions { count, queues },
         })
