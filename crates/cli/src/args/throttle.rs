@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tanda_client::{Throttle, WhenThrottleKeyMissing};
 
-use crate::text::key_parts;
+use crate::text::key_parts::{self, Purpose};
 
 const FORM: &str = "expected a value like api=100/1s, or with all parts \
      'api=100/1s,1000/1m;key=header:x-tenant;missing=unthrottled'";
@@ -33,7 +33,7 @@ pub(crate) fn parse_throttle(text: &str) -> Result<Throttle, String> {
         }
         seen.push(option);
         throttle = match option {
-            "key" => throttle.keyed_by(key_parts::parse_throttle(value)?.parts),
+            "key" => throttle.keyed_by(key_parts::parse(value, Purpose::Grouping)?.parts),
             "missing" => throttle.when_missing(parse_missing(value)?),
             _ => return Err(format!("{part:?} is not a throttle option; {FORM}")),
         };

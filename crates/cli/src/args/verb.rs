@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 
-use crate::{failure::Failure, output::Output, text::note};
+use crate::{failure::Failure, output::json_or_text, text::note};
 
 #[derive(Args, Debug)]
 pub(crate) struct Create<T: Args> {
@@ -37,8 +37,8 @@ pub(crate) enum Verb {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Object<'a> {
     /// The command that manages such objects, such as `vhost`.
-    pub(crate) noun: &'a str,
-    pub(crate) name: &'a str,
+    noun: &'a str,
+    name: &'a str,
 }
 
 impl Verb {
@@ -60,7 +60,11 @@ impl Verb {
     }
 }
 
-impl Object<'_> {
+impl<'a> Object<'a> {
+    pub(crate) const fn new(noun: &'a str, name: &'a str) -> Self {
+        Self { noun, name }
+    }
+
     pub(crate) fn missing(self) -> Failure {
         let Self { noun, name } = self;
         Failure::NotFound(format!(
@@ -93,15 +97,12 @@ impl Object<'_> {
     /// The text goes to standard error, because the output of `key create` is read as a secret.
     pub(crate) fn report_kept(self, is_json: bool) -> Result<(), Failure> {
         let Self { noun, name } = self;
-        let mut out = Output::new();
-        if is_json {
-            out.document(&json!({"name": name, "created": false}))?;
-        } else {
+        json_or_text(is_json, &json!({"name": name, "created": false}), |_| {
             note(format_args!(
                 "{noun} {name:?} exists already, and was not changed"
             ));
-        }
-        out.flush()
+            Ok(())
+        })
     }
 }
 

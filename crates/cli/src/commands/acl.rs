@@ -8,7 +8,7 @@ use tanda_client::admin::{KeyAcl, Permission, PermissionKind};
 use crate::{
     connect::{Target, decode},
     failure::Failure,
-    output::Output,
+    output::json_or_text,
     resources::grants::{Grants, KEYS_PATH, grant_json, parse_grants, set},
     text::{Table, printable},
 };
@@ -62,18 +62,13 @@ async fn read(args: GetArgs, target: Target) -> Result<(), Failure> {
     let acl = if target.has_url() {
         read_over_http(&target, &id).await?
     } else {
-        let acl = target.connect().await?.admin().acl(&id).await;
+        let acl = target.admin().await?.acl(&id).await;
         acl.map_err(|error| Failure::request(format!("read the grants of the key {id:?}"), &error))?
     };
-    let mut out = Output::new();
-    if target.json {
-        out.document(&as_json(&acl))?;
-    } else if acl.is_superadmin {
-        out.line("superadmin: has all permissions, regardless of its grants")?;
-    } else {
-        out.table(&table(&acl))?;
-    }
-    out.flush()
+    json_or_text(target.json, &as_json(&acl), |out| match acl.is_superadmin {
+        true => out.line("superadmin: has all permissions, regardless of its grants"),
+        false => out.table(&table(&acl)),
+    })
 }
 
 async fn read_over_http(target: &Target, id: &str) -> Result<KeyAcl, Failure> {

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::{
     connect::{Target, credentials::UnusedKeyArgs},
     failure::Failure,
-    output::{Output, done},
+    output::done,
     text::grouped,
 };
 
@@ -116,20 +116,13 @@ pub(crate) fn restore(args: &RestoreArgs, json: bool) -> Result<(), Failure> {
         .map_err(|error| Failure::io(format!("open {}", args.file.display()), error))?;
     let restored = tanda_server::restore(BufReader::new(file), &args.data_dir)
         .map_err(|error| Failure::Refused(error.to_string()))?;
-    let mut out = Output::new();
     let dir = args.data_dir.display().to_string();
-    if json {
-        let (records, bytes) = (restored.records, restored.bytes);
-        let taken_at_ms = restored.header.taken_at_ms;
-        out.document(&json!({
-            "data_dir": dir,
-            "records": records,
-            "bytes": bytes,
-            "taken_at_ms": taken_at_ms,
-        }))?;
-    } else {
-        let text = format!("{} bytes restored in {dir}", grouped(restored.bytes));
-        out.line(text)?;
-    }
-    out.flush()
+    let document = json!({
+        "data_dir": dir,
+        "records": restored.records,
+        "bytes": restored.bytes,
+        "taken_at_ms": restored.header.taken_at_ms,
+    });
+    let text = format!("{} bytes restored in {dir}", grouped(restored.bytes));
+    done(json, &document, &text)
 }

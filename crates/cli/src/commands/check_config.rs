@@ -1,71 +1,48 @@
 //! `tanda check-config`.
 
 use std::{
+    error::Error,
     io::{self, Write},
     process::ExitCode,
 };
 
-use tanda_server::config::{Config, Loaded};
+use tanda_server::config::Loaded;
+use tanda_text::escape_controls;
 
 use crate::{
     args::config_args::ConfigArgs,
+    failure::Failure,
     text::{note, note_lines},
 };
 
 pub(crate) fn run(args: &ConfigArgs) -> ExitCode {
-    let loaded = match args.load() {
-        Ok(loaded) => loaded,
-        Err(error) => {
-            note_lines(error);
-            return ExitCode::FAILURE;
-        }
-    };
-    for warning in &loaded.warnings {
-        note(format_args!("warning: {warning}"));
-    }
-    match tanda_server::check_tls_files(&loaded.config) {
-        Ok(warnings) => {
-            for warning in warnings {
-                note(format_args!("warning: {warning}"));
-            }
-        }
-        Err(error) => {
-            note_lines(error);
-            return ExitCode::FAILURE;
-        }
-    }
-    if let Err(problem) = tanda_server::TokenVerifier::load(&loaded.config) {
-        note(problem);
-        return ExitCode::FAILURE;
-    }
-    if !definitions_are_valid(&loaded.config) {
-        return ExitCode::FAILURE;
-    }
-    match print(&loaded) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            note(format_args!("cannot write to standard output: {error}"));
-            ExitCode::FAILURE
-        }
-    }
+    check(args).unwrap_or_else(|error| {
+        note_lines(error);
+        ExitCode::FAILURE
+    })
 }
 
-/// Prints the problems that startup would report in the definitions file.
-fn definitions_are_valid(config: &Config) -> bool {
-    let check = match tanda_server::check_definitions(config) {
-        Ok(check) => check,
-        Err(problem) => {
-            note(problem);
-            return false;
-        }
-    };
-    for skipped in &check.skipped {
+/// Reports the problems that startup would report.
+fn check(args: &ConfigArgs) -> Result<ExitCode, Box<dyn Error>> {
+    let loaded = args.load()?;
+    let warn = |warning: &String| note(format_args!("warning: {warning}"));
+    loaded.warnings.iter().for_each(warn);
+    let warnings = tanda_server::check_tls_files(&loaded.config)?;
+    warnings.iter().for_each(warn);
+    let one_line = |problem: String| escape_controls(&problem).into_owned();
+    tanda_server::TokenVerifier::load(&loaded.config).map_err(one_line)?;
+    let definitions = tanda_server::check_definitions(&loaded.config).map_err(one_line)?;
+    for skipped in &definitions.skipped {
         note(format_args!("warning: load_definitions: {skipped}"));
     }
-    for refused in &check.refused {
+    for refused in &definitions.refused {
         note(format_args!("load_definitions: refused: {refused}"));
     }
-    check.refused.is_empty()
+    if !definitions.refused.is_empty() {
+        return Ok(ExitCode::FAILURE);
+    }
+    print(&loaded).map_err(Failure::Output)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// One line per option: key, value, source.

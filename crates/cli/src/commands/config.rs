@@ -65,7 +65,7 @@ pub(crate) async fn run(command: ConfigCommand, target: Target) -> Result<(), Fa
 
 async fn read(args: EntryArgs, target: Target) -> Result<(), Failure> {
     let key = args.key;
-    let admin = target.connect().await?.admin();
+    let admin = target.admin().await?;
     let found = admin.config(&key).await.map_err(failed("read", &key))?;
     let Some(value) = found else {
         return Err(Failure::NotFound(format!(
@@ -78,25 +78,11 @@ async fn read(args: EntryArgs, target: Target) -> Result<(), Failure> {
 
 async fn set(verb: Verb, args: SetArgs, target: Target) -> Result<(), Failure> {
     let (key, value) = (args.key, args.value);
-    let admin = target.connect().await?.admin();
-    let exists = async {
-        Ok(admin
-            .config(&key)
-            .await
-            .map_err(failed("read", &key))?
-            .is_some())
-    };
-    if !verb
-        .proceeds(
-            Object {
-                noun: "config",
-                name: &key,
-            },
-            exists,
-            target.json,
-        )
-        .await?
-    {
+    let admin = target.admin().await?;
+    let read = async { admin.config(&key).await.map_err(failed("read", &key)) };
+    let exists = async { Ok(read.await?.is_some()) };
+    let object = Object::new("config", &key);
+    if !verb.proceeds(object, exists, target.json).await? {
         return Ok(());
     }
     admin
@@ -109,7 +95,7 @@ async fn set(verb: Verb, args: SetArgs, target: Target) -> Result<(), Failure> {
 }
 
 async fn list(args: ListArgs, target: Target) -> Result<(), Failure> {
-    let admin = target.connect().await?.admin();
+    let admin = target.admin().await?;
     let entries = admin
         .list_config(&args.prefix)
         .await

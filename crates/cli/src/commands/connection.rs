@@ -8,7 +8,7 @@ use crate::{
     connect::{HttpClient, Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Cell, Listing, Output, Selection, cells, done},
+    output::{Cell, Listing, Selection, cells, done, json_or_text},
     resources::lists::name_missing_vhost,
     text::{
         Table, counted, grouped,
@@ -99,20 +99,13 @@ async fn show(args: ShowArgs, target: Target) -> Result<(), Failure> {
     let path = path(&full_name(&api, &args.name).await?);
     let connection = api.read(&path).await?;
     let channels = api.read(&format!("{path}/channels")).await?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&json!({"connection": connection, "channels": channels}))?;
-        return out.flush();
-    }
-    for (label, value) in details(&decode(&connection)?) {
-        out.line(format_args!("{label:<11} {value}"))?;
-    }
-    let channels: Vec<Channel> = decode(&channels)?;
-    if !channels.is_empty() {
-        out.line("")?;
-        out.table(&channel_table(&channels))?;
-    }
-    out.flush()
+    let document = json!({"connection": connection, "channels": channels});
+    json_or_text(target.json, &document, |out| {
+        for (label, value) in details(&decode(&connection)?) {
+            out.line(format_args!("{label:<11} {value}"))?;
+        }
+        out.section(&channel_table(&decode::<Vec<_>>(&channels)?))
+    })
 }
 
 fn details(connection: &Connection) -> Vec<(&'static str, String)> {

@@ -13,7 +13,7 @@ use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
 use crate::{
     connect::{Target, decode, segment},
     failure::Failure,
-    output::{Output, json_or_text},
+    output::{done, json_or_text},
     resources::{
         definitions::{DRY_RUN_PATH, IMPORT_TIMEOUT, PATH, counted_entries},
         losses,
@@ -107,9 +107,7 @@ fn read(path: &Path) -> Result<Value, Failure> {
 async fn export(mut target: Target) -> Result<(), Failure> {
     let path = path(PATH, &mut target);
     let document = target.http()?.read(&path).await?;
-    let mut out = Output::new();
-    out.document(&document)?;
-    out.flush()
+    done(true, &document, "")
 }
 
 /// The API path for the virtual host given by `--vhost`, or for the whole broker.

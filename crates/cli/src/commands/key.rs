@@ -14,7 +14,7 @@ use crate::{
     args::verb::{Create, Object},
     connect::{Target, decode, segment},
     failure::Failure,
-    output::{Listing, Output, Selection, done},
+    output::{Listing, Selection, done},
     resources::grants::{self, Grants, KEYS_PATH, grants, parse_grants},
     text::{note, printable, timestamps},
 };
@@ -80,7 +80,7 @@ pub(crate) async fn run(command: KeyCommand, mut target: Target) -> Result<(), F
         KeyCommand::Create(Create { if_absent, args }) => {
             let name = &args.name;
             if if_absent && exists(&mut target, name).await? {
-                return Object { noun: "key", name }.report_kept(target.json);
+                return Object::new("key", name).report_kept(target.json);
             }
             create(args, target).await
         }
@@ -116,7 +116,7 @@ async fn create(args: CreateArgs, mut target: Target) -> Result<(), Failure> {
         let created = create_over_http(&target, &args, expiry, vhost.clone());
         (created.await?, Ok(()))
     } else {
-        let admin = target.connect().await?.admin();
+        let admin = target.admin().await?;
         let created = admin
             .create_api_key(&args.name, expiry, args.superadmin)
             .await;
@@ -125,21 +125,16 @@ async fn create(args: CreateArgs, mut target: Target) -> Result<(), Failure> {
         let granted = grant(&admin, &created, &args.grant.concat()).await;
         (created, granted)
     };
-    let mut out = Output::new();
     let id = &created.key_id;
-    if target.json {
-        let key = json!({
-            "key_id": id,
-            "name": args.name,
-            "key": created.key,
-            "expires_at_ms": expires_at_ms(expiry),
-            "is_superadmin": created.is_superadmin,
-        });
-        out.document(&with_vhost(key, vhost.as_deref()))?;
-    } else {
-        out.line(&created.key)?;
-    }
-    out.flush()?;
+    let key = json!({
+        "key_id": id,
+        "name": args.name,
+        "key": created.key,
+        "expires_at_ms": expires_at_ms(expiry),
+        "is_superadmin": created.is_superadmin,
+    });
+    let document = with_vhost(key, vhost.as_deref());
+    done(target.json, &document, &created.key)?;
     let may = if created.is_superadmin {
         "is a superadmin key".to_owned()
     } else {
@@ -242,7 +237,7 @@ async fn show(args: IdArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.id.as_str();
     let keys = read_keys(&mut target, Some(name)).await?;
     let key = keys.into_iter().find(|it| it.key_id == name);
-    let key = key.ok_or_else(|| Object { noun: "key", name }.missing())?;
+    let key = key.ok_or_else(|| Object::new("key", name).missing())?;
     let grants = key
         .grants
         .iter()
@@ -263,7 +258,7 @@ async fn read_keys(target: &mut Target, detailed: Option<&str>) -> Result<Vec<Ap
             return Ok(keys);
         }
     }
-    let admin = target.connect().await?.admin();
+    let admin = target.admin().await?;
     let failed = |error| Failure::request("list the keys", &error);
     let keys = admin.list_api_keys().await.map_err(failed)?;
     let mut keys: Vec<_> = keys.into_iter().map(listed).collect();
@@ -346,7 +341,7 @@ async fn revoke(args: IdArgs, target: Target) -> Result<(), Failure> {
             .delete(&format!("{KEYS_PATH}/{}", segment(&id)))
             .await?;
     } else {
-        let revoked = target.connect().await?.admin().revoke_api_key(&id).await;
+        let revoked = target.admin().await?.revoke_api_key(&id).await;
         revoked.map_err(|error| Failure::request(format!("revoke the key {id:?}"), &error))?;
     }
     let document = json!({"key_id": id, "revoked": true});

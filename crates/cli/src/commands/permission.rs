@@ -280,10 +280,7 @@ const TOPIC_PERMISSIONS: Kind = Kind {
 
 impl Kind {
     const fn of<'a>(&self, user: &'a str) -> Object<'a> {
-        Object {
-            noun: self.noun,
-            name: user,
-        }
+        Object::new(self.noun, user)
     }
 
     /// The entries whose first columns have the wanted values.

@@ -12,7 +12,7 @@ use crate::{
     connect::{Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Listing, Selection, done},
+    output::{Listing, Selection, deleted, done},
 };
 
 #[derive(Debug, Subcommand)]
@@ -81,13 +81,6 @@ pub(crate) async fn run(command: VhostCommand, target: Target) -> Result<(), Fai
     }
 }
 
-const fn object(name: &str) -> Object<'_> {
-    Object {
-        noun: "vhost",
-        name,
-    }
-}
-
 fn path(name: &str) -> String {
     format!("/api/vhosts/{}", segment(name))
 }
@@ -97,7 +90,7 @@ async fn add(verb: Verb, args: AddArgs, target: Target) -> Result<(), Failure> {
     let name = args.name;
     let (api, path) = (target.http()?, path(&name));
     if !verb
-        .proceeds(object(&name), api.exists(&path), target.json)
+        .proceeds(Object::new("vhost", &name), api.exists(&path), target.json)
         .await?
     {
         return Ok(());
@@ -130,12 +123,7 @@ async fn delete(args: DeleteArgs, target: Target) -> Result<(), Failure> {
         &format!("Permanently delete virtual host {name:?} and everything in it?"),
     )?;
     api.delete(&path(&name)).await?;
-    let sentence = format!("deleted virtual host {name}");
-    done(
-        target.json,
-        &json!({"name": name, "deleted": true}),
-        &sentence,
-    )
+    deleted(target.json, "virtual host", &name)
 }
 
 async fn list(selection: Selection, target: Target) -> Result<(), Failure> {

@@ -8,15 +8,15 @@ use super::IS_IT_RUNNING;
 use crate::failure::HOW_TO_GIVE;
 
 pub(super) fn explain(
-    f: &mut fmt::Formatter<'_>,
     addr: &str,
-    has_key: bool,
+    has_key: &bool,
     error: &ConnectError,
+    f: &mut fmt::Formatter<'_>,
 ) -> fmt::Result {
     if let ConnectError::Rejected(rejection) = error
         && rejection.code == ErrorCode::Unauthorized
     {
-        let what = if has_key {
+        let what = if *has_key {
             "it does not know the API key, or the key has expired or was revoked"
         } else {
             "it requires an API key"
@@ -36,7 +36,8 @@ pub(super) fn explain(
     } else {
         write!(f, "{error}")?;
     }
-    match remedy(error) {
+    let of_tls = error.tls_problem().and_then(|it| tls_remedy(it, "--addr"));
+    match remedy(error).map(str::to_owned).or(of_tls) {
         Some(remedy) => write!(f, "; {remedy}"),
         None if error.retryable() => write!(
             f,
@@ -60,28 +61,31 @@ fn remedy(error: &ConnectError) -> Option<&'static str> {
     {
         return Some("`tanda cluster status` shows which nodes are missing");
     }
-    match error.tls_problem()? {
-        TlsProblem::NotTls => Some(
-            "it does not speak TLS: pass the TLS listener's address with --addr, or omit --tls \
-             and the flags that imply it",
+    None
+}
+
+/// How to fix a TLS handshake with the listener that `flag` names.
+pub(crate) fn tls_remedy(problem: TlsProblem, flag: &str) -> Option<String> {
+    Some(match problem {
+        TlsProblem::NotTls => format!(
+            "it does not speak TLS: pass the TLS listener's address with {flag}, or omit --tls \
+             and the flags that imply it"
         ),
-        TlsProblem::UnknownAuthority => Some(
-            "the broker's certificate is not signed by a trusted CA: pass the CA certificate \
-             with --ca FILE",
-        ),
-        TlsProblem::WrongName => Some(
-            "the broker's certificate is for another name: use that name in --addr, or pass it \
-             with --server-name",
+        TlsProblem::UnknownAuthority => "the broker's certificate is not signed by a trusted CA: \
+            pass the CA certificate with --ca FILE"
+            .to_owned(),
+        TlsProblem::WrongName => format!(
+            "the broker's certificate is for another name: use that name in {flag}, or pass it \
+             with --server-name"
         ),
         TlsProblem::NotValidNow => {
-            Some("renew the broker's certificate, or correct this machine's clock")
+            "renew the broker's certificate, or correct this machine's clock".to_owned()
         }
-        TlsProblem::ClientCertificate => Some(
-            "the broker requires a client certificate from a CA that it trusts: pass one with \
-             --cert FILE and --key FILE",
-        ),
-        TlsProblem::Other | _ => None,
-    }
+        TlsProblem::ClientCertificate => "the broker requires a client certificate from a CA that \
+            it trusts: pass one with --cert FILE and --key FILE"
+            .to_owned(),
+        TlsProblem::Other | _ => return None,
+    })
 }
 
 #[cfg(test)]

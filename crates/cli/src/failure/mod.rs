@@ -9,16 +9,22 @@ use crate::text::{note, printable};
 mod connect;
 mod hints;
 
+pub(crate) use connect::tls_remedy;
+
 /// Why a command failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// The command line is invalid.
+    #[error("{0}")]
     Usage(String),
     /// The queue, message or key does not exist.
+    #[error("{0}")]
     NotFound(String),
     /// The broker rejected the request, or its response is unusable.
+    #[error("{0}")]
     Refused(String),
     /// The Fila listener is unreachable.
+    #[error(fmt = connect::explain)]
     Connect {
         addr: String,
         /// Whether an API key was given.
@@ -26,12 +32,14 @@ pub(crate) enum Failure {
         source: ConnectError,
     },
     /// An I/O or OS operation failed.
+    #[error("cannot {action}: {source}")]
     Io {
         /// Completes "cannot ...".
         action: String,
         source: io::Error,
     },
     /// Writing to standard output failed. A closed pipe is not reported as an error.
+    #[error("cannot write to standard output: {0}")]
     Output(io::Error),
 }
 
@@ -82,21 +90,6 @@ impl Failure {
             Self::NotFound(_) => 3,
             Self::Refused(_) | Self::Connect { .. } | Self::Io { .. } | Self::Output(_) => 1,
         })
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Usage(text) | Self::NotFound(text) | Self::Refused(text) => f.write_str(text),
-            Self::Connect {
-                addr,
-                has_key,
-                source,
-            } => connect::explain(f, addr, *has_key, source),
-            Self::Io { action, source } => write!(f, "cannot {action}: {source}"),
-            Self::Output(error) => write!(f, "cannot write to standard output: {error}"),
-        }
     }
 }
 

@@ -12,7 +12,7 @@ use std::{
     io::{self, BufWriter, IsTerminal, Stdout, Write},
 };
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tanda_text::{escape_controls, escape_json_controls, escape_lines};
 
 use crate::{failure::Failure, text::Table};
@@ -61,6 +61,20 @@ impl<W: Write> Output<W> {
         table.lines().iter().try_for_each(|line| self.line(line))
     }
 
+    /// Prints an empty line and a table, unless the table has no rows.
+    pub(crate) fn section(&mut self, table: &Table) -> Result<(), Failure> {
+        if table.is_empty() {
+            return Ok(());
+        }
+        self.line("")?;
+        self.table(table)
+    }
+
+    /// Prints a value after its label, in the columns of a `show` command.
+    pub(crate) fn field(&mut self, label: &str, value: impl fmt::Display) -> Result<(), Failure> {
+        self.line(format_args!("{label:<22}{value}"))
+    }
+
     /// Prints data and a newline: byte-exact to a file or pipe, escaped to a terminal.
     pub(crate) fn payload(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         if self.is_terminal {
@@ -98,6 +112,12 @@ impl<W: Write> Output<W> {
 /// Reports success as a sentence or as JSON.
 pub(crate) fn done(is_json: bool, document: &Value, sentence: &str) -> Result<(), Failure> {
     json_or_text(is_json, document, |out| out.line(sentence))
+}
+
+/// Reports that an object, such as a `queue`, has been deleted.
+pub(crate) fn deleted(is_json: bool, kind: &str, name: &str) -> Result<(), Failure> {
+    let document = json!({"name": name, "deleted": true});
+    done(is_json, &document, &format!("deleted {kind} {name}"))
 }
 
 /// Prints a command's result, as `document` or through `print_text`, and flushes it.

@@ -63,12 +63,7 @@ pub(crate) async fn set(id: String, permissions: Grants, target: Target) -> Resu
             .put(&path, &json!({"grants": listed}))
             .await?;
     } else {
-        let set = target
-            .connect()
-            .await?
-            .admin()
-            .set_acl(&id, &permissions)
-            .await;
+        let set = target.admin().await?.set_acl(&id, &permissions).await;
         set.map_err(|error| Failure::request(format!("set the grants of the key {id:?}"), &error))?;
     }
     let document = json!({"key_id": id, "grants": listed});

@@ -9,9 +9,9 @@ use crate::text::printable;
 /// What a key is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    Ordering,
+    /// Ordering and throttles.
+    Grouping,
     Deduplication,
-    Throttle,
 }
 
 const PARTS: &str = "header:NAME, attribute:NAME and fairness-key";
@@ -31,18 +31,6 @@ pub(crate) fn parse(text: &str, purpose: Purpose) -> Result<PropertyKey, String>
         .map(|part| parse_part(part.trim_start(), purpose))
         .collect();
     Ok(PropertyKey::of(parts?))
-}
-
-pub(crate) fn parse_ordering(text: &str) -> Result<PropertyKey, String> {
-    parse(text, Purpose::Ordering)
-}
-
-pub(crate) fn parse_throttle(text: &str) -> Result<PropertyKey, String> {
-    parse(text, Purpose::Throttle)
-}
-
-pub(crate) fn parse_dedup(text: &str) -> Result<PropertyKey, String> {
-    parse(text, Purpose::Deduplication)
 }
 
 /// Formats a key in command-line syntax.
@@ -127,7 +115,7 @@ fn parse_part(text: &str, purpose: Purpose) -> Result<KeyPart, String> {
     });
     part.ok_or_else(|| {
         let allowed = match purpose {
-            Purpose::Ordering | Purpose::Throttle => PARTS,
+            Purpose::Grouping => PARTS,
             Purpose::Deduplication => DEDUP_PARTS,
         };
         format!("{text:?} is not a valid key part; valid parts are {allowed}, separated by commas")
@@ -137,6 +125,10 @@ fn parse_part(text: &str, purpose: Purpose) -> Result<KeyPart, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse_dedup(text: &str) -> Result<PropertyKey, String> {
+        parse(text, Purpose::Deduplication)
+    }
 
     #[test]
     fn every_kind_of_part_is_read() {
@@ -178,7 +170,7 @@ mod tests {
             ("fairness-key:x", "fairness-key:x"),
             ("fairness-key,payload", "payload"),
         ] {
-            let error = parse_ordering(text).unwrap_err();
+            let error = parse(text, Purpose::Grouping).unwrap_err();
             assert!(error.starts_with(&format!("{part:?} ")), "{error}");
         }
         assert!(parse_dedup("payload:x").is_err());

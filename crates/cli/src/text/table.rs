@@ -58,6 +58,10 @@ impl Table {
         }
     }
 
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.rows.len() == 1
+    }
+
     fn width(&self, column: usize) -> usize {
         let cells = self.rows.iter().filter_map(|row| row.get(column));
         cells.map(|cell| cell.chars().count()).max().unwrap_or(0)

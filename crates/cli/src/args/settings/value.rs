@@ -7,7 +7,10 @@ use tanda_model::settings::{DefaultValue, QueueType};
 use tanda_text::{counted, durations, grouped, parse_bool, parse_size};
 
 use super::{Setting, ValueType};
-use crate::text::{key_parts, parse_ms, plain};
+use crate::text::{
+    key_parts::{self, Purpose},
+    parse_ms, plain,
+};
 
 /// As in Fila's requests, zero selects a default from the broker's configuration.
 pub(super) fn of_queue(setting: Setting, text: &str) -> Result<Value, String> {
@@ -35,6 +38,7 @@ fn parse(setting: Setting, text: &str) -> Result<Value, String> {
         text.parse::<u64>()
             .map_err(|_error| format!("expected {expected}"))
     };
+    let key = |purpose| key_parts::parse(text, purpose).map(|it| json!(key_parts::texts(&it)));
     let word = text.to_lowercase();
     Ok(match setting.spec().value_type {
         ValueType::Flag => parse_bool(text).ok_or("expected true or false")?.into(),
@@ -44,10 +48,8 @@ fn parse(setting: Setting, text: &str) -> Result<Value, String> {
         ValueType::Bytes => parse_size(text).map_err(|it| it.to_string())?.into(),
         ValueType::Duration { .. } => parse_ms(text)?.into(),
         ValueType::Queue => word.parse().map_or_else(|_error| text.into(), Value::Bool),
-        ValueType::Key { is_dedup: true } => {
-            key_parts::texts(&key_parts::parse_dedup(text)?).into()
-        }
-        ValueType::Key { .. } => key_parts::texts(&key_parts::parse_ordering(text)?).into(),
+        ValueType::Key { is_dedup: true } => key(Purpose::Deduplication)?,
+        ValueType::Key { .. } => key(Purpose::Grouping)?,
         ValueType::Header => header(text)?,
         ValueType::Text { .. }
         | ValueType::Choice(_)

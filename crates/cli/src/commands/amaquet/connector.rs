@@ -11,12 +11,10 @@ use tanda_client::{
 
 use crate::{
     connect::{Guard, Protocol, Target, login::Credentials, variable},
-    failure::{Failure, HOW_TO_GIVE, IS_IT_RUNNING},
+    failure::{Failure, HOW_TO_GIVE, IS_IT_RUNNING, tls_remedy},
 };
 
 const NODE_KEY_ENV: &str = "TANDA_AMAQUET_NODE_KEY";
-const NO_TLS_THERE: &str = "it does not speak TLS: pass the TLS listener's address with \
-     --amaquet, or omit --tls and the flags that imply it";
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ConnectorArgs {
@@ -121,7 +119,7 @@ impl Connector {
             error.to_string()
         };
         let remedy = match self.target.is_encrypted() && is_eof(error) {
-            true => Some(NO_TLS_THERE.to_owned()),
+            true => tls_remedy(TlsProblem::NotTls, "--amaquet"),
             false => remedy(error),
         };
         let remedy = remedy.map(|remedy| format!("; {remedy}"));
@@ -137,7 +135,7 @@ fn is_eof(error: &ConnectError) -> bool {
 
 fn remedy(error: &ConnectError) -> Option<String> {
     if let Some(problem) = error.tls_problem() {
-        return tls_remedy(problem).map(String::from);
+        return tls_remedy(problem, "--amaquet");
     }
     if matches!(error, ConnectError::NotAmaquet { .. }) {
         let text =
@@ -152,28 +150,6 @@ fn remedy(error: &ConnectError) -> Option<String> {
     error
         .retryable()
         .then(|| format!("{IS_IT_RUNNING} --url URL or --amaquet HOST:PORT sets another address"))
-}
-
-const fn tls_remedy(problem: TlsProblem) -> Option<&'static str> {
-    Some(match problem {
-        TlsProblem::NotTls => NO_TLS_THERE,
-        TlsProblem::UnknownAuthority => {
-            "the broker's certificate is not signed by a trusted CA: pass the CA certificate \
-             with --ca FILE"
-        }
-        TlsProblem::WrongName => {
-            "the broker's certificate is for another name: use that name in --amaquet, or pass \
-             it with --server-name"
-        }
-        TlsProblem::NotValidNow => {
-            "renew the broker's certificate, or correct this machine's clock"
-        }
-        TlsProblem::ClientCertificate => {
-            "the broker requires a client certificate from a CA that it trusts: pass one with \
-             --cert FILE and --key FILE"
-        }
-        TlsProblem::Other | _ => return None,
-    })
 }
 
 fn read_key(text: &str) -> Result<[u8; 32], Failure> {

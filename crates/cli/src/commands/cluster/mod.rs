@@ -81,8 +81,8 @@ pub(crate) enum RebalanceCommand {
     /// Disable rebalancing for a time.
     Pause {
         /// Length of the pause, such as 30m
-        #[arg(value_parser = tanda_text::parse_duration)]
-        duration: Duration,
+        #[arg(value_name = "DURATION", value_parser = crate::text::parse_ms)]
+        duration_ms: u64,
     },
 }
 
@@ -181,13 +181,12 @@ async fn follow_move(api: &HttpClient, vhost: &str, queue: &str) -> Failure {
 }
 
 async fn rebalance(command: RebalanceCommand, target: Target) -> Result<(), Failure> {
-    let (mode, pause) = match command {
+    let (mode, pause_ms) = match command {
         RebalanceCommand::On => (RebalancingMode::Enabled, None),
         RebalanceCommand::Off => (RebalancingMode::Disabled, None),
-        RebalanceCommand::Pause { duration } => (RebalancingMode::Paused, Some(duration)),
+        RebalanceCommand::Pause { duration_ms } => (RebalancingMode::Paused, Some(duration_ms)),
     };
     let sentence = format!("rebalancing is {mode}");
-    let pause_ms = pause.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
     let body = SetRebalancing { mode, pause_ms };
     let path = format!("{PATH}/rebalancing");
     target.http()?.put(&path, &body).await?;

@@ -10,6 +10,7 @@ use crate::{
     failure::Failure,
     output::{Listing, Selection},
     resources::lists::{flags, list_path},
+    text::plain,
 };
 
 #[derive(Args, Debug)]
@@ -39,13 +40,7 @@ pub(super) async fn show(args: ShowArgs, mut target: Target) -> Result<(), Failu
         .http()?
         .read(&format!("{all}/{}", segment(name)))
         .await;
-    let found = found.map_err(|it| {
-        Object {
-            noun: "exchange",
-            name,
-        }
-        .name_if_missing(it)
-    })?;
+    let found = found.map_err(|it| Object::new("exchange", name).name_if_missing(it))?;
     let policy = found
         .get("policy")
         .and_then(Value::as_str)
@@ -128,12 +123,8 @@ pub(super) async fn bindings(args: BindingsArgs, mut target: Target) -> Result<(
 /// Formats as `name=value name=value`, with non-string values as JSON.
 fn arguments(object: &Value) -> String {
     let arguments = object.as_object();
-    let words = arguments.into_iter().flatten().map(|(name, value)| {
-        let value = value
-            .as_str()
-            .map_or_else(|| value.to_string(), str::to_owned);
-        format!("{name}={value}")
-    });
+    let words = arguments.into_iter().flatten();
+    let words = words.map(|(name, value)| format!("{name}={}", plain(value)));
     words.collect::<Vec<_>>().join(" ")
 }
 

@@ -135,17 +135,8 @@ pub(super) async fn declare(verb: Verb, args: DeclareArgs, target: Target) -> Re
             Err(error) => Err(refused(&format!("create exchange {name:?}"), &error)),
         }
     };
-    if !verb
-        .proceeds(
-            Object {
-                noun: "exchange",
-                name,
-            },
-            exists,
-            connection.json,
-        )
-        .await?
-    {
+    let object = Object::new("exchange", name);
+    if !verb.proceeds(object, exists, connection.json).await? {
         connection.fire.close().await;
         return Ok(());
     }

@@ -16,7 +16,7 @@ use crate::{
     connect::{HttpClient, Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Cell, Listing, Output, Selection, cells, done},
+    output::{Cell, Listing, Selection, cells, done, json_or_text},
     resources::losses,
 };
 use write::{SetArgs, UpdateArgs};
@@ -212,16 +212,11 @@ impl Remote {
     }
 
     fn print(&self, status: &Value) -> Result<(), Failure> {
-        let mut out = Output::new();
-        if self.is_json {
-            out.document(status)?;
-            return out.flush();
-        }
-        let status: PolicyStatus = decode(status)?;
-        for (label, value) in report::rows(&status, &self.field().replace('_', " ")) {
-            out.line(format_args!("{label:<17}{value}"))?;
-        }
-        out.flush()
+        json_or_text(self.is_json, status, |out| {
+            let mut rows =
+                report::rows(&decode(status)?, &self.field().replace('_', " ")).into_iter();
+            rows.try_for_each(|(label, value)| out.line(format_args!("{label:<17}{value}")))
+        })
     }
 
     async fn clear(&self, confirm: ConfirmArgs) -> Result<(), Failure> {

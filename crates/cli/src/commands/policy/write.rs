@@ -86,17 +86,8 @@ pub(super) async fn set(verb: Verb, args: SetArgs, target: Target) -> Result<(),
     let policy = Remote::new(name.to_owned(), common.scope, target).await?;
     let change = Change::begin(policy, common.dry_run).await?;
     let exists = async { Ok(change.stored.is_some()) };
-    if verb
-        .proceeds(
-            Object {
-                noun: "policy",
-                name,
-            },
-            exists,
-            change.policy.is_json,
-        )
-        .await?
-    {
+    let object = Object::new("policy", name);
+    if verb.proceeds(object, exists, change.policy.is_json).await? {
         change.apply(&body, common.confirm).await?;
     }
     Ok(())
@@ -113,13 +104,10 @@ pub(super) async fn update(args: UpdateArgs, target: Target) -> Result<(), Failu
     }
     let policy = Remote::new(name.to_owned(), common.scope, target).await?;
     let change = Change::begin(policy, common.dry_run).await?;
-    let mut old = change.stored.clone().ok_or_else(|| {
-        Object {
-            noun: "policy",
-            name,
-        }
-        .missing()
-    })?;
+    let mut old = change
+        .stored
+        .clone()
+        .ok_or_else(|| Object::new("policy", name).missing())?;
     for text in &args.unset {
         let setting = parse_name(text);
         let key = setting.as_ref().map_or(text.as_str(), |it| it.name());

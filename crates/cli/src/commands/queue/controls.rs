@@ -1,7 +1,5 @@
 //! `tanda queue pause`, `resume` and `limit`.
 
-use std::time::Duration;
-
 use clap::Args;
 use serde_json::{Map, Value, json};
 use tanda_api::{controls::Controls, queue::Details};
@@ -11,7 +9,7 @@ use crate::{
     connect::{Target, decode, queue_path, segment},
     failure::Failure,
     output::done,
-    text::{counted, note},
+    text::{counted, note, parse_ms},
 };
 
 /// A queue, or one of its fairness keys.
@@ -27,8 +25,8 @@ pub(crate) struct Subject {
 #[derive(Args, Debug)]
 pub(crate) struct PauseArgs {
     /// Resume after this time, such as 10m
-    #[arg(long = "for", value_name = "DURATION", value_parser = tanda_text::parse_duration)]
-    duration: Option<Duration>,
+    #[arg(long = "for", value_name = "DURATION", value_parser = parse_ms)]
+    duration_ms: Option<u64>,
     #[command(flatten)]
     subject: Subject,
 }
@@ -66,9 +64,7 @@ impl Override {
 }
 
 pub(super) async fn pause(args: PauseArgs, target: Target) -> Result<(), Failure> {
-    let ms = args
-        .duration
-        .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+    let ms = args.duration_ms;
     let time = ms
         .map(|ms| format!(" for {}", durations::exact(ms)))
         .unwrap_or_default();

@@ -42,10 +42,7 @@ pub(super) async fn run(command: Create<CreateArgs>, mut target: Target) -> Resu
         Sent::UseFila(request) => over_fila(&target, name, &request, &given).await?,
     };
     let Some(queue) = created else {
-        let object = Object {
-            noun: "queue",
-            name,
-        };
+        let object = Object::new("queue", name);
         return if if_absent {
             object.report_kept(target.json)
         } else {
@@ -73,7 +70,7 @@ async fn over_fila(
     request: &QueueSettings,
     given: &Given,
 ) -> Result<Option<Settings>, Failure> {
-    let admin = target.connect().await?.admin();
+    let admin = target.admin().await?;
     match admin.create_queue(request).await {
         Ok(id) => Ok(Some(Settings {
             id,

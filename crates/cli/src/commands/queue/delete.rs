@@ -1,7 +1,7 @@
 //! `tanda queue delete`.
 
 use clap::Args;
-use serde_json::json;
+
 use tanda_api::queue::Details;
 use tanda_client::ErrorCode;
 
@@ -9,7 +9,7 @@ use crate::{
     connect::{Target, decode, queue_path, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::done,
+    output::deleted,
     text::counted,
 };
 
@@ -27,7 +27,7 @@ pub(super) async fn run(args: DeleteArgs, mut target: Target) -> Result<(), Fail
     if vhost.is_some() || target.is_user() {
         return over_http(&target, vhost.as_deref(), &name, args.confirm).await;
     }
-    let admin = target.connect().await?.admin();
+    let admin = target.admin().await?;
     let failed = |error| Failure::request(format!("delete queue {name:?}"), &error);
     let stats = admin.queue_stats(&name).await.map_err(failed)?;
     let messages = counted(stats.depth + stats.in_flight, "message");
@@ -36,7 +36,7 @@ pub(super) async fn run(args: DeleteArgs, mut target: Target) -> Result<(), Fail
         &format!("Delete queue {name:?} with {messages}, and its dead-letter queue?"),
     )?;
     match admin.delete_queue(&name).await {
-        Ok(()) => print_deleted(&target, &name),
+        Ok(()) => deleted(target.json, "queue", &name),
         // Reading the statistics needed the same grant, so the API key is not the cause.
         Err(error) if error.code() == Some(ErrorCode::Forbidden) => Err(Failure::Refused(format!(
             "cannot delete queue {name:?}: it is exclusive to another connection, and is deleted \
@@ -65,11 +65,5 @@ async fn over_http(
     )?;
     let path = format!("/api/queues/{}/{}", segment(&vhost), segment(name));
     api.delete(&path).await?;
-    print_deleted(target, name)
-}
-
-fn print_deleted(target: &Target, name: &str) -> Result<(), Failure> {
-    let document = json!({"name": name, "deleted": true});
-    let sentence = format!("deleted queue {name}");
-    done(target.json, &document, &sentence)
+    deleted(target.json, "queue", name)
 }

@@ -16,7 +16,7 @@ use crate::{
     args::settings::{Given, Setting},
     connect::{Target, decode},
     failure::Failure,
-    text::key_parts,
+    text::key_parts::{self, Purpose},
 };
 
 /// Sets a field that both requests have, or returns `None`.
@@ -106,7 +106,8 @@ fn build<T>(
 }
 
 fn key(value: &Value) -> Option<PropertyKey> {
-    key_parts::parse_dedup(&decode::<Vec<String>>(value).ok()?.join(",")).ok()
+    let text = decode::<Vec<String>>(value).ok()?.join(",");
+    key_parts::parse(&text, Purpose::Deduplication).ok()
 }
 
 /// Explains a failed request that sets scripts. Fila reports only that a script is invalid, so this

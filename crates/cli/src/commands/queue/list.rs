@@ -120,8 +120,7 @@ async fn with_controls(target: &mut Target) -> Option<Vec<Row>> {
 }
 
 async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
-    let client = target.connect().await?;
-    let admin = client.admin();
+    let admin = target.admin().await?;
     // Fila's list cannot mark a queue as unavailable, so the broker delays and then refuses it.
     let fallback = async {
         sleep(FILA_WAIT).await;

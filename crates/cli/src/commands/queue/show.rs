@@ -65,22 +65,15 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
         return out.flush();
     }
     for (label, value) in facts(&details).into_iter().chain(declaration.rows()) {
-        out.line(format_args!("{label:<22}{value}"))?;
+        out.field(label, value)?;
     }
-    out.line("")?;
-    out.table(&settings.table())?;
+    out.section(&settings.table())?;
     if let Some(ledger) = &details.ledger {
-        out.line("")?;
-        out.table(&ledger::table(ledger))?;
+        out.section(&ledger::table(ledger))?;
     }
     print_controls(&mut out, &decode(&controls)?)?;
-    if !throttles.is_empty() {
-        out.line("")?;
-        out.table(&throttles_table(&throttles))?;
-    }
-    if !keys.is_empty() {
-        print_keys(&mut out, &keys_table(&keys), keys.len())?;
-    }
+    out.section(&throttles_table(&throttles))?;
+    print_keys(&mut out, &keys_table(&keys), keys.len())?;
     if args.show_scripts {
         for (hook, script) in hooks(&details.config) {
             if let Some(Script { text, .. }) = script {
@@ -102,19 +95,13 @@ fn print_controls(out: &mut Output, controls: &Controls) -> Result<(), Failure> 
     if controls.pause.is_some() || controls.messages_held > 0 {
         let paused = controls.pause.map_or_else(|| "no".to_owned(), until);
         out.line("")?;
-        out.line(format_args!("{:<22}{paused}", "queue paused"))?;
-        out.line(format_args!(
-            "{:<22}{}",
-            "ready but held",
-            grouped(controls.messages_held)
-        ))?;
+        out.field("queue paused", paused)?;
+        out.field("ready but held", grouped(controls.messages_held))?;
     }
     let mut keys: Vec<_> = controls.fairness_keys.iter().collect();
     keys.retain(|it| it.pause.is_some() || it.max_in_flight.or(it.weight).is_some());
     keys.sort_by_key(|it| (it.pause.is_none(), it.limit.or(it.weight).is_none()));
-    if keys.is_empty() {
-        return Ok(());
-    }
+
     let mut table = Table::new(
         &["FAIRNESS KEY", "PAUSED"],
         &["IN FLIGHT", "LIMIT", "OWN WEIGHT"],
@@ -135,8 +122,7 @@ fn print_controls(out: &mut Output, controls: &Controls) -> Result<(), Failure> 
 
 /// Prints a table with the first of `count` fairness keys.
 fn print_keys(out: &mut Output, table: &Table, count: usize) -> Result<(), Failure> {
-    out.line("")?;
-    out.table(table)?;
+    out.section(table)?;
     if count > KEYS_SHOWN {
         let more = counted((count - KEYS_SHOWN) as u64, "more fairness key");
         out.line(format_args!("and {more}; --json lists all"))?;
@@ -156,7 +142,7 @@ async fn fila_stats(
     target: &Target,
     name: &str,
 ) -> Result<(Vec<FairnessKeyStats>, Vec<ThrottleSummary>), Failure> {
-    let admin = target.connect().await?.admin();
+    let admin = target.admin().await?;
     let stats = admin
         .queue_stats(name)
         .await

@@ -76,20 +76,10 @@ pub(super) async fn run(args: UpdateArgs, mut target: Target) -> Result<(), Fail
     match route.send(Method::PATCH, &given).await? {
         Sent::Applied(settings) => Effective(decode(&settings)?).warn(&given),
         Sent::NameIsTaken => {
-            return Err(Object {
-                noun: "queue",
-                name,
-            }
-            .taken());
+            return Err(Object::new("queue", name).taken());
         }
         Sent::UseFila(changes) => {
-            if let Err(error) = target
-                .connect()
-                .await?
-                .admin()
-                .update_queue(name, &changes)
-                .await
-            {
+            if let Err(error) = target.admin().await?.update_queue(name, &changes).await {
                 let action = format!("update queue {name:?}");
                 return Err(fila_settings::failed(action, &error, &target, &given).await);
             }

@@ -118,7 +118,7 @@ pub(crate) async fn run(args: RedriveArgs, mut target: Target) -> Result<(), Fai
     };
     let api = target.http_if_available().await?;
     let over_fila = async || {
-        let admin = target.connect().await?.admin();
+        let admin = target.admin().await?;
         let job = fila::redrive(&admin, &dlq, args.count, args.reclassify.to_client()).await;
         let job = job.map_err(|error| Failure::request(format!("redrive {dlq:?}"), &error))?;
         report(&job, None, target.json)

@@ -9,7 +9,7 @@ use tanda_server::{Verdict, salvage::Salvaged};
 use super::fault_json;
 use crate::{
     failure::Failure,
-    output::Output,
+    output::{Output, json_or_text},
     resources::data_dir::{DataDirArgs, absent_json, absent_text, failure},
     text::{counted, grouped},
 };
@@ -27,16 +27,10 @@ pub(crate) struct VerifyArgs {
 pub(super) fn run(args: &VerifyArgs, json: bool) -> Result<ExitCode, Failure> {
     let dir = args.data_dir.open()?;
     let verdict = dir.verify().map_err(|error| failure(&error))?;
-    let mut out = Output::new();
-    if json || args.json {
-        out.document(&document(&verdict))?;
-    } else {
-        print(&mut out, &verdict)?;
-        for text in other_groups(&verdict.found) {
-            out.line(text)?;
-        }
-    }
-    out.flush()?;
+    json_or_text(json || args.json, &document(&verdict), |out| {
+        print(out, &verdict)?;
+        other_groups(&verdict.found).try_for_each(|text| out.line(text))
+    })?;
     Ok(if verdict.is_intact() {
         ExitCode::SUCCESS
     } else {

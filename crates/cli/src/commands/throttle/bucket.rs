@@ -5,7 +5,8 @@ use tanda_client::admin::BucketId;
 
 use super::{bucket_json, bucket_name, counts, next_capacity};
 use crate::{
-    connect::Target, failure::Failure, output::Output, resources::throttles::limit, text::grouped,
+    connect::Target, failure::Failure, output::json_or_text, resources::throttles::limit,
+    text::grouped,
 };
 
 #[derive(Args, Debug)]
@@ -26,7 +27,7 @@ pub(crate) struct BucketArgs {
 
 pub(super) async fn run(args: BucketArgs, target: Target) -> Result<(), Failure> {
     let throttle = args.name;
-    let admin = target.connect().await?.admin();
+    let admin = target.admin().await?;
     let failed = |error| Failure::request(format!("read throttle {throttle:?}"), &error);
     let summary = admin
         .throttle_stats(&throttle, 0)
@@ -54,21 +55,12 @@ pub(super) async fn run(args: BucketArgs, target: Target) -> Result<(), Failure>
         .throttle_bucket(&throttle, &id)
         .await
         .map_err(failed)?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&bucket_json(&bucket))?;
-        return out.flush();
-    }
-    out.line(format_args!("{:<22}{}", "bucket", bucket_name(&bucket.id)))?;
-    for (limit_of, count) in summary.limits.iter().zip(counts(&bucket, &summary)) {
-        let label = format!("at most {}", limit(limit_of));
-        out.line(format_args!("{label:<22}{count}"))?;
-    }
-    out.line(format_args!(
-        "{:<22}{}",
-        "throttled",
-        grouped(bucket.waiting)
-    ))?;
-    out.line(format_args!("{:<22}{}", "capacity", next_capacity(&bucket)))?;
-    out.flush()
+    json_or_text(target.json, &bucket_json(&bucket), |out| {
+        out.field("bucket", bucket_name(&bucket.id))?;
+        for (limit_of, count) in summary.limits.iter().zip(counts(&bucket, &summary)) {
+            out.field(&format!("at most {}", limit(limit_of)), count)?;
+        }
+        out.field("throttled", grouped(bucket.waiting))?;
+        out.field("capacity", next_capacity(&bucket))
+    })
 }

@@ -53,11 +53,7 @@ pub(super) async fn run(selection: Selection, mut target: Target) -> Result<(), 
             Ok(false)
         )
     {
-        return Err(Object {
-            noun: "vhost",
-            name,
-        }
-        .missing());
+        return Err(Object::new("vhost", name).missing());
     }
     listing.print(&selection, target.json)
 }

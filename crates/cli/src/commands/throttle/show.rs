@@ -9,7 +9,7 @@ use super::{bucket_json, bucket_name, counts, room};
 use crate::{
     connect::Target,
     failure::Failure,
-    output::Output,
+    output::json_or_text,
     resources::throttles::{limits, summary_json},
     text::{Table, grouped, key_parts, printable, timestamps},
 };
@@ -25,24 +25,17 @@ pub(crate) struct ShowArgs {
 
 pub(super) async fn run(args: ShowArgs, target: Target) -> Result<(), Failure> {
     let name = args.name;
-    let admin = target.connect().await?.admin();
+    let admin = target.admin().await?;
     let stats = admin
         .throttle_stats(&name, args.top)
         .await
         .map_err(|error| Failure::request(format!("read throttle {name:?}"), &error))?;
-    let mut out = Output::new();
-    if target.json {
-        out.document(&as_json(&stats))?;
-        return out.flush();
-    }
-    for (label, value) in facts(&stats) {
-        out.line(format_args!("{label:<22}{value}"))?;
-    }
-    if !stats.buckets.is_empty() {
-        out.line("")?;
-        out.table(&buckets(&stats, timestamps::now_ms()))?;
-    }
-    out.flush()
+    json_or_text(target.json, &as_json(&stats), |out| {
+        for (label, value) in facts(&stats) {
+            out.field(label, value)?;
+        }
+        out.section(&buckets(&stats, timestamps::now_ms()))
+    })
 }
 
 fn as_json(stats: &ThrottleStats) -> Value {

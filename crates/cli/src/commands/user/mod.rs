@@ -16,7 +16,7 @@ use crate::{
     connect::{Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Listing, Selection, done},
+    output::{Listing, Selection, deleted, done},
     resources::health,
 };
 
@@ -133,10 +133,7 @@ async fn create(verb: Verb, args: UserArgs, target: Target) -> Result<(), Failur
     let api = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
     // Otherwise a typo could change another user's password.
-    let object = Object {
-        noun: "user",
-        name: &name,
-    };
+    let object = Object::new("user", &name);
     if !verb
         .proceeds(object, api.exists(&path(&name)), target.json)
         .await?
@@ -168,12 +165,7 @@ async fn delete(args: DeleteArgs, target: Target) -> Result<(), Failure> {
         &format!("Delete user {name:?} and close their connections?"),
     )?;
     api.delete(&path(&name)).await?;
-    let sentence = format!("deleted user {name}");
-    done(
-        target.json,
-        &json!({"name": name, "deleted": true}),
-        &sentence,
-    )
+    deleted(target.json, "user", &name)
 }
 
 async fn list(selection: Selection, target: Target) -> Result<(), Failure> {

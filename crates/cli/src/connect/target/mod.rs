@@ -13,7 +13,7 @@ use std::{
 };
 
 use tanda_api::{session::Session, upgrade};
-use tanda_client::{Client, ConnectError, ReconnectPolicy, Tls};
+use tanda_client::{Client, ConnectError, ReconnectPolicy, Tls, admin::Admin};
 use tanda_text::{Endpoint, redact_url};
 
 use crate::{
@@ -144,6 +144,10 @@ impl Target {
     /// Connects over Fila, without reconnecting.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
         self.connect_for(WhenLost::Fail).await
+    }
+
+    pub(crate) async fn admin(&self) -> Result<Admin, Failure> {
+        Ok(self.connect().await?.admin())
     }
 
     /// Connects over Fila. The initial connection is not retried.
