@@ -18,9 +18,10 @@ use crate::{
 };
 
 /// Why the bootstrap key cannot be created.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
     /// Its file cannot be read.
+    #[error("cannot read {path} (auth.bootstrap_apikey_file): {source}")]
     File {
         /// The file.
         path: PathBuf,
@@ -28,6 +29,7 @@ pub enum BootstrapError {
         source: io::Error,
     },
     /// The file does not contain a valid secret.
+    #[error("{path} (auth.bootstrap_apikey_file): {problem}")]
     Secret {
         /// The file.
         path: PathBuf,
@@ -35,8 +37,10 @@ pub enum BootstrapError {
         problem: String,
     },
     /// The engine rejected the key.
+    #[error(fmt = fmt_refused)]
     Refused(CreateApiKeyError),
     /// The key could not be stored.
+    #[error("{NO_STORAGE}")]
     Storage,
 }
 
@@ -142,39 +146,22 @@ pub fn how_to_require_credentials(mode: Authenticate) -> String {
     )
 }
 
-impl fmt::Display for BootstrapError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File { path, source } => {
-                let path = path.display();
-                write!(
-                    f,
-                    "cannot read {path} (auth.bootstrap_apikey_file): {source}"
-                )
-            }
-            Self::Secret { path, problem } => {
-                let path = path.display();
-                write!(f, "{path} (auth.bootstrap_apikey_file): {problem}")
-            }
-            Self::Refused(CreateApiKeyError::SecretInUse) => f.write_str(
-                "another API key already has the bootstrap key's secret: choose a different one",
-            ),
-            Self::Refused(CreateApiKeyError::TooMany { max }) => write!(
-                f,
-                "cannot create the bootstrap key: the limit of {max} API keys is reached; \
-                 raise limits.api_keys_max"
-            ),
-            Self::Refused(
-                CreateApiKeyError::BadName { problem } | CreateApiKeyError::BadVhost { problem },
-            ) => {
-                write!(f, "cannot create the bootstrap key: {problem}")
-            }
-            Self::Refused(CreateApiKeyError::Storage) | Self::Storage => f.write_str(
-                "the first user or key cannot be stored: storage or memory is full, or the log \
-                 failed; a new data directory needs 200MiB of free space, and disk.reserve if set",
-            ),
+const NO_STORAGE: &str = "the first user or key cannot be stored: storage or memory is full, or \
+    the log failed; a new data directory needs 200MiB of free space, and disk.reserve if set";
+
+fn fmt_refused(error: &CreateApiKeyError, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match error {
+        CreateApiKeyError::SecretInUse => f.write_str(
+            "another API key already has the bootstrap key's secret: choose a different one",
+        ),
+        CreateApiKeyError::TooMany { max } => write!(
+            f,
+            "cannot create the bootstrap key: the limit of {max} API keys is reached; raise \
+             limits.api_keys_max"
+        ),
+        CreateApiKeyError::BadName { problem } | CreateApiKeyError::BadVhost { problem } => {
+            write!(f, "cannot create the bootstrap key: {problem}")
         }
+        CreateApiKeyError::Storage => f.write_str(NO_STORAGE),
     }
 }
-
-impl std::error::Error for BootstrapError {}

@@ -1,21 +1,14 @@
 //! Checks for options that are valid on their own but conflict.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 
 use super::{Authenticate, ClientAuth, Config, cluster, setting::word};
 
-/// Default TLS listener addresses, used when a certificate is set without an address.
-const FILA_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5556);
-const AMQP_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5671);
-const FIREMQ_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5674);
-const AMAQUET_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 7273);
-const HTTP_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 15671);
-
 /// An enabled listener.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct ListenerAddress {
     /// The option's key.
-    name: &'static str,
+    name: String,
     tls: bool,
     addr: SocketAddr,
 }
@@ -25,11 +18,7 @@ impl Config {
     pub(super) fn contradictions(&self, changed_keys: &[&str]) -> Vec<String> {
         let mut problems = Vec::new();
         let listeners = self.listeners();
-        problems.extend(
-            listeners
-                .iter()
-                .filter_map(|listener| self.exposed(*listener)),
-        );
+        problems.extend(listeners.iter().filter_map(|it| self.exposed(it)));
         problems.extend(same_address(&listeners, self.cluster_listen));
         problems.extend(cluster::contradictions(self));
         if listeners.is_empty() {
@@ -98,76 +87,64 @@ impl Config {
         })
     }
 
-    /// The address of the Fila TLS listener, if enabled.
+    /// The plaintext and the TLS listener of each protocol: its name, and its address unless it is
+    /// disabled.
     #[doc(hidden)]
-    pub fn fila_tls_address(&self) -> Option<SocketAddr> {
-        self.tls_address(self.no_fila_tls, self.fila_tls, FILA_TLS)
-    }
-
-    /// The address of the AMQP TLS listener, if enabled.
-    #[doc(hidden)]
-    pub fn amqp_tls_address(&self) -> Option<SocketAddr> {
-        self.tls_address(self.no_amqp_tls, self.amqp_tls, AMQP_TLS)
-    }
-
-    /// The address of the FireMQ TLS listener, if enabled.
-    #[doc(hidden)]
-    pub fn firemq_tls_address(&self) -> Option<SocketAddr> {
-        self.tls_address(self.no_firemq_tls, self.firemq_tls, FIREMQ_TLS)
-    }
-
-    /// The address of the Amaquet TLS listener, if enabled.
-    #[doc(hidden)]
-    pub fn amaquet_tls_address(&self) -> Option<SocketAddr> {
-        self.tls_address(self.no_amaquet_tls, self.amaquet_tls, AMAQUET_TLS)
-    }
-
-    /// The address of the HTTPS listener, if enabled.
-    #[doc(hidden)]
-    pub fn http_tls_address(&self) -> Option<SocketAddr> {
-        self.tls_address(self.no_http_tls, self.http_tls, HTTP_TLS)
-    }
-
-    fn tls_address(
-        &self,
-        closed: bool,
-        addr: Option<SocketAddr>,
-        default: SocketAddr,
-    ) -> Option<SocketAddr> {
-        let wanted = self.tls_certificate.is_some() && !closed;
-        let default = self
-            .bind
-            .map_or(default, |host| (host, default.port()).into());
-        wanted.then(|| addr.unwrap_or(default))
+    pub fn listener_addresses(&self) -> [[(&'static str, Option<SocketAddr>); 2]; 6] {
+        let host = self.bind.unwrap_or_else(|| Ipv4Addr::LOCALHOST.into());
+        let plain = |name, is_off: bool, addr| (name, (!is_off).then_some(addr));
+        // A certificate enables the TLS listeners on their default ports.
+        let tls = |name, is_off: bool, addr: Option<SocketAddr>, port: u16| {
+            let is_on = self.tls_certificate.is_some() && !is_off;
+            (
+                name,
+                is_on.then(|| addr.unwrap_or_else(|| (host, port).into())),
+            )
+        };
+        [
+            [
+                plain("fila", self.no_fila, self.fila),
+                tls("fila tls", self.no_fila_tls, self.fila_tls, 5556),
+            ],
+            [
+                plain("amqp", self.no_amqp, self.amqp),
+                tls("amqp tls", self.no_amqp_tls, self.amqp_tls, 5671),
+            ],
+            [
+                plain("firemq", self.no_firemq, self.firemq),
+                tls("firemq tls", self.no_firemq_tls, self.firemq_tls, 5674),
+            ],
+            [
+                plain("amaquet", self.no_amaquet, self.amaquet),
+                tls("amaquet tls", self.no_amaquet_tls, self.amaquet_tls, 7273),
+            ],
+            [
+                ("amaquet-native", self.amaquet_native),
+                ("amaquet-native tls", self.amaquet_native_tls),
+            ],
+            [
+                plain("http", self.no_http, self.http),
+                tls("http tls", self.no_http_tls, self.http_tls, 15671),
+            ],
+        ]
     }
 
     /// The enabled listeners.
     fn listeners(&self) -> Vec<ListenerAddress> {
-        let listener = |name, tls, addr: Option<SocketAddr>| {
+        let all = self.listener_addresses().into_iter();
+        let all = all.flat_map(|[plain, tls]| [(plain, false), (tls, true)]);
+        all.filter_map(|((name, addr), tls)| {
+            let name = name.replace([' ', '-'], "_");
             addr.map(|addr| ListenerAddress { name, tls, addr })
-        };
-        let listeners = [
-            listener("fila", false, (!self.no_fila).then_some(self.fila)),
-            listener("fila_tls", true, self.fila_tls_address()),
-            listener("amqp", false, (!self.no_amqp).then_some(self.amqp)),
-            listener("amqp_tls", true, self.amqp_tls_address()),
-            listener("firemq", false, (!self.no_firemq).then_some(self.firemq)),
-            listener("firemq_tls", true, self.firemq_tls_address()),
-            listener("amaquet", false, (!self.no_amaquet).then_some(self.amaquet)),
-            listener("amaquet_tls", true, self.amaquet_tls_address()),
-            listener("amaquet_native", false, self.amaquet_native),
-            listener("amaquet_native_tls", true, self.amaquet_native_tls),
-            listener("http", false, (!self.no_http).then_some(self.http)),
-            listener("http_tls", true, self.http_tls_address()),
-        ];
-        listeners.into_iter().flatten().collect()
+        })
+        .collect()
     }
 
-    fn exposed(&self, listener: ListenerAddress) -> Option<String> {
+    fn exposed(&self, listener: &ListenerAddress) -> Option<String> {
         let ListenerAddress { name, tls, addr } = listener;
         // Required client certificates count as authentication.
         let required = self.tls_client_auth == ClientAuth::Required;
-        let certified = tls && required && self.tls_client_ca.is_some();
+        let certified = *tls && required && self.tls_client_ca.is_some();
         // These protocols require a login, and guest cannot log in remotely.
         let has_logins = name.starts_with("amqp") || name.starts_with("firemq");
         let logs_in = has_logins && self.is_guest_local_only();
@@ -201,7 +178,7 @@ impl Config {
 
     fn incomplete_proxy_protocol(&self, listeners: &[ListenerAddress]) -> Vec<String> {
         let (named, trusted) = (&self.proxy_protocol_listeners, &self.proxy_protocol_trusted);
-        let keys: Vec<_> = listeners.iter().map(|it| it.name).collect();
+        let keys: Vec<_> = listeners.iter().map(|it| it.name.as_str()).collect();
         let unknown = named.iter().filter(|it| !keys.contains(&&*word(it)));
         let unknown = unknown.map(|name| {
             format!(
@@ -300,17 +277,17 @@ impl Config {
 
 fn same_address(listeners: &[ListenerAddress], cluster: Option<SocketAddr>) -> Vec<String> {
     let cluster = cluster.map(|addr| ListenerAddress {
-        name: "cluster.listen",
+        name: "cluster.listen".to_owned(),
         tls: true,
         addr,
     });
-    let listeners: Vec<_> = listeners.iter().copied().chain(cluster).collect();
+    let listeners: Vec<_> = listeners.iter().chain(&cluster).collect();
     let mut problems = Vec::new();
     for (index, listener) in listeners.iter().enumerate() {
         let others = listeners.iter().skip(index + 1);
         let same = others.filter(|other| other.addr == listener.addr && listener.addr.port() != 0);
         problems.extend(same.map(|other| {
-            let (name, other, addr) = (listener.name, other.name, listener.addr);
+            let (name, other, addr) = (&listener.name, &other.name, listener.addr);
             format!("{name} and {other} are both {addr}: give one of them another port")
         }));
     }

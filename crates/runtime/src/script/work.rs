@@ -146,13 +146,10 @@ fn enqueue(
     budget: Duration,
     results: &mut Vec<EnqueueResult>,
 ) -> TurnResult {
-    let readable = calls.iter().take_while(|call| is_loaded(&call.content));
-    if calls.first().is_some_and(|call| !is_loaded(&call.content)) {
+    let contents = readable(calls.iter().map(|call| (call.form, &call.content)));
+    if contents.is_empty() && !calls.is_empty() {
         return fill(results, 1, || Err(ScriptFault::Unreadable));
     }
-    let contents: Vec<_> = readable
-        .map(|call| fila_content(call.form, &call.content))
-        .collect();
     let mut given = Vec::new();
     let calls = calls.iter().zip(&contents);
     let calls = calls.map(|(call, content)| enqueue_call(call, content));
@@ -171,13 +168,10 @@ fn failure(
     budget: Duration,
     results: &mut Vec<FailureResult>,
 ) -> TurnResult {
-    let readable = calls.iter().take_while(|call| is_loaded(&call.content));
-    if calls.first().is_some_and(|call| !is_loaded(&call.content)) {
+    let contents = readable(calls.iter().map(|call| (call.form, &call.content)));
+    if contents.is_empty() && !calls.is_empty() {
         return fill(results, 1, || Err(ScriptFault::Unreadable));
     }
-    let contents: Vec<_> = readable
-        .map(|call| fila_content(call.form, &call.content))
-        .collect();
     let mut given = Vec::new();
     let calls = calls.iter().zip(&contents);
     let calls = calls.map(|(call, content)| failure_call(call, content));
@@ -190,13 +184,13 @@ fn failure(
     })
 }
 
-const fn is_loaded(content: &CallContent) -> bool {
-    matches!(content, CallContent::Here(_))
-}
-
-/// Converts a message to Fila's layout, which is what scripts read for every protocol.
-fn fila_content(form: Form, content: &CallContent) -> Cow<'_, [u8]> {
-    Content::new(form, content.bytes()).in_fila_layout()
+/// The contents before the first unreadable one, in Fila's layout, which is what scripts read for
+/// every protocol.
+fn readable<'a>(calls: impl Iterator<Item = (Form, &'a CallContent)>) -> Vec<Cow<'a, [u8]>> {
+    calls
+        .take_while(|(_, content)| matches!(content, CallContent::Here(_)))
+        .map(|(form, content)| Content::new(form, content.bytes()).in_fila_layout())
+        .collect()
 }
 
 fn enqueue_call<'a>(call: &'a EnqueueCall, content: &'a [u8]) -> tanda_script::EnqueueCall<'a> {

@@ -12,7 +12,7 @@ use crate::server::{StartError, sockets};
 
 /// `is_running` says that a broker uses the data directory, and so presumably the ports.
 pub(super) fn check(config: &Config, is_running: bool, report: &mut Report) {
-    let all = sockets::configured(config).into_iter().flatten();
+    let all = config.listener_addresses().into_iter().flatten();
     let enabled: Vec<_> = all.filter_map(|(name, addr)| Some((name, addr?))).collect();
     let cluster = config.cluster_listen.map(|addr| (sockets::CLUSTER, addr));
     let probe = |(name, addr)| {

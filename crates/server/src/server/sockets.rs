@@ -40,7 +40,7 @@ impl Sockets {
     }
 
     fn bind_with_default(config: &Config, default: Option<SocketAddr>) -> Result<Self, StartError> {
-        let [fila, amqp, firemq, amaquet, native, http] = configured(config).map(bind);
+        let [fila, amqp, firemq, amaquet, native, http] = config.listener_addresses().map(bind);
         let mut clients = [fila?, amqp?, firemq?, amaquet?, native?, http?];
         let cluster = BoundSocket::bind(CLUSTER, config.cluster_listen)?;
         // The default listener comes last, because a configured one may have its port.
@@ -62,37 +62,6 @@ impl Sockets {
 
 /// A listener's name, and its address unless it is disabled.
 type Configured = (&'static str, Option<SocketAddr>);
-
-/// The plaintext and the TLS listener of each protocol.
-pub(crate) fn configured(config: &Config) -> [[Configured; 2]; 6] {
-    let plain = |closed: bool, addr| (!closed).then_some(addr);
-    [
-        [
-            ("fila", plain(config.no_fila, config.fila)),
-            ("fila tls", config.fila_tls_address()),
-        ],
-        [
-            ("amqp", plain(config.no_amqp, config.amqp)),
-            ("amqp tls", config.amqp_tls_address()),
-        ],
-        [
-            ("firemq", plain(config.no_firemq, config.firemq)),
-            ("firemq tls", config.firemq_tls_address()),
-        ],
-        [
-            ("amaquet", plain(config.no_amaquet, config.amaquet)),
-            ("amaquet tls", config.amaquet_tls_address()),
-        ],
-        [
-            (AMAQUET_NATIVE, config.amaquet_native),
-            ("amaquet-native tls", config.amaquet_native_tls),
-        ],
-        [
-            ("http", plain(config.no_http, config.http)),
-            ("http tls", config.http_tls_address()),
-        ],
-    ]
-}
 
 pub(crate) fn default_listener_warning(error: &StartError) -> String {
     format!("the broker runs without the listener for Amaquet's SDKs: {error}")

@@ -1,6 +1,7 @@
 //! Loads the PEM files and detects changes to them.
 
 use std::{
+    fmt::Display,
     fs::{self, File},
     io::Read,
     os::unix::fs::MetadataExt,
@@ -133,28 +134,23 @@ impl TlsFiles {
         path: &Path,
         provider: Arc<CryptoProvider>,
     ) -> Result<Arc<dyn ClientCertVerifier>, TlsFileError> {
+        let unusable = |error: &dyn Display| {
+            fault(
+                CLIENT_CA,
+                path,
+                TlsFileProblem::Authorities(error.to_string()),
+            )
+        };
         let mut roots = RootCertStore::empty();
         for certificate in certificates(CLIENT_CA, path)? {
-            roots.add(certificate).map_err(|error| {
-                fault(
-                    CLIENT_CA,
-                    path,
-                    TlsFileProblem::Authorities(error.to_string()),
-                )
-            })?;
+            roots.add(certificate).map_err(|error| unusable(&error))?;
         }
         let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
         let builder = match self.client_auth {
             ClientAuth::Required => builder,
             ClientAuth::Optional => builder.allow_unauthenticated(),
         };
-        builder.build().map_err(|error| {
-            fault(
-                CLIENT_CA,
-                path,
-                TlsFileProblem::Authorities(error.to_string()),
-            )
-        })
+        builder.build().map_err(|error| unusable(&error))
     }
 
     fn about_certificate(&self, problem: TlsFileProblem) -> TlsFileError {
