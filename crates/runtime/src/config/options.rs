@@ -79,15 +79,19 @@ macro_rules! options {
             /// Reads every option from its highest-precedence layer. Returns `None` if any is
             /// invalid, with the errors in `errors`.
             pub(super) fn resolve(layers: &Layers, errors: &mut Vec<ConfigError>) -> Option<Self> {
-                $( let $field = layers.read::<$ty>(
-                    $key,
-                    $default,
-                    range!($($min, $max)?),
-                    errors,
-                ); )+
-                let users = layers.users.clone();
-                let default_user = layers.default_user.clone();
-                Some(Self { $( $field: $field?, )+ users, default_user, set_keys: layers.keys() })
+                let are_valid = [$(
+                    layers.read::<$ty>($key, $default, range!($($min, $max)?), errors).is_some()
+                ),+];
+                if are_valid.contains(&false) {
+                    return None;
+                }
+                // With a local for each option, the cleanup code would grow quadratically.
+                Some(Self {
+                    $( $field: layers.read($key, $default, None, errors)?, )+
+                    users: layers.users.clone(),
+                    default_user: layers.default_user.clone(),
+                    set_keys: layers.keys(),
+                })
             }
         }
     };

@@ -20,7 +20,7 @@ pub use proxies::Proxies;
 pub use socket::Socket;
 pub use socket::TlsDetails;
 
-use std::{collections::HashMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use rustls::ServerConfig;
 use tanda_model::Millis;
@@ -43,7 +43,7 @@ use handshake::Handshake;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Serves the connections of a listener.
-pub trait Service: fmt::Debug + Send + Sync + 'static {
+pub trait Service: Send + Sync + 'static {
     /// Serves one connection until it closes, or soon after `stop` is set. Marks the slot as busy
     /// while the connection must not be evicted.
     fn serve(

@@ -33,7 +33,6 @@ use super::{
 const SUBPROTOCOL: &str = "firemq.v1";
 
 /// Settings for WebSocket connections.
-#[derive(Debug)]
 pub(crate) struct FireEndpoint {
     pub(crate) context: SharedContext,
     pub(crate) config: Arc<FireConfig>,

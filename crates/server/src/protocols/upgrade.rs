@@ -38,12 +38,6 @@ pub(crate) struct Upgrades {
     pub(crate) connection_limit: Arc<ConnectionLimit>,
 }
 
-impl std::fmt::Debug for Upgrades {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Upgrades").finish_non_exhaustive()
-    }
-}
-
 impl SessionEndpoint for Upgrades {
     fn accept(
         &self,

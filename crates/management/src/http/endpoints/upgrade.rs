@@ -2,7 +2,7 @@
 //!
 //! A web page cannot use this route, because browsers ask for no upgrade but `websocket`.
 
-use std::{fmt, pin::Pin, sync::Arc};
+use std::{pin::Pin, sync::Arc};
 
 use axum::{
     Extension,
@@ -24,7 +24,7 @@ use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 
 /// Serves the messaging protocols on upgraded connections.
-pub trait SessionEndpoint: fmt::Debug + Send + Sync {
+pub trait SessionEndpoint: Send + Sync {
     /// Takes over a connection.
     ///
     /// # Errors

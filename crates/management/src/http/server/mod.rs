@@ -7,7 +7,6 @@ mod starting;
 
 use std::{
     convert::Infallible,
-    fmt,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
@@ -50,7 +49,6 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 
 /// The HTTP listener's service.
-#[derive(Debug)]
 pub struct HttpService {
     state: Arc<ApiState>,
     /// Built for the first request, which keeps a broker that gets none smaller.
@@ -60,7 +58,7 @@ pub struct HttpService {
 }
 
 /// A path at which a connection switches from HTTP to another protocol.
-pub trait UpgradeEndpoint: fmt::Debug + Send + Sync {
+pub trait UpgradeEndpoint: Send + Sync {
     /// The path of the handshake.
     fn path(&self) -> &str;
 

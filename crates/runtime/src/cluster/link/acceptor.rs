@@ -1,6 +1,6 @@
 //! The receiving end of links: authenticates a dialer, and passes on its packets.
 
-use std::{fmt, io, sync::Arc, time::Instant};
+use std::{io, sync::Arc, time::Instant};
 
 use bytes::Bytes;
 use tanda_cluster::TrafficClass;
@@ -157,11 +157,5 @@ impl<R: Receiver> Service for Acceptor<R> {
             }
             () = stop_requested(&mut stop) => {}
         }
-    }
-}
-
-impl<R> fmt::Debug for Acceptor<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Acceptor").finish_non_exhaustive()
     }
 }
