@@ -17,7 +17,6 @@ use crate::leader::queue::pages::residency::Residency;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::guard::ChangesQueues;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entry, Slot};
@@ -61,8 +60,7 @@ impl Activator<'_> {
         // A freeze may have interrupted an update, or outlasted a policy.
         self.core.store.queue_mut(index).follow_durability();
         self.core.store.queue_mut(index).body_lens = Lazy::default();
-        let pager = self.core.store.pager(index);
-        PageRecovery { pager, index }.run(cx)?;
+        PageRecovery::new(self.core.pager(index)).run(cx)?;
         let others = self.core.store.queue_bytes();
         let QueueParts { queue, config, .. } = self.core.store.queue_parts(index);
         let is_hot = |bytes| config.is_hot(bytes, others + bytes);

@@ -2,11 +2,13 @@
 
 use std::ops::{Deref, DerefMut};
 
+use tanda_model::ids::QueueIndex;
+
 use crate::leader::consumers::Consumers;
 use crate::leader::consumers::flow::FlowControl;
 use crate::leader::consumers::subscribe::Subscriptions;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::ChangesQueues;
+use crate::leader::store::guard::QueueGuard;
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::throttle::registry::Throttles;
 
@@ -20,6 +22,12 @@ pub(crate) struct LeaderCore {
 }
 
 impl LeaderCore {
+    /// See [`QueueGuard::nested`].
+    #[inline(always)]
+    pub(crate) fn changing(&mut self, index: QueueIndex) -> QueueGuard<'_, Self> {
+        QueueGuard::nested(self, index)
+    }
+
     pub(crate) fn flow(&mut self) -> FlowControl<'_> {
         FlowControl::new(&mut self.store, &mut self.consumers)
     }
@@ -47,8 +55,8 @@ impl DerefMut for LeaderCore {
     }
 }
 
-impl ChangesQueues for LeaderCore {
-    fn store(&mut self) -> &mut QueueStore {
+impl AsMut<QueueStore> for LeaderCore {
+    fn as_mut(&mut self) -> &mut QueueStore {
         &mut self.store
     }
 }

@@ -17,7 +17,6 @@ use crate::leader::policy::{OBJECT_WORK, Policies};
 use crate::leader::queue::policy::QueueThrottles;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::throttle::{namespace, queue_keys};
 use crate::record::queue::QueueRecord;
 
@@ -34,8 +33,6 @@ pub(crate) struct Reconfigurer<'a> {
     core: &'a mut LeaderCore,
     policies: &'a mut Policies,
 }
-
-changes_queues!(Reconfigurer, core);
 
 impl Reconfigurer<'_> {
     /// Creates or updates a queue, with its dead-letter queue if it has one.
@@ -160,10 +157,7 @@ impl Reconfigurer<'_> {
             record.definition.ordering = wanted;
             // The older layout would turn a policy's ordering into the queue's own.
             record.definition.is_legacy &= !record.definition.is_paired;
-            match self.core.dead_letters_of(index) {
-                Some(partner) => self.changing(partner).put_queue(cx, record),
-                None => self.put_queue(cx, record),
-            };
+            self.put_queue(cx, record);
         }
     }
 
@@ -202,7 +196,7 @@ impl Reconfigurer<'_> {
     pub(crate) fn apply_pending_policies(&mut self, cx: &mut Cx<'_>) {
         while let Some(id) = self.core.agenda_mut().policies.emptied.pop_first() {
             if let Some(index) = self.core.index_of(id) {
-                self.changing(index).match_queue(cx, index);
+                self.match_queue(cx, index);
             }
         }
         self.retry_conflicts();
@@ -302,7 +296,6 @@ impl Reconfigurer<'_> {
         if queue.is_none_or(|it| it.identity().vhost != walk.vhost) {
             return Some(1);
         }
-        let work = self.changing(index).match_queue(cx, index);
-        Some(work)
+        Some(self.match_queue(cx, index))
     }
 }

@@ -9,7 +9,6 @@ use crate::leader::delivery::evict::Evictor;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::settle::Settlements;
 use crate::leader::settle::outcome::SettleScratch;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 
 /// Steps of each kind per queue and pass.
 const TIMER_STEPS: usize = 1024;
@@ -27,8 +26,6 @@ pub(crate) struct Timers<'a> {
     settle_scratch: &'a mut SettleScratch,
     is_preparing: &'a bool,
 }
-
-changes_queues!(Timers, core);
 
 impl Timers<'_> {
     /// Takes all due queues at once, so that one with leftover work waits for the next pass.
@@ -68,24 +65,23 @@ impl Timers<'_> {
             }
             queue.used_at = cx.now.after_ms(if is_needed { RECHECK_MS } else { 0 });
         }
-        let this = &mut *self.changing(index);
-        this.end_pauses(cx, index);
-        let instant = this.core.pager(index).release_due(cx, index, TIMER_STEPS);
-        let queue = this.core.queue_mut(index);
+        self.end_pauses(cx, index);
+        let instant = self.core.pager(index).release_due(cx, TIMER_STEPS);
+        let queue = self.core.queue_mut(index);
         queue.end_stalls(cx.now);
         queue.parking.release_timed(cx.now, TIMER_STEPS);
         Waker::new(queue).end_holds(cx.now);
         if let Some(due) = instant {
-            this.core.agenda_mut().note_instant(index, due);
+            self.core.agenda_mut().note_instant(index, due);
         }
-        Settlements::new(this.core, this.replies, this.settle_scratch).expire_leases(
+        Settlements::new(self.core, self.replies, self.settle_scratch).expire_leases(
             cx,
             index,
             TIMER_STEPS,
         );
-        Evictor::new(this.core).expire_due(cx, index, TIMER_STEPS);
-        this.core.messages().retry_dead_letters(index, cx.now);
-        this.core
+        Evictor::new(self.core).expire_due(cx, index, TIMER_STEPS);
+        self.core.messages().retry_dead_letters(index, cx.now);
+        self.core
             .queue_mut(index)
             .expire_dedup_keys(cx.now, TIMER_STEPS);
         None
@@ -97,8 +93,7 @@ impl Timers<'_> {
             let Some(index) = self.core.agenda_mut().emptied.pop_due(cx.now) else {
                 break;
             };
-            let core = &mut *self.core.changing(index);
-            if let Some(queue) = core.try_queue_mut(index) {
+            if let Some(queue) = self.core.try_queue_mut(index) {
                 queue.awaits_trim = false;
             }
         }

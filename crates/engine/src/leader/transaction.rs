@@ -80,12 +80,13 @@ struct CheckProgress {
 }
 
 /// Checks all items of a transaction, and then applies them in one atomic step.
+#[derive(derive_more::Constructor)]
 pub(crate) struct Transaction<'a> {
-    pub(crate) core: &'a mut LeaderCore,
-    pub(crate) inbound: &'a mut Inbound,
-    pub(crate) routes: &'a mut RouteScratch,
-    pub(crate) watches: &'a mut Watches,
-    pub(crate) departures: &'a mut Departures,
+    core: &'a mut LeaderCore,
+    inbound: &'a mut Inbound,
+    routes: &'a mut RouteScratch,
+    watches: &'a mut Watches,
+    departures: &'a mut Departures,
 }
 
 impl Transaction<'_> {

@@ -9,13 +9,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::topology::binding::Target;
 use tanda_model::{
-    AdminReply, AdminRequest, Destination, Lsn, QueueId, ReplyTo, Request, Subject, VhostId, manage,
+    AdminReply, AdminRequest, ConnId, Destination, Lsn, QueueId, ReplyTo, Request, Subject,
+    VhostId, manage,
 };
 use tanda_routing::Cascade;
 
 use super::remove::slice_queues;
-use crate::leader::consumers::conn::Conn;
 use crate::leader::context::{Cx, reply_after};
+use crate::leader::core::LeaderCore;
 use crate::leader::queue::consumers::awaited::CLOSED;
 use crate::leader::store::QueueStore;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
@@ -67,12 +68,15 @@ impl ClosedQueues {
     /// Like [`Self::close`], for the queues that a connection owns.
     pub(crate) fn close_owned(
         &mut self,
-        store: &mut QueueStore,
-        conn: Option<&mut Conn>,
+        core: &mut LeaderCore,
+        conn: ConnId,
         reply: Option<ReplyTo>,
     ) {
-        let owned = conn.map(|it| core::mem::take(&mut it.owned));
-        self.close(store, owned.unwrap_or_default(), reply);
+        let owned = core
+            .consumers
+            .conn_mut(conn)
+            .map(|it| core::mem::take(&mut it.owned));
+        self.close(core, owned.unwrap_or_default(), reply);
     }
 
     /// Closes queues and gives them the next slice. `reply` is answered after their last slice.

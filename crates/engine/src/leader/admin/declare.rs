@@ -33,13 +33,14 @@ const RETRIES_MAX: usize = 64;
 const CRASH_DETECTION_MS: u64 = 2_500;
 
 /// Creates a declared queue, or checks that it matches the existing one.
+#[derive(derive_more::Constructor)]
 pub(crate) struct Declarer<'a> {
-    pub(crate) core: &'a mut LeaderCore,
-    pub(crate) policies: &'a mut Policies,
-    pub(crate) names_generated: &'a mut u64,
-    pub(crate) scripts: &'a mut Scripts,
-    pub(crate) directory: &'a mut Directory,
-    pub(crate) waiting: &'a mut WaitingDeclarations,
+    core: &'a mut LeaderCore,
+    policies: &'a mut Policies,
+    names_generated: &'a mut u64,
+    scripts: &'a mut Scripts,
+    directory: &'a mut Directory,
+    waiting: &'a mut WaitingDeclarations,
 }
 
 impl Declarer<'_> {

@@ -14,7 +14,6 @@ use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::updates::Admission;
 use crate::leader::script::{AfterCheck, ScriptJobs, Scripts};
-use crate::leader::store::guard::ChangesQueues;
 use crate::record::queue::QueueRecord;
 
 /// Maximum script size accepted while disk or memory is full.

@@ -9,7 +9,6 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::consumers::awaited::remaining_grace;
-use crate::leader::store::guard::ChangesQueues;
 use crate::leader::throttle::kept::KeptThrottles;
 
 /// The queues that end with a grace.
@@ -69,9 +68,8 @@ impl Graces<'_> {
                 return Some(index);
             }
         }
-        let core = &mut *self.core.changing(index);
-        core.store.note_clients(index);
-        core.flow().choose_active(index);
+        self.core.note_clients(index);
+        self.core.flow().choose_active(index);
         None
     }
 
@@ -88,8 +86,7 @@ impl Graces<'_> {
             if queue.placement().is_frozen() {
                 queue.consumers.awaited.get_or_insert_default().suspended = left;
             } else {
-                self.grace
-                    .resume(now, &left, self.core.changing(index).queue_mut(index));
+                self.grace.resume(now, &left, queue);
             }
         }
     }
@@ -101,8 +98,7 @@ impl Graces<'_> {
             .lookup()
             .index_in(it)
             .filter(|it| self.core.placement(*it).is_here())?;
-        self.grace
-            .renew(now, it, self.core.changing(index).queue_mut(index));
+        self.grace.renew(now, it, self.core.queue_mut(index));
         it.queue
     }
 }

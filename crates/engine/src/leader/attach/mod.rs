@@ -23,7 +23,6 @@ use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::settle::returns::Requeuer;
-use crate::leader::store::guard::ChangesQueues;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::watch::Watches;
 

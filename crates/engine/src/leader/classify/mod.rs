@@ -220,10 +220,7 @@ impl Classifier<'_> {
         finish_counted(&mut out.record, out.count);
         out.count = 0;
         let at = cx.journal.append(&out.record);
-        let queue = self.store.queue_mut(index);
-        let end = cx.journal.end();
-        queue.last_lsn = end;
-        queue.stored_lsn = end;
+        self.store.queue_mut(index).wait_for(cx.journal.end());
         for (slot, offset) in out.contents.drain(..) {
             self.store.locate(index, slot, Lsn(at.0 + offset as u64));
         }

@@ -8,7 +8,6 @@ use super::budget::waiters::CHECK_EVERY_MS;
 use super::conn::Conn;
 use super::{Consumer, Consumers};
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::state::queue::entries::Slot;
 
 const CHECKS_MAX: usize = 1024;
@@ -19,8 +18,6 @@ pub(crate) struct FlowControl<'a> {
     store: &'a mut QueueStore,
     consumers: &'a mut Consumers,
 }
-
-changes_queues!(FlowControl, store);
 
 impl FlowControl<'_> {
     /// Schedules a consumer if it can take a message.
@@ -182,7 +179,8 @@ impl FlowControl<'_> {
             if let Some(index) = self.store.index_of(id)
                 && self.store.placement(index).is_here()
             {
-                self.changing(index).choose_active(index);
+                FlowControl::new(&mut self.store.changing(index), self.consumers)
+                    .choose_active(index);
             }
         }
     }

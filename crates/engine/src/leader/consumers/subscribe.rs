@@ -11,7 +11,6 @@ use super::options::ConsumerOptions;
 use super::{Consumer, Consumers};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::throttle::{consumer_keys, namespace};
@@ -24,8 +23,6 @@ pub(crate) struct Subscriptions<'a> {
     consumers: &'a mut Consumers,
     throttles: &'a mut Throttles,
 }
-
-changes_queues!(Subscriptions, store);
 
 impl Subscriptions<'_> {
     pub(crate) fn on_subscribe(&mut self, cx: &mut Cx<'_>, sub: SubId, spec: &SubscribeSpec) {
@@ -171,10 +168,9 @@ impl Subscriptions<'_> {
         let Some(index) = self.consumers.at(consumer).map(|it| it.queue) else {
             return;
         };
-        let this = &mut *self.changing(index);
-        this.leave_queue(cx, index, consumer);
-        FlowControl::new(this.store, this.consumers).drop_consumer(index, consumer);
-        FlowControl::new(this.store, this.consumers).choose_active(index);
+        self.leave_queue(cx, index, consumer);
+        FlowControl::new(self.store, self.consumers).drop_consumer(index, consumer);
+        FlowControl::new(self.store, self.consumers).choose_active(index);
     }
 
     /// Gives a consumer the place that the queue has kept for its exclusive or active consumer.

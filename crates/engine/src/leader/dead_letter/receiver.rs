@@ -23,7 +23,6 @@ use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::x_death::copies::marks_one_of_several;
 use crate::record::relay::{Receipt, RelayRecord};
 
@@ -70,8 +69,6 @@ pub(crate) struct Receiver<'a> {
     pub(crate) core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
 }
-
-changes_queues!(Receiver, core);
 
 impl Receiver<'_> {
     /// Decides which targets take the letter. `blocked` has the obstacles of earlier letters.

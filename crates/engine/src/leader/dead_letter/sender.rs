@@ -20,7 +20,6 @@ use crate::leader::queue::dead_letters::waiting::Attempt;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::watch::Watches;
 use crate::leader::x_death::death::Reason;
 use crate::storage::fetches;
@@ -40,15 +39,14 @@ const TRANSACTION_BYTES: usize = 8 << 20;
 const DELETE_STEPS: u64 = 4 << 20;
 
 /// Sends the dead letters that are set aside in their queues.
+#[derive(derive_more::Constructor)]
 pub(crate) struct DeadLetterSender<'a> {
-    pub(crate) core: &'a mut LeaderCore,
-    pub(crate) inbound: &'a mut Inbound,
-    pub(crate) routes: &'a mut RouteScratch,
-    pub(crate) watches: &'a mut Watches,
-    pub(crate) departures: &'a mut Departures,
+    pub(super) core: &'a mut LeaderCore,
+    pub(super) inbound: &'a mut Inbound,
+    pub(super) routes: &'a mut RouteScratch,
+    pub(super) watches: &'a mut Watches,
+    pub(super) departures: &'a mut Departures,
 }
-
-changes_queues!(DeadLetterSender, core);
 
 impl DeadLetterSender<'_> {
     /// Sends dead letters up to the budget of one pass.
@@ -195,29 +193,28 @@ impl DeadLetterSender<'_> {
             self.departures.list(queue.identity().id);
             return None;
         }
-        let this = &mut *self.changing(index);
         let (waiting, mut work) = (
-            &mut this.core.queue_mut(index).pending_dead_letters.waiting,
+            &mut self.core.queue_mut(index).pending_dead_letters.waiting,
             1,
         );
         if let Some(attempt) = waiting.next_attempt(cx.now, 1, Some(version)) {
             let waiter = *waiting.at(*attempt.positions.first()?)?;
-            if !this.core.messages().fetch_letter(cx, index, waiter.slot) {
-                this.core
+            if !self.core.messages().fetch_letter(cx, index, waiter.slot) {
+                self.core
                     .queue_mut(index)
                     .pending_dead_letters
                     .waiting
                     .postpone(&attempt);
                 return None;
             }
-            work = this.send(
+            work = self.send(
                 cx,
                 index,
                 waiter,
                 Some(&attempt),
-                &mut this.core.atomic_budget(),
+                &mut self.core.atomic_budget(),
             );
-            let waiting = &mut this.core.queue_mut(index).pending_dead_letters.waiting;
+            let waiting = &mut self.core.queue_mut(index).pending_dead_letters.waiting;
             waiting.on_answered(&attempt, cx.now, work);
         }
         Some(work)

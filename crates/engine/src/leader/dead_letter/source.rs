@@ -8,7 +8,6 @@ use tanda_model::{DeadLetterFate, DeadLetterProblem, DepartureReason};
 use crate::leader::context::Cx;
 use crate::leader::queue::dead_letters::waiter::Waiter;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::lease_log::Timed;
 use crate::record::Kind;
 use crate::record::relay::RelayRecord;
@@ -25,8 +24,6 @@ pub(crate) struct Source<'a> {
     recorded: Timed,
     ended_redrives: Vec<u64>,
 }
-
-changes_queues!(Source, store);
 
 impl<'a> Source<'a> {
     pub(crate) fn new(store: &'a mut QueueStore, index: QueueIndex) -> Self {
@@ -140,15 +137,16 @@ impl<'a> Source<'a> {
             self.log(cx);
             return self.store.atomic_mut().note_touched(self.index);
         }
-        let this = &mut *self.changing(self.index);
-        if this.ended_redrives.is_empty() {
-            this.log(cx);
+        let store = &mut *self.store.changing(self.index);
+        let mut source = Source { store, ..self };
+        if source.ended_redrives.is_empty() {
+            source.log(cx);
         } else {
             // A redrive ends together with the removal of its message.
-            let mut step = this.store.atomic_mut().begin(cx);
-            this.log(&mut step.cx());
-            let (cx, _) = this.store.atomic_mut().end(step);
-            this.store.queue_mut(this.index).last_lsn = cx.journal.end();
+            let mut step = source.store.atomic_mut().begin(cx);
+            source.log(&mut step.cx());
+            let (cx, _) = source.store.atomic_mut().end(step);
+            source.store.queue_mut(source.index).last_lsn = cx.journal.end();
         }
     }
 

@@ -46,15 +46,15 @@ impl Evictor<'_> {
                 }
                 Expired::InPage(lane) => {
                     let mut pager = self.core.pager(index);
-                    if !pager.load_next(cx, index, lane, Subset::QueueTtl, reads) {
+                    if !pager.load_next(cx, lane, Subset::QueueTtl, reads) {
                         break;
                     }
                 }
                 Expired::InMixedPage(page) => {
-                    if !self.core.pager(index).fetch_mixed(cx, index, page, reads) {
+                    if !self.core.pager(index).fetch_mixed(cx, page, reads) {
                         break;
                     }
-                    self.core.pager(index).load_expired(cx, index, page);
+                    self.core.pager(index).load_expired(cx, page);
                 }
                 Expired::NotNow => {}
                 Expired::Nothing => break,
@@ -94,7 +94,7 @@ impl Evictor<'_> {
         index: QueueIndex,
         reads: &mut PageReads,
     ) -> Option<Slot> {
-        self.core.pager(index).load_group_heads(cx, index, reads);
+        self.core.pager(index).load_group_heads(cx, reads);
         let queue = self.core.queue(index);
         if queue.groups.wants_page() || queue.delayed.is_indexing() {
             return None;
@@ -116,10 +116,10 @@ impl Evictor<'_> {
                 let queue = self.core.queue_mut(index);
                 return queue.delayed.take_oldest(&queue.state.entries);
             };
-            if !self.core.pager(index).fetch_mixed(cx, index, page, reads) {
+            if !self.core.pager(index).fetch_mixed(cx, page, reads) {
                 return None;
             }
-            self.core.pager(index).load_mixed(cx, index, page)?;
+            self.core.pager(index).load_mixed(cx, page)?;
         }
     }
 
@@ -146,10 +146,10 @@ impl Evictor<'_> {
                 match head {
                     Head::Message(slot) => return TakeResult::Message(slot),
                     Head::InPage(page) => {
-                        if !self.core.pager(index).fetch_mixed(cx, index, page, reads) {
+                        if !self.core.pager(index).fetch_mixed(cx, page, reads) {
                             return TakeResult::OutOfReads;
                         }
-                        self.core.pager(index).load_mixed(cx, index, page);
+                        self.core.pager(index).load_mixed(cx, page);
                         continue;
                     }
                 }
@@ -166,7 +166,7 @@ impl Evictor<'_> {
                 Taken::Nothing => return TakeResult::Nothing,
                 Taken::InPage(lane) => {
                     let mut pager = self.core.pager(index);
-                    if !pager.load_next(cx, index, lane, Subset::All, reads) {
+                    if !pager.load_next(cx, lane, Subset::All, reads) {
                         return TakeResult::OutOfReads;
                     }
                 }

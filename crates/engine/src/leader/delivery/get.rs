@@ -25,7 +25,6 @@ use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::leases::Holder;
-use crate::leader::store::guard::ChangesQueues;
 use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Flags, Location};
 
@@ -79,8 +78,7 @@ impl Gets<'_> {
                     let budget = self.core.config().slice();
                     let mut core = self.core.changing(index);
                     Evictor::new(&mut core).expire_due(cx, index, budget);
-                    core.pager(index)
-                        .load_for_groups(cx, index, &mut { READS_MAX });
+                    core.pager(index).load_for_groups(cx, &mut { READS_MAX });
                     drop(core);
                     get.reads += 1;
                     if self.answer(cx, &mut get).is_err() {

@@ -35,7 +35,6 @@ use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::leases::Lease;
 use crate::leader::queue::tenants::{TenantGate, Verdict};
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::recorder::Recorder;
 use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX};
 use crate::state::messages::LeaseChange;
@@ -89,8 +88,6 @@ pub(crate) struct Scheduler<'a> {
     core: &'a mut LeaderCore,
 }
 
-changes_queues!(Scheduler, core);
-
 impl Scheduler<'_> {
     /// Gives the next runnable queues one turn each.
     pub(crate) fn deliver(&mut self, cx: &mut Cx<'_>) {
@@ -100,7 +97,7 @@ impl Scheduler<'_> {
                 break;
             };
             self.core.queue_mut(index).runnable = false;
-            self.changing(index).serve(cx, index, cx.now);
+            Scheduler::new(&mut self.core.changing(index)).serve(cx, index, cx.now);
         }
     }
 
@@ -117,29 +114,29 @@ impl Scheduler<'_> {
         let newest = Millis(cx.now.0.saturating_sub(1));
         for (index, before) in core::mem::take(&mut self.core.agenda_mut().instant) {
             let before = before.min(newest);
-            let this = &mut *self.changing(index);
+            let core = &mut *self.core.changing(index);
             for _ in 0..INSTANT_TURNS {
-                if this.core.queues().get(index).is_none() {
+                if core.queues().get(index).is_none() {
                     break;
                 }
-                let expired = this.core.queue(index).expiry.expired;
-                Evictor::new(this.core).expire_messages(cx, index, before, left);
-                let gone = this.core.queue(index).expiry.expired - expired;
+                let expired = core.queue(index).expiry.expired;
+                Evictor::new(core).expire_messages(cx, index, before, left);
+                let gone = core.queue(index).expiry.expired - expired;
                 left = left.saturating_sub(usize::try_from(gone).unwrap_or(left));
-                if left == 0 && this.core.queue(index).has_expired(before) {
-                    this.core.agenda_mut().instant.push((index, before));
+                if left == 0 && core.queue(index).has_expired(before) {
+                    core.agenda_mut().instant.push((index, before));
                     break;
                 }
-                let queue = this.core.queue(index);
+                let queue = core.queue(index);
                 if !queue.has_expired(cx.now) || !queue.can_deliver() {
                     break;
                 }
-                if this.core.read_wait(index) == ReadWait::All {
+                if core.read_wait(index) == ReadWait::All {
                     // A consumer is ready, so the messages must not expire because of the disk.
-                    this.core.agenda_mut().instant.push((index, before));
+                    core.agenda_mut().instant.push((index, before));
                     break;
                 }
-                this.changing(index).serve(cx, index, before);
+                Scheduler::new(&mut core.changing(index)).serve(cx, index, before);
             }
         }
     }
@@ -148,11 +145,11 @@ impl Scheduler<'_> {
     /// requests are split across socket reads.
     pub(crate) fn catch_up(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let budget = self.core.config().slice();
-        let this = &mut *self.changing(index);
-        Evictor::new(this.core).expire_due(cx, index, budget);
-        if this.core.queue(index).can_deliver() {
-            this.core.consumers.pass.allow_reads();
-            this.serve(cx, index, cx.now);
+        let core = &mut *self.core.changing(index);
+        Evictor::new(core).expire_due(cx, index, budget);
+        if core.queue(index).can_deliver() {
+            core.consumers.pass.allow_reads();
+            Scheduler::new(core).serve(cx, index, cx.now);
         }
     }
 
@@ -162,7 +159,7 @@ impl Scheduler<'_> {
         if self.core.queue(index).groups.wants_page() {
             self.core
                 .pager(index)
-                .load_for_groups(cx, index, &mut { READS_MAX });
+                .load_for_groups(cx, &mut { READS_MAX });
         }
         if self.core.queue(index).has_expired(expired_by)
             || self.core.read_wait(index) == ReadWait::All

@@ -23,7 +23,6 @@ use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::lanes::peek::PeekResult;
 use crate::leader::queue::leases::LEASE_MS_MAX;
-use crate::leader::store::guard::ChangesQueues;
 use crate::state::queue::entries::Slot;
 
 /// Maximum expired messages removed before serving a request.

@@ -8,7 +8,6 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::guard::ChangesQueues;
 use crate::storage::fetches::Waiter;
 
 /// Reads whose completion is checked in one pass.
@@ -46,16 +45,15 @@ impl Resumer<'_> {
             Waiter::Queue(_) | Waiter::Release(_) => {
                 if waiter == Waiter::Release(index) {
                     // Arms the timer between two reads, because the groups may never stop reading.
-                    core.on_read_completed(index);
+                    drop(core.changing(index));
                 }
-                core.pager(index)
-                    .load_for_groups(cx, index, &mut { READS_MAX });
+                core.pager(index).load_for_groups(cx, &mut { READS_MAX });
             }
             Waiter::Overflow(_) => {
                 Trimmer::new(core).drop_overflow(cx, index);
             }
             Waiter::DeadLetters(_) => core.messages().retry_dead_letters(index, cx.now),
-            Waiter::Merge(_, page) => core.pager(index).load_for_merge(cx, index, page),
+            Waiter::Merge(_, page) => core.pager(index).load_for_merge(cx, page),
             Waiter::WaitLists(_) => core.queue_mut(index).throttled.is_fetching = false,
             Waiter::Measure(_) | Waiter::Job(..) => {}
         }

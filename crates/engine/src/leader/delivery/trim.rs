@@ -13,7 +13,6 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::policy::BacklogScan;
 use crate::leader::queue::retention::expiry::Expirer;
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::x_death::death::Reason;
 use crate::storage::fetches::Waiter;
 
@@ -25,8 +24,6 @@ const EXCESS_BYTES_MAX: u64 = 16 << 20;
 pub(crate) struct Trimmer<'a> {
     core: &'a mut LeaderCore,
 }
-
-changes_queues!(Trimmer, core);
 
 impl Trimmer<'_> {
     /// Drops the oldest ready or delayed messages of a queue over its maximum length.
@@ -127,11 +124,10 @@ impl Trimmer<'_> {
         });
         let limited: Vec<QueueIndex> = limited.map(|(index, _)| index).collect();
         for index in limited {
-            let this = &mut *self.changing(index);
-            if !this.core.is_suspended(cx.now) {
-                this.drop_overflow(cx, index);
-            } else if this.core.queue(index).limits().is_over(0, 0) {
-                this.core.scan_later(index);
+            if !self.core.is_suspended(cx.now) {
+                self.drop_overflow(cx, index);
+            } else if self.core.queue(index).limits().is_over(0, 0) {
+                self.core.scan_later(index);
             }
         }
     }
@@ -144,25 +140,24 @@ impl Trimmer<'_> {
         let Some(index) = self.core.index_of(id) else {
             return;
         };
-        let this = &mut *self.changing(index);
-        let QueueParts { queue, storage, .. } = this.core.queue_parts(index);
+        let QueueParts { queue, storage, .. } = self.core.queue_parts(index);
         let is_indexed = Expirer(queue).index_backlog(SLICE_SLOTS);
         let cursor = queue.policy.backlog.as_ref().and_then(|it| it.measuring);
         let cursor = cursor
             .filter(|_| queue.limits().counts_bytes())
             .and_then(|cursor| BodyMeter::new(index, queue, storage, cx.journal).advance(cursor));
-        let is_done = this.trim(cx, index) && is_indexed && cursor.is_none();
+        let is_done = self.trim(cx, index) && is_indexed && cursor.is_none();
         let scan = BacklogScan { measuring: cursor };
-        this.core.queue_mut(index).policy.backlog = (!is_done).then(|| Box::new(scan));
+        self.core.queue_mut(index).policy.backlog = (!is_done).then(|| Box::new(scan));
         // The end of a read lists the queue again.
-        let is_waiting = this.core.read_wait(index) != ReadWait::None
-            || this
+        let is_waiting = self.core.read_wait(index) != ReadWait::None
+            || self
                 .core
                 .storage()
                 .fetches
                 .is_waiting(Waiter::Measure(index));
         if !is_done && !is_waiting {
-            this.core.agenda_mut().policies.backlogs.push_back(id);
+            self.core.agenda_mut().policies.backlogs.push_back(id);
         }
     }
 

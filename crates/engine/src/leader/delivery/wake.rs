@@ -10,7 +10,6 @@ use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
-use crate::leader::store::guard::ChangesQueues;
 use crate::leader::throttle::namespace::{configured, current};
 use crate::leader::throttle::sorter::Sorter;
 use crate::storage::fetches::Waiter;
@@ -84,13 +83,9 @@ impl ThrottleWaker<'_> {
         let pages = queue.throttled.lists.wanted().take(READS_MAX as usize);
         let reads = &mut PageReads::new(Waiter::WaitLists(index));
         for page in pages.collect::<Vec<_>>() {
-            if self
-                .core
-                .store
-                .pager(index)
-                .fetch_mixed(cx, index, page, reads)
-            {
-                self.core.store.pager(index).load_mixed(cx, index, page);
+            let mut pager = self.core.pager(index);
+            if pager.fetch_mixed(cx, page, reads) {
+                pager.load_mixed(cx, page);
             }
         }
         let core = &mut *self.core.changing(index);

@@ -11,15 +11,13 @@ use crate::leader::admin::remove::OnlyIf;
 use crate::leader::admin::vhost_deletion::VhostSlice;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::groups::catalog_sync::sharing;
-use crate::leader::groups::dead_letters::orphans::OrphanKeeper;
 use crate::leader::groups::moves::balance::Balancer;
 use crate::leader::inspect::consumers::ConsumerQueries;
-use crate::leader::inspect::metrics::MetricQueries;
 use crate::leader::inspect::routes::RouteQueries;
 use crate::leader::inspect::stats::QueueWalk;
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::jobs::{Job, SliceResult, Work};
-use crate::leader::script::{AfterCheck, ScriptJobs};
+use crate::leader::script::AfterCheck;
 use crate::leader::throttle::namespace;
 
 impl Engine {
@@ -28,24 +26,20 @@ impl Engine {
         let (now, wall) = (cx.now, self.core.config().wall_offset.to_wall(cx.now));
         let reply = match request {
             AdminRequest::CreateQueue(spec) => {
-                return self.creator().on_create_queue(cx, to, *spec);
+                return creator!(self).on_create_queue(cx, to, *spec);
             }
             AdminRequest::UpdateQueue {
                 vhost,
                 name,
                 changes,
             } => {
-                return self
-                    .updater()
-                    .on_update_queue(cx, to, (vhost, name), &changes);
+                return updater!(self).on_update_queue(cx, to, (vhost, name), &changes);
             }
             AdminRequest::CheckScripts {
                 on_enqueue,
                 on_failure,
             } => {
-                return self
-                    .creator()
-                    .on_check_scripts(cx, to, None, (on_enqueue, on_failure));
+                return creator!(self).on_check_scripts(cx, to, None, (on_enqueue, on_failure));
             }
             AdminRequest::CheckVhostScripts {
                 vhost,
@@ -53,16 +47,14 @@ impl Engine {
                 on_failure,
             } => {
                 let scripts = (on_enqueue, on_failure);
-                return self
-                    .creator()
-                    .on_check_scripts(cx, to, Some(vhost), scripts);
+                return creator!(self).on_check_scripts(cx, to, Some(vhost), scripts);
             }
             AdminRequest::DeleteQueue { vhost, name } => {
-                let found = self.remover().check_delete(to.conn, (vhost, &name));
+                let found = remover!(self).check_delete(to.conn, (vhost, &name));
                 AdminReply::Deleted(found.map(|index| _ = self.delete_queues(cx, [index])))
             }
             AdminRequest::PurgeQueue { vhost, name } => {
-                return self.job_starter().purge(cx, to, (vhost, &name));
+                return job_starter!(self).purge(cx, to, (vhost, &name));
             }
             AdminRequest::Redrive {
                 vhost,
@@ -70,7 +62,7 @@ impl Engine {
                 count,
                 reclassify,
             } => {
-                return self.job_starter().redrive_queue(
+                return job_starter!(self).redrive_queue(
                     cx,
                     to,
                     (vhost, &name),
@@ -82,11 +74,11 @@ impl Engine {
                 name,
                 message,
             } => {
-                let job = self.explainer().explain(cx, to, (vhost, &name), message);
+                let job = explainer!(self).explain(cx, to, (vhost, &name), message);
                 return self.jobs.extend(job);
             }
             AdminRequest::ThrottleStats { name, top_buckets } => {
-                let name = namespace::resolve(&self.core.store, &self.core.throttles, &name);
+                let name = namespace::resolve(&self.core, &self.core.throttles, &name);
                 let work = Work::Buckets(Box::new(BucketWalk::new(name, top_buckets)));
                 return self.run_job(cx, Some(Job::global(to, work)));
             }
@@ -95,12 +87,12 @@ impl Engine {
                 shared,
                 values,
             } => {
-                let name = namespace::resolve(&self.core.store, &self.core.throttles, &name);
+                let name = namespace::resolve(&self.core, &self.core.throttles, &name);
                 let of = (name.as_str(), shared, values.as_slice());
                 AdminReply::ThrottleBucket(self.inspector().throttle_bucket(now, of))
             }
             AdminRequest::QueueStats { vhost, name } => {
-                let job = self.job_starter().stats(cx, to, (vhost, &name));
+                let job = job_starter!(self).stats(cx, to, (vhost, &name));
                 return self.run_job(cx, job);
             }
             AdminRequest::InspectQueue { vhost, name } => {
@@ -110,104 +102,95 @@ impl Engine {
                 return self.run_job(cx, Some(Job::global(to, Work::List(QueueWalk::new(vhost)))));
             }
             AdminRequest::SetConfig { key, value } => {
-                self.catalog()
-                    .on_config_request(cx, None, ConfigRequest::Set { key, value })
+                catalog!(self).on_config_request(cx, None, ConfigRequest::Set { key, value })
             }
             AdminRequest::GetConfig { key } => {
-                self.catalog()
-                    .on_config_request(cx, None, ConfigRequest::Get { key })
+                catalog!(self).on_config_request(cx, None, ConfigRequest::Get { key })
             }
             AdminRequest::ListConfig { prefix } => {
-                self.catalog()
-                    .on_config_request(cx, None, ConfigRequest::List { prefix })
+                catalog!(self).on_config_request(cx, None, ConfigRequest::List { prefix })
             }
             AdminRequest::VhostConfig(vhost, request) => {
-                self.catalog().on_config_request(cx, Some(vhost), request)
+                catalog!(self).on_config_request(cx, Some(vhost), request)
             }
             AdminRequest::SetRebalancing(rebalancing) => {
-                self.catalog().change(cx, |it| {
+                catalog!(self).change(cx, |it| {
                     it.cluster_admin().set_rebalancing(now, rebalancing)
                 });
                 AdminReply::RebalancingSet
             }
             AdminRequest::ClusterStatus => {
-                let queues = Balancer::new(&self.core.store, &self.directory, &mut self.moves)
+                let queues = Balancer::new(&self.core, &self.directory, &mut self.moves)
                     .queues_by_group()
                     .queues;
-                AdminReply::ClusterStatus(self.catalog().cluster_admin().status(now, queues))
+                AdminReply::ClusterStatus(catalog!(self).cluster_admin().status(now, queues))
             }
             AdminRequest::ChangeCluster(_) => {
                 AdminReply::ClusterChanged(Err(tanda_model::ClusterChangeError::NodeNotFound))
             }
             AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
-                self.catalog()
-                    .try_change(cx, |it| it.api_key_admin().create(wall, &new, None)),
+                catalog!(self).try_change(cx, |it| it.api_key_admin().create(wall, &new, None)),
             ),
             AdminRequest::CreateBoundApiKey { new, vhost } => AdminReply::ApiKeyCreated(
-                self.catalog()
+                catalog!(self)
                     .try_change(cx, |it| it.api_key_admin().create(wall, &new, Some(vhost))),
             ),
             AdminRequest::Bootstrap { hash } => AdminReply::Bootstrapped(
-                self.catalog()
-                    .try_change(cx, |it| it.api_key_admin().bootstrap(wall, hash)),
+                catalog!(self).try_change(cx, |it| it.api_key_admin().bootstrap(wall, hash)),
             ),
             AdminRequest::RevokeApiKey { id } => AdminReply::ApiKeyRevoked(
-                self.catalog()
-                    .try_change(cx, |it| it.api_key_admin().revoke(&id)),
+                catalog!(self).try_change(cx, |it| it.api_key_admin().revoke(&id)),
             ),
-            AdminRequest::ListApiKeys => AdminReply::ApiKeys(self.catalog().api_key_admin().list()),
+            AdminRequest::ListApiKeys => AdminReply::ApiKeys(catalog!(self).api_key_admin().list()),
             AdminRequest::SetAcl { id, grants } => AdminReply::AclSet(
-                self.catalog()
-                    .try_change(cx, |it| it.api_key_admin().set_acl(&id, grants)),
+                catalog!(self).try_change(cx, |it| it.api_key_admin().set_acl(&id, grants)),
             ),
-            AdminRequest::GetAcl { id } => AdminReply::Acl(self.catalog().api_key_admin().acl(&id)),
-            AdminRequest::User(request) => AdminReply::User(
-                self.catalog()
-                    .change(cx, |it| it.user_admin().decide(request)),
-            ),
+            AdminRequest::GetAcl { id } => AdminReply::Acl(catalog!(self).api_key_admin().acl(&id)),
+            AdminRequest::User(request) => {
+                AdminReply::User(catalog!(self).change(cx, |it| it.user_admin().decide(request)))
+            }
             AdminRequest::OpenVhost { name } => {
-                AdminReply::Vhost(self.catalog().vhost_admin().open(&name))
+                AdminReply::Vhost(catalog!(self).vhost_admin().open(&name))
             }
             AdminRequest::CreateVhost { name } => AdminReply::VhostChanged(
-                self.catalog()
-                    .try_change(cx, |it| it.vhost_admin().create(&name)),
+                catalog!(self).try_change(cx, |it| it.vhost_admin().create(&name)),
             ),
             AdminRequest::DeleteVhost { name } => {
-                let found = self.catalog().check_delete_vhost(&name);
+                let found = catalog!(self).check_delete_vhost(&name);
                 if let Ok(id) = found {
-                    if self.vhost_deletions.begin(cx, &mut self.core.store, id, to) {
+                    if self
+                        .vhost_deletions
+                        .begin(cx, &mut self.core.change(), id, to)
+                    {
                         return;
                     }
                     self.delete_in_vhost(cx, VhostSlice::Vhost(id, Vec::new()));
                 }
                 AdminReply::VhostDeleted(found)
             }
-            AdminRequest::ListVhosts => AdminReply::Vhosts(self.catalog().vhost_admin().list()),
+            AdminRequest::ListVhosts => AdminReply::Vhosts(catalog!(self).vhost_admin().list()),
             AdminRequest::DeclareExchange(spec) => AdminReply::ExchangeDeclared(
-                self.catalog()
-                    .try_change(cx, |it| it.exchange_admin().declare(&spec)),
+                catalog!(self).try_change(cx, |it| it.exchange_admin().declare(&spec)),
             ),
             AdminRequest::DeleteExchange {
                 vhost,
                 name,
                 if_unused,
             } => {
-                let decision = self
-                    .catalog()
+                let decision = catalog!(self)
                     .exchange_admin()
                     .delete(vhost, &name, if_unused);
-                AdminReply::ExchangeDeleted(self.catalog().try_execute(cx, decision))
+                AdminReply::ExchangeDeleted(catalog!(self).try_execute(cx, decision))
             }
-            AdminRequest::Bind(spec) => return self.catalog().on_bind(cx, to, &spec),
+            AdminRequest::Bind(spec) => return catalog!(self).on_bind(cx, to, &spec),
             AdminRequest::Unbind(spec) => AdminReply::Unbound(
-                self.catalog()
-                    .try_change(cx, |it| it.binding_admin().unbind(to.conn, &spec)),
+                catalog!(self).try_change(cx, |it| it.binding_admin().unbind(to.conn, &spec)),
             ),
             AdminRequest::ListExchanges { vhost } => {
-                AdminReply::Exchanges(self.catalog().exchange_admin().list(vhost))
+                AdminReply::Exchanges(catalog!(self).exchange_admin().list(vhost))
             }
             AdminRequest::ListBindings { vhost } => {
-                AdminReply::Bindings(self.catalog().binding_admin().list(vhost))
+                AdminReply::Bindings(catalog!(self).binding_admin().list(vhost))
             }
             AdminRequest::CountVhost { vhost } => AdminReply::VhostCounts(VhostCounts {
                 keys: self.core.state().keyspaces.count(vhost) as u64,
@@ -218,7 +201,7 @@ impl Engine {
                 exchange,
                 answer_bytes_max,
             } => {
-                let found = self.catalog().exchange_admin().list_channels(
+                let found = catalog!(self).exchange_admin().list_channels(
                     vhost,
                     &exchange,
                     answer_bytes_max,
@@ -226,11 +209,11 @@ impl Engine {
                 AdminReply::Channels(found)
             }
             AdminRequest::ListQueuesOf { vhost } => {
-                let job = self.job_starter().list_queues_of(cx, to, vhost);
+                let job = job_starter!(self).list_queues_of(cx, to, vhost);
                 return self.run_job(cx, job);
             }
             AdminRequest::DeclareQueue(declare) => {
-                return self.declarer().on_declare_queue(cx, to, declare);
+                return declarer!(self).on_declare_queue(cx, to, declare);
             }
             AdminRequest::RemoveQueue {
                 vhost,
@@ -252,13 +235,12 @@ impl Engine {
                 return self.run_local_steps(cx);
             }
             AdminRequest::RemoveOwnQueues => {
-                let owner = self.core.consumers.conn_mut(to.conn);
                 self.closed
-                    .close_owned(&mut self.core.store, owner, Some(to));
+                    .close_owned(&mut self.core.change(), to.conn, Some(to));
                 return self.delete_closed(cx);
             }
             AdminRequest::Purge { vhost, name } => {
-                let job = self.job_starter().purge_named(cx, to, (vhost, &name));
+                let job = job_starter!(self).purge_named(cx, to, (vhost, &name));
                 return self.run_job(cx, job);
             }
         };
@@ -267,32 +249,30 @@ impl Engine {
 
     fn on_manage(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
         match request {
-            Request::Browse(it) => self.job_starter().on_browse_request(cx, to, it),
-            Request::Messages(it) => self.job_starter().on_message_request(cx, to, it),
-            Request::Consumers(it) => ConsumerQueries::new(&self.core.store, &self.core.consumers)
+            Request::Browse(it) => job_starter!(self).on_browse_request(cx, to, it),
+            Request::Messages(it) => job_starter!(self).on_message_request(cx, to, it),
+            Request::Consumers(it) => ConsumerQueries::new(&self.core, &self.core.consumers)
                 .on_consumer_request(cx, to, it),
-            Request::Monitor(it) => MetricQueries::new(&mut self.core.store, &self.core.consumers)
-                .on_metrics_request(cx, to, it),
-            Request::Routing(it) => {
-                RouteQueries::new(&self.core.store, &mut self.routes, &self.watches)
-                    .on_route_request(cx, to, it)
-            }
+            Request::Monitor(it) => metric_queries!(self).on_metrics_request(cx, to, it),
+            Request::Routing(it) => RouteQueries::new(&self.core, &mut self.routes, &self.watches)
+                .on_route_request(cx, to, it),
             Request::Policy(it) => {
-                if let Some((to, reply)) = self.policy_admin().on_policy_request(cx, to, it) {
+                let due = policy_admin!(self).on_policy_request(cx, to, it);
+                if let Some((to, reply)) = due {
                     self.answer(cx, to, reply.into());
                 }
             }
             Request::Quotas(it) => {
-                let reply = self.catalog().on_quota_request(cx, it);
+                let reply = catalog!(self).on_quota_request(cx, it);
                 self.answer(cx, to, reply.into());
             }
             Request::Controls(it) => {
-                let reply = ControlAdmin(&mut self.core.store).on_request(cx, it);
+                let reply = ControlAdmin(&mut self.core.change()).on_request(cx, it);
                 cx.answer(to, reply.into());
             }
-            Request::Import(it) => self.publisher().importer().on_request(cx, to, it),
-            Request::DefineQueue(it) => self.creator().on_define_queue(cx, to, it),
-            Request::ChangeSettings(it) => self.updater().on_change_settings(cx, to, it),
+            Request::Import(it) => message_importer!(self).on_request(cx, to, it),
+            Request::DefineQueue(it) => creator!(self).on_define_queue(cx, to, it),
+            Request::ChangeSettings(it) => updater!(self).on_change_settings(cx, to, it),
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),
             Request::Throttles(it) => {
                 let reply = self.inspector().list_throttles(it);
@@ -304,14 +284,14 @@ impl Engine {
     /// Continues a request whose scripts are valid.
     pub(super) fn on_scripts_checked(&mut self, cx: &mut Cx<'_>, to: ReplyTo, then: AfterCheck) {
         match then {
-            AfterCheck::Create(new) => self.creator().finish(cx, to, *new),
+            AfterCheck::Create(new) => creator!(self).finish(cx, to, *new),
             // Nothing would delete the queue of a connection that has ended.
             AfterCheck::Declare(it)
                 if it.exclusive && self.core.consumers.conn(to.conn).is_none() => {}
-            AfterCheck::Declare(it) => self.declarer().finish(cx, to, &it),
+            AfterCheck::Declare(it) => declarer!(self).finish(cx, to, &it),
             AfterCheck::Update(it) => {
-                self.updater().finish(cx, to, &it);
-                self.updater().continue_after(cx, &it);
+                updater!(self).finish(cx, to, &it);
+                updater!(self).continue_after(cx, &it);
             }
             AfterCheck::Nothing(_) => cx.answer(to, AdminReply::ScriptsChecked(Ok(()))),
         }
@@ -329,10 +309,12 @@ impl Engine {
     /// Runs one slice of a job, and passes it to the part that it then waits for.
     pub(super) fn run_job(&mut self, cx: &mut Cx<'_>, job: Option<Job>) {
         let Some(mut job) = job else { return };
-        match self.job_runner().job_slice(cx, &mut job) {
+        let result = job_runner!(self).job_slice(cx, &mut job);
+        match result {
             SliceResult::Done(reply) => cx.answer(job.reply, *reply),
-            SliceResult::Ask(candidates) => ScriptJobs::new(&mut self.core, &mut self.scripts)
-                .classify_dead_letters(job, candidates),
+            SliceResult::Ask(candidates) => {
+                script_jobs!(self).classify_dead_letters(job, candidates)
+            }
             SliceResult::Relay(letters) => self.calls.relay_redrive(cx, job, letters),
             SliceResult::More => self.jobs.push_back(job),
         }
@@ -345,7 +327,8 @@ impl Engine {
         name: (VhostId, &str),
         only: OnlyIf,
     ) {
-        let (after, result) = match self.remover().check_remove(cx, to.conn, name, only) {
+        let checked = remover!(self).check_remove(cx, to.conn, name, only);
+        let (after, result) = match checked {
             Ok(Some((index, messages))) => (self.delete_queues(cx, [index]), Ok(messages)),
             Ok(None) => (self.core.catalog_lsn(), Ok(0)),
             Err(error) => (self.core.catalog_lsn(), Err(error)),
@@ -364,10 +347,10 @@ impl Engine {
     pub(super) fn delete_in_vhost(&mut self, cx: &mut Cx<'_>, slice: VhostSlice) {
         match slice {
             VhostSlice::Queues(queues) => _ = self.delete_queues(cx, queues),
-            VhostSlice::Exchanges(ids) => self.catalog().delete_exchanges(cx, ids),
+            VhostSlice::Exchanges(ids) => catalog!(self).delete_exchanges(cx, ids),
             VhostSlice::Vhost(id, replies) => {
                 self.delete_queues(cx, self.core.lookup().sources_in(id));
-                self.catalog().delete_empty_vhost(cx, id);
+                catalog!(self).delete_empty_vhost(cx, id);
                 for to in replies {
                     self.answer(cx, to, AdminReply::VhostDeleted(Ok(id)));
                 }
@@ -397,25 +380,23 @@ impl Engine {
         exchanges: Vec<ExchangeId>,
     ) -> Lsn {
         for index in self.core.lookup().with_dead_letters(index) {
-            self.dead_letters().flush_dead_letters(cx, index);
-            OrphanKeeper::new(&mut self.core, &mut self.orphans).on_source_deleted(cx, index);
+            dead_letters!(self).flush_dead_letters(cx, index);
+            orphan_keeper!(self).on_source_deleted(cx, index);
         }
         let it = self.core.queue(index).identity();
         let (id, vhost, name) = (it.id, it.vhost, it.name.clone());
-        let (record, after) = self.remover().log_deletion(cx, index, exchanges);
+        let (record, after) = remover!(self).log_deletion(cx, index, exchanges);
         for index in self.core.lookup().with_dead_letters(index) {
-            self.remover().release(cx, index);
-            self.reconfigurer().withdraw_policy_throttles(cx.now, index);
-            let mut scripts = ScriptJobs::new(&mut self.core, &mut self.scripts);
-            scripts.abandon_scripts(cx, index, &mut self.replies);
+            remover!(self).release(cx, index);
+            reconfigurer!(self).withdraw_policy_throttles(cx.now, index);
+            script_jobs!(self).abandon_scripts(cx, index, &mut self.replies);
         }
-        self.locator().on_queue_removed(cx, index);
+        locator!(self).on_queue_removed(cx, index);
         self.transfers.incoming.on_queue_deleted(id);
         // Applied last: consumers and scripts are notified while the queue is still there.
-        self.catalog().apply_topology(record);
-        self.remover().retire_deleted();
-        self.kv()
-            .forget_object(cx, vhost, &name, DataType::ReliableQueue, id.0.into());
+        catalog!(self).apply_topology(record);
+        remover!(self).retire_deleted();
+        kv!(self).forget_object(cx, vhost, &name, DataType::ReliableQueue, id.0.into());
         after
     }
 }

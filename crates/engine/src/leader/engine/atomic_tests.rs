@@ -160,30 +160,29 @@ fn exchanged() -> (Engine, Memory) {
             .unwrap()
     });
     with_cx(&mut journal, |cx| {
+        let (core, inbound) = (&mut *engine.core.change(), &mut engine.inbound);
         for (index, content) in [(a, b"first".as_slice()), (b, b"other")] {
-            writer(&mut engine).store_message(
+            Writer::new(core, inbound).store_message(
                 cx,
                 index,
                 &incoming(content),
                 &MessageKeys::default(),
                 None,
             );
-            writer(&mut engine).finish_store(cx);
+            Writer::new(core, inbound).finish_store(cx);
         }
-        let mut step = writer(&mut engine).begin_atomic(cx);
+        let mut step = Writer::new(core, inbound).begin_atomic(cx);
         let cx = &mut step.cx();
-        let queue = engine.core.queue_mut(a);
+        let queue = core.queue_mut(a);
         let Taken::Message(slot) = queue.lanes.take_first(&queue.state.entries, 0) else {
             panic!("nothing is ready");
         };
-        engine
-            .core
-            .messages()
+        core.messages()
             .remove_all(cx, a, &[slot], DepartureReason::Purged);
-        engine.core.atomic_mut().note_touched(a);
+        core.atomic_mut().note_touched(a);
         let body = &mut SharedBody::default();
         for index in [b, a] {
-            writer(&mut engine).store_shared(
+            Writer::new(core, inbound).store_shared(
                 cx,
                 index,
                 &MessageKeys::default(),
@@ -191,7 +190,7 @@ fn exchanged() -> (Engine, Memory) {
                 body,
             );
         }
-        writer(&mut engine).commit_atomic(step);
+        Writer::new(core, inbound).commit_atomic(step);
     });
     engine.assert_invariants();
     (engine, journal)
@@ -273,26 +272,23 @@ fn a_single_record_is_not_wrapped() {
         .find_in(tanda_model::VhostId::DEFAULT, "a")
         .unwrap();
     with_cx(&mut journal, |cx| {
-        let empty = writer(&mut engine).begin_atomic(cx);
-        writer(&mut engine).commit_atomic(empty);
-        let mut step = writer(&mut engine).begin_atomic(cx);
+        let (core, inbound) = (&mut *engine.core.change(), &mut engine.inbound);
+        let empty = Writer::new(core, inbound).begin_atomic(cx);
+        Writer::new(core, inbound).commit_atomic(empty);
+        let mut step = Writer::new(core, inbound).begin_atomic(cx);
         let cx = &mut step.cx();
-        writer(&mut engine).store_message(
+        Writer::new(core, inbound).store_message(
             cx,
             a,
             &incoming(b"alone"),
             &MessageKeys::default(),
             None,
         );
-        writer(&mut engine).commit_atomic(step);
+        Writer::new(core, inbound).commit_atomic(step);
     });
     engine.assert_invariants();
     let last = journal.records.values().next_back().unwrap();
     assert_eq!(last[0], Kind::Stored as u8);
     assert_eq!(contents(&engine, &mut journal, "a"), ["alone"]);
     assert_eq!(engine.core.queue(a).stored_lsn, journal.end());
-}
-
-fn writer(it: &mut Engine) -> Writer<'_> {
-    Writer::new(&mut it.core, &mut it.inbound)
 }

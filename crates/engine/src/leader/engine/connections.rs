@@ -10,33 +10,40 @@ use crate::leader::settle::returns::Requeuer;
 impl Engine {
     pub(super) fn on_connection(&mut self, cx: &mut Cx<'_>, conn: ConnId, request: ConnRequest) {
         match request {
-            ConnRequest::Connect(limits) => self.core.consumers.connect(conn, limits, None),
-            ConnRequest::Attach(attachment) => self.connections().on_attach(cx, conn, &attachment),
-            ConnRequest::Adopt(consumer) => {
-                self.connections().restore_consumer(cx, conn, &consumer)
+            ConnRequest::Connect(limits) => {
+                self.core.change().consumers.connect(conn, limits, None)
             }
-            ConnRequest::Detach => self.connections().on_detach(cx, conn),
+            ConnRequest::Attach(attachment) => connections!(self).on_attach(cx, conn, &attachment),
+            ConnRequest::Adopt(consumer) => {
+                connections!(self).restore_consumer(cx, conn, &consumer)
+            }
+            ConnRequest::Detach => connections!(self).on_detach(cx, conn),
             ConnRequest::Disconnect => {
-                let owner = self.core.consumers.conn_mut(conn);
-                self.closed.close_owned(&mut self.core.store, owner, None);
-                for consumer in self.connections().stop_serving(conn) {
-                    let abandoned =
-                        Requeuer::new(&mut self.core).end_consumer(cx, consumer, Held::Requeue);
+                self.closed.close_owned(&mut self.core.change(), conn, None);
+                let consumers = connections!(self).stop_serving(conn);
+                for consumer in consumers {
+                    let abandoned = Requeuer::new(&mut self.core.change()).end_consumer(
+                        cx,
+                        consumer,
+                        Held::Requeue,
+                    );
                     self.delete_queues(cx, abandoned);
                 }
                 self.delete_closed(cx);
-                self.core.consumers.disconnect(conn);
+                self.core.change().consumers.disconnect(conn);
             }
-            ConnRequest::Drained(bytes) => self.core.flow().on_drained(conn, bytes),
-            ConnRequest::Pool(pool, change) => self.core.flow().on_pool(conn, pool, change),
+            ConnRequest::Drained(bytes) => self.core.change().flow().on_drained(conn, bytes),
+            ConnRequest::Pool(pool, change) => {
+                self.core.change().flow().on_pool(conn, pool, change)
+            }
             ConnRequest::CancelWait(token) => {
                 let reply = ReplyTo { conn, token };
-                if !self.kv().cancel_kv_wait(cx, reply) {
-                    Pops::new(&mut self.core).on_cancel_wait(cx, reply);
+                if !kv!(self).cancel_kv_wait(cx, reply) {
+                    Pops::new(&mut self.core.change()).on_cancel_wait(cx, reply);
                 }
             }
             ConnRequest::GotUndelivered(batch) => {
-                Requeuer::new(&mut self.core).on_got_undelivered(cx, conn, *batch)
+                Requeuer::new(&mut self.core.change()).on_got_undelivered(cx, conn, *batch)
             }
         }
     }

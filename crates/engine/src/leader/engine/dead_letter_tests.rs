@@ -364,9 +364,7 @@ fn overflow_is_dead_lettered() {
         transient: false,
         parked: None,
     };
-    w.engine
-        .admitter()
-        .refuse(index, &new, PublishError::QueueFull);
+    admitter!(w.engine).refuse(index, &new, PublishError::QueueFull);
     w.run();
     assert_eq!(w.messages(), ["dead: n, shortest maxlen 1", "shortest: m"]);
 }
@@ -396,13 +394,13 @@ fn a_cycle_without_a_rejection_ends() {
         journal: &mut w.journal,
         out,
     };
-    let queue = w.engine.core.queue_mut(a);
+    let mut core = w.engine.core.change();
+    let queue = core.queue_mut(a);
     let lane = queue.entries.at(slot).lane;
     queue.lanes.take_first(&queue.state.entries, lane);
-    w.engine
-        .core
-        .messages()
+    core.messages()
         .dead_letter_messages(cx, a, &[slot], Reason::Expired);
+    drop(core);
     w.run();
     assert_eq!(w.messages(), ["b: m, a expired 2, b rejected 1"]);
 }

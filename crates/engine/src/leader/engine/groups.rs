@@ -10,15 +10,12 @@ use super::Engine;
 use crate::leader::admin::vhost_deletion::VhostSlice;
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::CallPurpose;
-use crate::leader::groups::dead_letters::orphans::OrphanKeeper;
-use crate::leader::groups::dead_letters::receipts::ReceiptChecker;
 use crate::leader::groups::moves::balance::Balancer;
 use crate::leader::groups::moves::coordinator::LocalStep;
-use crate::leader::groups::moves::copy::source::{ChunkOrder, CopySource};
+use crate::leader::groups::moves::copy::source::ChunkOrder;
 use crate::leader::groups::moves::export::Exporter;
 use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
 use crate::leader::groups::moves::import::{Chunk, Importer};
-use crate::leader::groups::placement::directory::Placements;
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves
@@ -34,14 +31,14 @@ impl Engine {
 
     pub(super) fn on_group_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: GroupRequest) {
         let reply = match request {
-            GroupRequest::Locate(keys) => return self.locator().locate(cx, to, keys),
+            GroupRequest::Locate(keys) => return locator!(self).locate(cx, to, keys),
             GroupRequest::Move {
                 vhost,
                 name,
                 to: node,
-            } => return self.mover().on_move(cx, to, (vhost, &name), node),
+            } => return mover!(self).on_move(cx, to, (vhost, &name), node),
             GroupRequest::ListHomes(vhost) => {
-                GroupReply::Homes(self.locator().groups_of_queues(vhost))
+                GroupReply::Homes(locator!(self).groups_of_queues(vhost))
             }
             GroupRequest::QueuesByGroup => GroupReply::QueuesByGroup(
                 Balancer::new(&self.core, &self.directory, &mut self.moves).queues_by_group(),
@@ -50,7 +47,7 @@ impl Engine {
                 Balancer::new(&self.core, &self.directory, &mut self.moves).move_progress(),
             ),
             GroupRequest::Hold(is_held) => GroupReply::Held(
-                self.mover()
+                mover!(self)
                     .hold_moves(cx.now, is_held)
                     .filter(|_| self.relays.is_idle()),
             ),
@@ -65,7 +62,7 @@ impl Engine {
             GroupRequest::RenewGraces(consumers) => {
                 let served = consumers
                     .iter()
-                    .filter_map(|it| self.graces().renew_grace(it, cx.now));
+                    .filter_map(|it| graces!(self).renew_grace(it, cx.now));
                 GroupReply::Served(served.collect())
             }
             // The cluster holds the reply.
@@ -76,13 +73,13 @@ impl Engine {
                     self.routes
                         .traffic
                         .add_report(topology, *exchange, report, cx.now);
-                    self.core.metrics_mut().on_routed_elsewhere(report);
+                    self.core.change().metrics_mut().on_routed_elsewhere(report);
                 }
                 GroupReply::Counted
             }
             GroupRequest::ResumeGraces(graces) => {
                 let serves_at = cx.now.after_ms(self.core.config().start_ms);
-                return self.graces().resume_graces(graces, serves_at);
+                return graces!(self).resume_graces(graces, serves_at);
             }
         };
         cx.answer(to, reply.into());
@@ -93,30 +90,24 @@ impl Engine {
         match call {
             CallKind::Order { epoch, order } => self.on_order(cx, to, epoch, order),
             CallKind::Arrive(arrivals) => {
-                let outcomes = self.arrivals().arrive(cx, Batch::unstamped(arrivals));
+                let outcomes = arrivals!(self).arrive(cx, Batch::unstamped(arrivals));
                 Some(ReturnKind::of_outcomes(None, outcomes))
             }
             CallKind::ArriveBatch(batch) => {
-                Some(ReturnKind::Outcomes(self.arrivals().arrive(cx, *batch)))
+                Some(ReturnKind::Outcomes(arrivals!(self).arrive(cx, *batch)))
             }
             // A backup may have read the source already, and then needs the receipts.
             CallKind::CheckReceipts(..) if cx.now < self.moves.held_until => Some(ReturnKind::Busy),
-            CallKind::CheckReceipts(source, positions) => Some(
-                ReceiptChecker::new(
-                    &mut self.core,
-                    &mut self.calls,
-                    &self.orphans,
-                    &self.directory.hints,
-                )
-                .answer(source, &positions),
-            ),
+            CallKind::CheckReceipts(source, positions) => {
+                Some(receipt_checker!(self).answer(source, &positions))
+            }
             CallKind::Deleted(id) => {
-                let stale = self.locator().stale_entry(id);
+                let stale = locator!(self).stale_entry(id);
                 self.delete_queues(cx, stale);
                 Some(ReturnKind::Done)
             }
             CallKind::Updated(id, definition) => {
-                self.updater().on_updated_elsewhere(cx, id, *definition);
+                updater!(self).on_updated_elsewhere(cx, id, *definition);
                 Some(ReturnKind::Done)
             }
             CallKind::Relay(letters) => {
@@ -127,12 +118,12 @@ impl Engine {
                 self.relay(cx, to, *batch);
                 None
             }
-            CallKind::Settings(report) => Some(self.updater().on_report(cx, report)),
+            CallKind::Settings(report) => Some(updater!(self).on_report(cx, report)),
             CallKind::RenewLease { group, is_applying } => {
-                self.sharer().on_lease_request(cx, to, group, is_applying);
+                sharer!(self).on_lease_request(cx, to, group, is_applying);
                 None
             }
-            CallKind::Tokens(request) => Some(self.granting().grant_tokens(cx, request)),
+            CallKind::Tokens(request) => Some(granting!(self).grant_tokens(cx, request)),
         }
     }
 
@@ -143,49 +134,42 @@ impl Engine {
         match purpose {
             CallPurpose::Notice => {}
             CallPurpose::Create(id) | CallPurpose::Activate(id) => {
-                let stale = self.locator().on_placed(cx, id, result);
+                let stale = locator!(self).on_placed(cx, id, result);
                 self.delete_queues(cx, stale);
             }
             CallPurpose::Check(id) => {
-                let stale = self.locator().on_queue_checked(cx, id, group, result);
+                let stale = locator!(self).on_queue_checked(cx, id, group, result);
                 self.delete_queues(cx, stale);
             }
-            CallPurpose::Export(id) => self.mover().on_exported(cx, id, result),
-            CallPurpose::Import(id) => self.mover().on_imported(cx, id, result),
-            CallPurpose::Share(version) => self.sharer().on_shared(cx, group, version, result),
+            CallPurpose::Export(id) => mover!(self).on_exported(cx, id, result),
+            CallPurpose::Import(id) => mover!(self).on_imported(cx, id, result),
+            CallPurpose::Share(version) => sharer!(self).on_shared(cx, group, version, result),
             CallPurpose::Lease(asked_at) if result == Some(ReturnKind::Lease(true)) => {
                 let was_suspended = self.core.is_suspended(cx.now);
-                self.core.policy_lease_mut().on_granted(asked_at);
+                self.core.change().policy_lease_mut().on_granted(asked_at);
                 if was_suspended {
                     // No client could use a queue meanwhile.
                     self.conditions().on_serving(cx.now);
                 }
             }
-            CallPurpose::Lease(_) => self.core.policy_lease_mut().on_refused(cx.now),
+            CallPurpose::Lease(_) => self.core.change().policy_lease_mut().on_refused(cx.now),
             CallPurpose::Settings => self.sharing.reports.on_result(cx.now, result),
-            CallPurpose::Survey => self.sharer().on_surveyed(cx, group, result),
+            CallPurpose::Survey => sharer!(self).on_surveyed(cx, group, result),
             CallPurpose::Arrive(relay, recipients) => {
                 self.relays.on_arrived(cx, relay, &recipients, result)
             }
-            CallPurpose::Receipts(check) => ReceiptChecker::new(
-                &mut self.core,
-                &mut self.calls,
-                &self.orphans,
-                &self.directory.hints,
-            )
-            .on_answer(cx, check, result),
+            CallPurpose::Receipts(check) => receipt_checker!(self).on_answer(cx, check, result),
             CallPurpose::Depart(departure) => {
-                self.departure_sender().on_departed(cx, &departure, result)
+                departure_sender!(self).on_departed(cx, &departure, result)
             }
             CallPurpose::Orphans(id, batch) => {
-                OrphanKeeper::new(&mut self.core, &mut self.orphans)
-                    .on_orphans_sent(cx, id, batch, result);
+                orphan_keeper!(self).on_orphans_sent(cx, id, batch, result);
             }
             CallPurpose::Redrive(job) => {
-                let job = self.departure_sender().on_redrive_relayed(cx, *job, result);
+                let job = departure_sender!(self).on_redrive_relayed(cx, *job, result);
                 self.jobs.push_back(job);
             }
-            CallPurpose::Tokens => self.granting().on_granted(cx.now, result),
+            CallPurpose::Tokens => granting!(self).on_granted(cx.now, result),
         }
     }
 
@@ -197,32 +181,34 @@ impl Engine {
         epoch: u64,
         order: Order,
     ) -> Option<ReturnKind> {
-        if let Some(newer) = self.orders().raise_epoch(cx, epoch) {
+        if let Some(newer) = orders!(self).raise_epoch(cx, epoch) {
             return Some(ReturnKind::Fenced(newer));
         }
         let index_of = |id| self.core.index_of(id);
         Some(match order {
             Order::Share(shared) => {
-                for name in self.orders().stale_vhosts(&shared) {
-                    if let Ok(id) = self.catalog().check_delete_vhost(&name) {
+                let stale = orders!(self).stale_vhosts(&shared);
+                for name in stale {
+                    let found = catalog!(self).check_delete_vhost(&name);
+                    if let Ok(id) = found {
                         self.delete_in_vhost(cx, VhostSlice::Vhost(id, Vec::new()));
                     }
                 }
-                self.orders().adopt(cx, to, *shared);
+                orders!(self).adopt(cx, to, *shared);
                 self.vhost_deletions.follow_marks(&self.core);
                 return None;
             }
             Order::ShareWithConfig(shared, config) => {
                 self.on_order(cx, to, epoch, Order::Share(shared));
-                self.orders().adopt_config(cx, config);
+                orders!(self).adopt_config(cx, config);
                 return None;
             }
             Order::Survey {
                 limits,
                 with_queues,
             } => {
-                self.core.quotas_mut().set_byte_limits(&limits);
-                self.orders().survey(with_queues)
+                self.core.change().quotas_mut().set_byte_limits(&limits);
+                orders!(self).survey(with_queues)
             }
             Order::Check(id) => index_of(id).map_or(ReturnKind::Missing, |_| ReturnKind::Done),
             Order::Create(record) => self.on_create_order(cx, &record),
@@ -232,20 +218,19 @@ impl Engine {
             Order::Import(chunk) => self.import(cx, Chunk::Frozen(&chunk)),
             Order::StoreCopy(chunk) => self.import(cx, Chunk::Copy(&chunk)),
             Order::EndCopy(id) => {
-                CopySource::new(&mut self.core, &mut self.transfers.outgoing).end(id);
+                copy_source!(self).end(id);
                 ReturnKind::Done
             }
             Order::KeepGraces(graces) => {
-                self.graces().resume_graces(graces, cx.now);
+                graces!(self).resume_graces(graces, cx.now);
                 ReturnKind::Done
             }
             Order::Activate { queue, since } => match index_of(queue) {
                 None => ReturnKind::Missing,
                 Some(index) => {
                     if self.core.placement(index).is_frozen() {
-                        let graces = Placements::new(&mut self.core, &mut self.directory)
-                            .place_here(cx, index, since);
-                        self.activator().thaw(cx, index, graces);
+                        let graces = placements!(self).place_here(cx, index, since);
+                        activator!(self).thaw(cx, index, graces);
                         self.sharing.reports.add(&self.core, queue);
                     }
                     ReturnKind::Done
@@ -260,29 +245,33 @@ impl Engine {
     }
 
     fn on_create_order(&mut self, cx: &mut Cx<'_>, record: &[u8]) -> ReturnKind {
-        if !Importer::new(&mut self.core).is_created(record) {
-            let replaced = Importer::new(&mut self.core).replaced_by(record);
+        if !Importer::new(&mut self.core.change()).is_created(record) {
+            let replaced = Importer::new(&mut self.core.change()).replaced_by(record);
             self.delete_queues(cx, replaced);
-            let Some(index) = Importer::new(&mut self.core).create_ordered(cx, record) else {
+            let Some(index) = Importer::new(&mut self.core.change()).create_ordered(cx, record)
+            else {
                 return ReturnKind::Busy;
             };
-            self.activator().start_created(cx, index);
+            activator!(self).start_created(cx, index);
         }
         ReturnKind::Done
     }
 
     fn import(&mut self, cx: &mut Cx<'_>, chunk: Chunk<'_>) -> ReturnKind {
-        let Some(replaced) = Importer::new(&mut self.core).admit(cx, chunk) else {
+        let Some(replaced) = Importer::new(&mut self.core.change()).admit(cx, chunk) else {
             return ReturnKind::Busy;
         };
         self.delete_queues(cx, replaced);
         let chunk = match chunk {
-            Chunk::Frozen(it) => return Importer::new(&mut self.core).import(cx, it),
+            Chunk::Frozen(it) => return Importer::new(&mut self.core.change()).import(cx, it),
             Chunk::Copy(it) => it,
         };
-        let result = self.transfers.incoming.store(cx, &mut self.core, chunk);
+        let result = self
+            .transfers
+            .incoming
+            .store(cx, &mut self.core.change(), chunk);
         if let (Some(graces), ReturnKind::Done) = (&chunk.graces, &result) {
-            self.graces().resume_graces(graces.clone(), cx.now);
+            graces!(self).resume_graces(graces.clone(), cx.now);
         }
         result
     }
@@ -308,7 +297,7 @@ impl Engine {
         };
         if freezes {
             Freezer {
-                core: &mut self.core,
+                core: &mut self.core.change(),
                 inbound: &mut self.inbound,
                 policies: &mut self.policies,
                 scripts: &mut self.scripts,
@@ -320,9 +309,9 @@ impl Engine {
         }
         if let Order::ReadCopy(request) = *order {
             let order = ChunkOrder::new(request, reply, self.calls.epoch, is_busy);
-            CopySource::new(&mut self.core, &mut self.transfers.outgoing).read(cx, index, order)
+            copy_source!(self).read(cx, index, order)
         } else if let Order::Export { from, .. } = order {
-            Some(Exporter::new(&mut self.core).export_chunk(cx, index, *from))
+            Some(Exporter::new(&mut self.core.change()).export_chunk(cx, index, *from))
         } else {
             Some(ReturnKind::Missing)
         }
@@ -333,7 +322,7 @@ impl Engine {
         // A backup reads one group after another, and would miss a message that passes between.
         let (outcomes, parts) = match cx.now < self.moves.held_until {
             true => Default::default(),
-            false => self.batch_router().route(cx, batch),
+            false => batch_router!(self).route(cx, batch),
         };
         let number = self.relays.open(cx, reply, stamp, outcomes, parts.len());
         for (group, part) in parts {
@@ -343,7 +332,7 @@ impl Engine {
                 continue;
             }
             // The targets need the policies under which the source gave up the messages.
-            self.sharer().share_with(cx, group);
+            sharer!(self).share_with(cx, group);
             let purpose = CallPurpose::Arrive(number, part.recipients);
             self.calls
                 .call(cx, group, CallKind::arrive(part.arrivals), purpose);
@@ -353,53 +342,45 @@ impl Engine {
     /// Ends a pass: sends the calls that are due.
     pub(super) fn run_groups(&mut self, cx: &mut Cx<'_>) {
         self.run_orphans(cx);
-        ReceiptChecker::new(
-            &mut self.core,
-            &mut self.calls,
-            &self.orphans,
-            &self.directory.hints,
-        )
-        .run(cx);
-        self.transfers.discarder.run(cx, &mut self.core);
+        receipt_checker!(self).run(cx);
+        self.transfers.discarder.run(cx, &mut self.core.change());
         if !self.core.config().has_groups {
             return;
         }
-        self.departure_sender().run_departures(cx);
-        let mut source = CopySource::new(&mut self.core, &mut self.transfers.outgoing);
-        source.end_idle(cx.now);
-        for (id, result) in source.resume(cx) {
-            self.mover().on_exported(cx, id, Some(result));
+        departure_sender!(self).run_departures(cx);
+        copy_source!(self).end_idle(cx.now);
+        let resumed = copy_source!(self).resume(cx);
+        for (id, result) in resumed {
+            mover!(self).on_exported(cx, id, Some(result));
         }
         if self.core.is_data_group() {
-            self.granting().run_tokens(cx);
-            self.orders().answer_applied(cx);
-            self.orders().renew_lease(cx);
+            granting!(self).run_tokens(cx);
+            orders!(self).answer_applied(cx);
+            orders!(self).renew_lease(cx);
             self.sharing
                 .reports
                 .send_due(cx, &self.core, &mut self.calls);
         } else {
-            self.sharer().run_sharing(cx);
-            self.mover().place_due(cx);
+            sharer!(self).run_sharing(cx);
+            mover!(self).place_due(cx);
             self.run_local_steps(cx);
-            self.locator().answer_waiting(cx);
-            self.mover().run_moves(cx);
+            locator!(self).answer_waiting(cx);
+            mover!(self).run_moves(cx);
             self.run_local_steps(cx);
-            self.granting().run_grantor(cx);
+            granting!(self).run_grantor(cx);
         }
     }
 
     pub(super) fn run_local_steps(&mut self, cx: &mut Cx<'_>) {
         while let Some(step) = self.moves.local.pop_front() {
             match step {
-                LocalStep::EndCopy(id) => {
-                    CopySource::new(&mut self.core, &mut self.transfers.outgoing).end(id)
-                }
+                LocalStep::EndCopy(id) => copy_source!(self).end(id),
                 LocalStep::Read(id, order, frozen) => {
                     if let Some(result) = self.export(cx, id, &order, frozen, None) {
-                        self.mover().on_exported(cx, id, Some(result));
+                        mover!(self).on_exported(cx, id, Some(result));
                     }
                 }
-                LocalStep::Thaw(index, graces) => self.activator().thaw(cx, index, graces),
+                LocalStep::Thaw(index, graces) => activator!(self).thaw(cx, index, graces),
             }
         }
     }
@@ -408,14 +389,14 @@ impl Engine {
     pub(super) fn run_orphans(&mut self, cx: &mut Cx<'_>) {
         while let Some((id, batch)) = (self.orphans).next_batch(cx.now, &self.core.state().orphans)
         {
-            let letters = OrphanKeeper::new(&mut self.core, &mut self.orphans).letters(cx, &batch);
+            let letters = orphan_keeper!(self).letters(cx, &batch);
             if self.core.config().has_groups {
                 let (call, purpose) = (CallKind::relay(letters), CallPurpose::Orphans(id, batch));
                 self.calls.call(cx, GroupId::META, call, purpose);
             } else {
                 // This node was restored from the backup of a cluster.
-                let (outcomes, _) = self.batch_router().route(cx, letters);
-                OrphanKeeper::new(&mut self.core, &mut self.orphans).on_orphans_sent(
+                let (outcomes, _) = batch_router!(self).route(cx, letters);
+                orphan_keeper!(self).on_orphans_sent(
                     cx,
                     id,
                     batch,

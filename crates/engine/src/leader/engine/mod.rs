@@ -1,6 +1,9 @@
 //! Passes each request and timer to the handler that is responsible for it, and each handler's
 //! result to the next one.
 
+#[macro_use]
+mod handlers;
+
 mod admin;
 #[cfg(test)]
 mod atomic_tests;
@@ -8,7 +11,7 @@ mod connections;
 #[cfg(test)]
 mod dead_letter_tests;
 mod groups;
-mod handlers;
+mod host;
 mod start;
 
 use std::collections::VecDeque;
@@ -22,7 +25,6 @@ use crate::Journal;
 use crate::leader::admin::closing::{ClosedQueues, closed_exchanges};
 use crate::leader::admin::vhost_deletion::VhostDeletions;
 use crate::leader::admin::waiting::WaitingDeclarations;
-use crate::leader::attach::client_log::ClientLog;
 use crate::leader::attach::graces::Abandoned;
 use crate::leader::attach::timers::Grace;
 use crate::leader::cleanup::DeletedQueues;
@@ -45,6 +47,7 @@ use crate::leader::groups::moves::copy::Transfers;
 use crate::leader::groups::placement::directory::Directory;
 use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
+use crate::leader::inspect::Inspector;
 use crate::leader::inspect::consistency::Consistency;
 use crate::leader::jobs::Job;
 use crate::leader::paging::WRITES_MAX;
@@ -54,9 +57,9 @@ use crate::leader::publish::refuse_overloaded;
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::script::Scripts;
 use crate::leader::script::runner::AfterScript;
-use crate::leader::settle::Settlements;
 use crate::leader::settle::outcome::SettleScratch;
 use crate::leader::settle::returns::Requeuer;
+use crate::leader::store::guard::Guarded;
 use crate::leader::watch::Watches;
 use crate::state::snapshot::SnapshotProgress;
 use crate::throttle::permits::Outcome;
@@ -66,7 +69,7 @@ const CLIENT_TIMERS_MAX: usize = 64;
 
 /// One shard of the broker, as its leader. It owns the state, and lends parts of it to handlers.
 pub struct Engine {
-    core: LeaderCore,
+    core: Guarded<LeaderCore>,
     inbound: Inbound,
     routes: RouteScratch,
     watches: Watches,
@@ -109,35 +112,27 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let cx = &mut Cx { now, journal, out };
-        self.core.begin_step(now);
+        self.core.change().begin_step(now);
         if self.core.config().has_groups && self.core.lookup().refuse_misdirected(cx, &request) {
             return;
         }
         if !self.closed.is_empty() {
-            let queues = self.closed.conflicts(&self.core.store, &request);
+            let queues = self.closed.conflicts(&self.core, &request);
             self.delete_queues(cx, queues);
-            let exchanges = closed_exchanges(&self.core.store, &request).unwrap_or_default();
-            self.catalog().delete_exchanges(cx, exchanges);
+            let exchanges = closed_exchanges(&self.core, &request).unwrap_or_default();
+            catalog!(self).delete_exchanges(cx, exchanges);
         }
         self.dispatch(cx, request);
-        self.core.finish_changes();
         self.routes.end_step();
         if self.core.is_suspended(now) {
             return;
         }
-        self.core.flow().run_handovers();
+        self.core.change().flow().run_handovers();
         if !self.core.agenda().are_dead_letters_costly {
-            self.dead_letters().run_dead_letters(cx);
+            dead_letters!(self).run_dead_letters(cx);
         }
-        self.watches
-            .end_orphaned(cx, &mut self.core.consumers, self.core.store.catalog_lsn());
-        Scheduler::new(&mut self.core).deliver_instant(cx);
-        self.script_runner().run_scripts(cx);
-        self.reconfigurer().apply_pending_policies(cx);
-        ClientLog::new(&mut self.core.store, &self.core.consumers).write_clients(cx);
-        self.core.finish_changes();
-        self.core.run_paging(cx, WRITES_MAX);
-        self.admitter().follow_pressure(cx);
+        self.run_urgent(cx);
+        self.end_step(cx);
     }
 
     /// Runs one bounded pass: due timers, slices of long operations, then deliveries. Returns true
@@ -145,63 +140,52 @@ impl Engine {
     #[must_use]
     pub fn run(&mut self, now: Millis, journal: &mut dyn Journal, out: &mut Vec<Output>) -> bool {
         let cx = &mut Cx { now, journal, out };
-        self.core.begin_step(now);
+        self.core.change().begin_step(now);
         self.routes.end_step();
         if self.core.is_suspended(now) {
-            ThrottleWaker::new(&mut self.core).drain_queues(now);
+            ThrottleWaker::new(&mut self.core.change()).drain_queues(now);
             // A walk waits for these scans, and the next policy lease may wait for the walk.
-            self.core.lease_log().continue_scans(cx);
+            self.core.change().lease_log().continue_scans(cx);
             // A data group's walks have no replies.
-            drop(self.reconfigurer().walk_slice(cx));
-            self.orders().answer_applied(cx);
-            self.orders().renew_lease(cx);
-            self.core.finish_changes();
+            drop(reconfigurer!(self).walk_slice(cx));
+            orders!(self).answer_applied(cx);
+            orders!(self).renew_lease(cx);
             return self.core.agenda().policies.is_walking();
         }
-        Resumer::new(&mut self.core).resume_fetched(cx);
+        Resumer::new(&mut self.core.change()).resume_fetched(cx);
         self.run_timers(cx);
         self.delete_closed(cx);
-        if let Some(slice) = self.vhost_deletions.next_slice(&self.core.store) {
+        if let Some(slice) = self.vhost_deletions.next_slice(&self.core) {
             self.delete_in_vhost(cx, slice);
         }
-        self.declarer().retry_waiting(cx);
-        self.kv().run_kv(cx);
-        ThrottleWaker::new(&mut self.core).run_throttles(cx);
-        self.remover().clean_up_deleted(cx);
-        Requeuer::new(&mut self.core).run_returns(cx);
-        self.core.flow().run_handovers();
-        let job = self
-            .jobs
-            .iter()
-            .position(|job| job.can_run(&self.core.store));
+        declarer!(self).retry_waiting(cx);
+        kv!(self).run_kv(cx);
+        ThrottleWaker::new(&mut self.core.change()).run_throttles(cx);
+        remover!(self).clean_up_deleted(cx);
+        Requeuer::new(&mut self.core.change()).run_returns(cx);
+        self.core.change().flow().run_handovers();
+        let job = self.jobs.iter().position(|job| job.can_run(&self.core));
         let job = job.and_then(|at| self.jobs.remove(at));
         self.run_job(cx, job);
-        self.updater().continue_committing(cx);
-        self.core.finish_changes();
-        self.reconfigurer().retry_conflicts();
-        if let Some((to, reply)) = self.reconfigurer().walk_slice(cx) {
+        updater!(self).continue_committing(cx);
+        reconfigurer!(self).retry_conflicts();
+        let applied = reconfigurer!(self).walk_slice(cx);
+        if let Some((to, reply)) = applied {
             self.answer(cx, to, reply.into());
         }
-        Trimmer::new(&mut self.core).scan_backlog(cx);
-        self.dead_letters().run_dead_letters(cx);
-        self.watches
-            .end_orphaned(cx, &mut self.core.consumers, self.core.store.catalog_lsn());
-        Scheduler::new(&mut self.core).deliver_instant(cx);
-        self.script_runner().run_scripts(cx);
-        self.core.flow().run_waiters(now);
-        Gets::new(&mut self.core).retry_waiting(cx);
-        Scheduler::new(&mut self.core).deliver(cx);
+        Trimmer::new(&mut self.core.change()).scan_backlog(cx);
+        dead_letters!(self).run_dead_letters(cx);
+        self.run_urgent(cx);
+        self.core.change().flow().run_waiters(now);
+        Gets::new(&mut self.core.change()).retry_waiting(cx);
+        Scheduler::new(&mut self.core.change()).deliver(cx);
         self.run_groups(cx);
-        self.reconfigurer().apply_pending_policies(cx);
-        ClientLog::new(&mut self.core.store, &self.core.consumers).write_clients(cx);
-        self.core.finish_changes();
-        self.core.run_paging(cx, WRITES_MAX);
-        self.admitter().follow_pressure(cx);
+        self.end_step(cx);
         self.core.has_work(now)
             || self.core.throttles.has_work(now)
             || self.core.state().keyspaces.has_work(now)
             || !self.inbound.refused.is_empty()
-            || self.jobs.iter().any(|job| job.can_run(&self.core.store))
+            || self.jobs.iter().any(|job| job.can_run(&self.core))
             || !self.closed.is_empty()
             || !self.vhost_deletions.is_empty()
             || !self.deleted_queues.is_empty()
@@ -230,7 +214,7 @@ impl Engine {
             self.directory.next_time(),
             self.moves.next_time(),
             self.transfers.outgoing.next_time(),
-            self.transfers.discarder.next_time(&self.core.store),
+            self.transfers.discarder.next_time(&self.core),
             self.sharing.next_time(),
             self.grantor.next_time(),
             self.orphans.next_time(),
@@ -253,8 +237,8 @@ impl Engine {
             journal,
             out: &mut Vec::new(),
         };
-        Requeuer::new(&mut self.core).on_undelivered(cx, conn, batch);
-        self.core.flow().run_handovers();
+        Requeuer::new(&mut self.core.change()).on_undelivered(cx, conn, batch);
+        self.core.change().flow().run_handovers();
     }
 
     /// Reports that a delivery is being sent, which is when its throttles count it. Call once for
@@ -264,8 +248,9 @@ impl Engine {
         if core::mem::replace(&mut batch.throttled, false) {
             let permits = batch.items.iter_mut();
             let permits = permits.map(|item| core::mem::take(&mut item.permit));
-            let buckets = self.core.throttles.end_permits(now, permits, Outcome::Sent);
-            self.core.throttles.follow_buckets(now, buckets);
+            let throttles = &mut self.core.change().throttles;
+            let buckets = throttles.end_permits(now, permits, Outcome::Sent);
+            throttles.follow_buckets(now, buckets);
         }
     }
 
@@ -278,9 +263,9 @@ impl Engine {
         shared_bytes: u64,
         out: &mut Vec<Output>,
     ) {
-        self.core.pressure_mut().shared_bytes = usize::try_from(shared_bytes).unwrap_or(usize::MAX);
-        self.admitter()
-            .update_pressure(&mut Cx { now, journal, out });
+        self.core.change().pressure_mut().shared_bytes =
+            usize::try_from(shared_bytes).unwrap_or(usize::MAX);
+        admitter!(self).update_pressure(&mut Cx { now, journal, out });
     }
 
     /// How many of `items`, from the first, can be routed and copied to their queues within
@@ -326,7 +311,7 @@ impl Engine {
 
     /// Frees the scratch buffers, which grow to the largest recent record.
     pub fn release_buffers(&mut self) {
-        self.core.release_buffers();
+        self.core.change().release_buffers();
         self.inbound.open.record = Vec::new();
     }
 
@@ -351,18 +336,17 @@ impl Engine {
     ///
     /// Replaying all its records, and then the log from its position, gives the current state.
     pub fn snapshot_slice(&mut self, budget: usize, out: &mut Vec<Vec<u8>>) -> bool {
-        let snapshot = self.snapshot.take();
+        let (snapshot, core) = (self.snapshot.take(), &mut *self.core.change());
         self.snapshot = snapshot.and_then(|it| {
-            self.core
-                .store
-                .advance_snapshot(it, &self.core.throttles, budget, out)
+            core.store
+                .advance_snapshot(it, &core.throttles, budget, out)
         });
         self.snapshot.is_none()
     }
 
     /// Borrows what relocating contents needs.
-    pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
-        self.core.store.relocator(journal)
+    pub fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
+        self.core.relocator(journal)
     }
 
     /// Checks internal consistency, for tests and the simulator.
@@ -386,50 +370,52 @@ impl Engine {
             Request::Conn(conn, request) => self.on_connection(cx, conn, request),
             Request::Queue(reply, request) => match request {
                 QueueRequest::Publish(batch)
-                    if self.scripts.are_used() && !self.publisher().has_script_capacity(&batch) =>
+                    if self.scripts.are_used() && !publisher!(self).has_script_capacity(&batch) =>
                 {
                     // Nothing is stored, so the producer can retry the whole batch.
                     refuse_overloaded(cx, reply, batch.items.len());
                 }
-                QueueRequest::Publish(batch) => self.publisher().on_publish(cx, reply, &batch),
-                QueueRequest::Settle(batch) => {
-                    Settlements::new(&mut self.core, &mut self.replies, &mut self.settle_scratch)
-                        .on_settle(cx, reply, &batch)
+                QueueRequest::Publish(batch) => publisher!(self).on_publish(cx, reply, &batch),
+                QueueRequest::Settle(batch) => settlements!(self).on_settle(cx, reply, &batch),
+                QueueRequest::Get(spec) => {
+                    Gets::new(&mut self.core.change()).on_get(cx, reply, spec)
                 }
-                QueueRequest::Get(spec) => Gets::new(&mut self.core).on_get(cx, reply, spec),
                 QueueRequest::Transaction(publish, settle) => {
-                    self.transaction()
-                        .on_transaction(cx, reply, (&publish, &settle));
+                    transaction!(self).on_transaction(cx, reply, (&publish, &settle));
                 }
             },
             Request::Sub(sub, request) => match request {
-                SubRequest::Subscribe(spec) => {
-                    self.core.subscriptions().on_subscribe(cx, sub, &spec)
-                }
-                SubRequest::Grant(credit) => self.core.flow().on_grant(sub, credit),
+                SubRequest::Subscribe(spec) => self
+                    .core
+                    .change()
+                    .subscriptions()
+                    .on_subscribe(cx, sub, &spec),
+                SubRequest::Grant(credit) => self.core.change().flow().on_grant(sub, credit),
                 SubRequest::Unsubscribe(held) => {
                     let consumer = self.core.consumers.find(sub);
-                    let abandoned = consumer
-                        .and_then(|it| Requeuer::new(&mut self.core).end_consumer(cx, it, held));
+                    let abandoned = consumer.and_then(|it| {
+                        Requeuer::new(&mut self.core.change()).end_consumer(cx, it, held)
+                    });
                     self.delete_queues(cx, abandoned);
                 }
             },
             Request::Kv(reply, input) => match input {
-                KvInput::Command(request) => self.kv().on_kv(cx, reply, request),
+                KvInput::Command(request) => kv!(self).on_kv(cx, reply, request),
                 KvInput::Undelivered(vhost, answer) => {
-                    self.kv().on_kv_undelivered(cx, reply, vhost, *answer);
+                    kv!(self).on_kv_undelivered(cx, reply, vhost, *answer);
                 }
             },
             Request::Watch(sub, request) => match request {
-                WatchRequest::Start(spec) => self.watch_admin().on_watch(cx, sub, &spec),
-                WatchRequest::Stop => self.watches.unwatch(&mut self.core.consumers, sub),
+                WatchRequest::Start(spec) => watch_admin!(self).on_watch(cx, sub, &spec),
+                WatchRequest::Stop => self.watches.unwatch(&mut self.core.change().consumers, sub),
                 WatchRequest::Drained(events) => self.watches.on_drained(sub, events),
             },
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
             Request::ScriptDone { job, outcome } => {
-                match self.script_runner().on_script_done(cx, *job, outcome) {
+                let next = script_runner!(self).on_script_done(cx, *job, outcome);
+                match next {
                     Some(AfterScript::Checked(to, then)) => self.on_scripts_checked(cx, to, then),
-                    Some(AfterScript::UpdateRefused(it)) => self.updater().continue_after(cx, &it),
+                    Some(AfterScript::UpdateRefused(it)) => updater!(self).continue_after(cx, &it),
                     Some(AfterScript::Resume(job)) => self.jobs.push_back(*job),
                     None => {}
                 }
@@ -437,26 +423,55 @@ impl Engine {
         }
     }
 
+    /// Does the work that a request may cause and that cannot wait for the next pass.
+    #[inline]
+    fn run_urgent(&mut self, cx: &mut Cx<'_>) {
+        let after = self.core.catalog_lsn();
+        self.watches
+            .end_orphaned(cx, &mut self.core.change().consumers, after);
+        Scheduler::new(&mut self.core.change()).deliver_instant(cx);
+        script_runner!(self).run_scripts(cx);
+    }
+
+    #[inline]
+    fn end_step(&mut self, cx: &mut Cx<'_>) {
+        reconfigurer!(self).apply_pending_policies(cx);
+        client_log!(self).write_clients(cx);
+        self.core.change().run_paging(cx, WRITES_MAX);
+        admitter!(self).follow_pressure(cx);
+    }
+
+    fn inspector(&self) -> Inspector<'_> {
+        Inspector::new(
+            &self.core,
+            &self.inbound,
+            &self.routes,
+            &self.deleted_queues,
+        )
+    }
+
     fn run_timers(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..CLIENT_TIMERS_MAX {
-            let Some(consumer) = self.core.agenda_mut().pop_ack_timer(cx.now) else {
+            let Some(consumer) = self.core.change().agenda_mut().pop_ack_timer(cx.now) else {
                 break;
             };
-            let abandoned = Requeuer::new(&mut self.core).on_ack_timer(cx, consumer);
+            let abandoned = Requeuer::new(&mut self.core.change()).on_ack_timer(cx, consumer);
             self.delete_queues(cx, abandoned);
         }
-        for index in self.timers().take_due(cx) {
-            let unused = self.timers().run_queue_timers(cx, index);
+        let due = timers!(self).take_due(cx);
+        for index in due {
+            let unused = timers!(self).run_queue_timers(cx, index);
             self.delete_queues(cx, unused);
-            self.core.flow().run_handovers();
+            self.core.change().flow().run_handovers();
         }
-        self.timers().trim_emptied(cx);
-        self.core.ledgers().write_due(cx);
+        timers!(self).trim_emptied(cx);
+        self.core.change().ledgers().write_due(cx);
         for _ in 0..CLIENT_TIMERS_MAX {
-            match self.graces().end_next_grace(cx) {
+            let abandoned = graces!(self).end_next_grace(cx);
+            match abandoned {
                 Some(Abandoned::Exclusive(ids)) => {
                     self.closed
-                        .close(&mut self.core, ids.into_iter().collect(), None)
+                        .close(&mut self.core.change(), ids.into_iter().collect(), None)
                 }
                 Some(Abandoned::AutoDelete(queue)) => _ = self.delete_queues(cx, queue),
                 None => break,

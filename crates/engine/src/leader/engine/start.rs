@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use tanda_model::{EngineConfig, Millis, ReplayError};
 
+use crate::leader::activate::Activator;
 use crate::leader::admin::closing::ClosedQueues;
 use crate::leader::admin::vhost_deletion::{VhostDeletions, VhostSlice, marked_vhosts};
 use crate::leader::admin::waiting::WaitingDeclarations;
@@ -31,6 +32,7 @@ use crate::leader::routing::RouteScratch;
 use crate::leader::script::Scripts;
 use crate::leader::settle::outcome::SettleScratch;
 use crate::leader::store::QueueStore;
+use crate::leader::store::guard::Guarded;
 use crate::leader::watch::Watches;
 use crate::record::page::encode_page_loaded;
 use crate::{Engine, Journal, Replica};
@@ -89,41 +91,52 @@ impl Engine {
             grantor: Grantor::default(),
             departures: Departures::default(),
             orphans: OrphanSchedule::resume(&replica.state.orphans),
-            core: LeaderCore {
+            core: Guarded::new(LeaderCore {
                 consumers: Consumers::new(&config, numbers_used),
                 throttles,
                 store: QueueStore::new(cx, config, replica.state.into_role(), replica.storage),
-            },
+            }),
         };
         // Their messages may change from now on, and a later replay may manage to write them.
         for (queue, page) in skipped_pages {
-            encode_page_loaded(engine.core.record_mut(), queue, now, page);
+            encode_page_loaded(engine.core.change().record_mut(), queue, now, page);
             engine.core.append(cx);
         }
         engine.calls.epoch = cx.journal.order().0;
-        engine.granting().start_tokens(cx, granted);
-        engine.reconfigurer().match_exchanges();
-        for index in 0..engine.core.queues().end() {
-            if engine.core.queues().get(index).is_some() {
-                Placements::new(&mut engine.core, &mut engine.directory).on_queue_added(index);
-                engine.activator().start_queue(cx, index)?;
-            }
-        }
+        granting!(engine).start_tokens(cx, granted);
+        reconfigurer!(engine).match_exchanges();
+        engine.start_queues(cx)?;
         for slot in replica.freed {
             cx.journal.free_page(slot);
         }
         engine
             .core
+            .change()
             .lease_log()
             .write_journaled(cx, replica.journaled);
         engine.run_overdue(cx);
         Ok(engine)
     }
 
+    /// One guard spans all queues, because starting a queue also changes its dead-letter queue,
+    /// which may have no schedule yet.
+    fn start_queues(&mut self, cx: &mut Cx<'_>) -> Result<(), ReplayError> {
+        let core = &mut *self.core.change();
+        for index in 0..core.queues().end() {
+            if core.queues().get(index).is_some() {
+                Placements::new(core, &mut self.directory).on_queue_added(index);
+                Activator::new(core, &mut self.policies, &mut self.scripts, &mut self.grace)
+                    .start_queue(cx, index)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Does the work that became due while no engine ran.
     fn run_overdue(&mut self, cx: &mut Cx<'_>) {
         if !self.core.config().is_replicated {
-            for index in self.remover().delete_transient_exchanges(cx) {
+            let transient = remover!(self).delete_transient_exchanges(cx);
+            for index in transient {
                 // A dead-letter queue is already deleted with its source.
                 if self.core.queues().get(index).is_some() {
                     self.delete_with(cx, index, Vec::new());
@@ -142,9 +155,9 @@ impl Engine {
         if !self.core.is_suspended(cx.now) {
             self.run_timers(cx);
         }
-        self.kv().run_kv(cx);
-        Trimmer::new(&mut self.core).drop_overflows(cx);
-        self.core.run_paging(cx, u32::MAX);
+        kv!(self).run_kv(cx);
+        Trimmer::new(&mut self.core.change()).drop_overflows(cx);
+        self.core.change().run_paging(cx, u32::MAX);
     }
 }
 

@@ -14,7 +14,6 @@ use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::store::RECORD_BYTES;
 use crate::leader::store::atomic::AtomicStep;
-use crate::leader::store::guard::ChangesQueues;
 use crate::leader::store::recorder::Recorder;
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
@@ -262,9 +261,7 @@ impl Writer<'_> {
                 .journal
                 .append_parts(&[Bytes::copy_from_slice(&open.record), large]),
         };
-        let queue = self.core.queue_mut(index);
-        queue.last_lsn = cx.journal.end();
-        queue.stored_lsn = queue.last_lsn;
+        self.core.queue_mut(index).wait_for(cx.journal.end());
         let mut last = None;
         for (slot, at) in open.contents.drain(..) {
             let at = match at {

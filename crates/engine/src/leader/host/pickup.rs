@@ -5,8 +5,9 @@ use std::sync::Arc;
 use tanda_model::{ApiKeyTable, DeadLetterReports, QuotaTable, ScriptJob, UserTable};
 
 use crate::leader::cleanup::{DeletedQueues, Garbage};
+use crate::leader::core::LeaderCore;
 use crate::leader::script::Scripts;
-use crate::leader::store::QueueStore;
+use crate::leader::store::guard::Guarded;
 use crate::state::users::published::PublishedUsers;
 
 /// The versions of the tables that the node took last; 0 before the first time.
@@ -18,32 +19,18 @@ pub(crate) struct TakenVersions {
 
 /// Hands over what the engine has produced for its node, rather than for a connection.
 pub struct Pickup<'a> {
-    store: &'a mut QueueStore,
-    scripts: &'a mut Scripts,
-    deleted_queues: &'a mut DeletedQueues,
-    taken: &'a mut TakenVersions,
+    pub(crate) core: &'a mut Guarded<LeaderCore>,
+    pub(crate) scripts: &'a mut Scripts,
+    pub(crate) deleted_queues: &'a mut DeletedQueues,
+    pub(crate) taken: &'a mut TakenVersions,
 }
 
-impl<'a> Pickup<'a> {
-    pub(crate) const fn new(
-        store: &'a mut QueueStore,
-        scripts: &'a mut Scripts,
-        deleted_queues: &'a mut DeletedQueues,
-        taken: &'a mut TakenVersions,
-    ) -> Self {
-        Self {
-            store,
-            scripts,
-            deleted_queues,
-            taken,
-        }
-    }
-
+impl Pickup<'_> {
     /// Returns the API key table if it changed since the last call. Use it only once the journal is
     /// durable up to its current end.
     #[must_use]
     pub fn take_api_keys(&mut self) -> Option<Arc<ApiKeyTable>> {
-        let keys = &self.store.state().api_keys;
+        let keys = &self.core.state().api_keys;
         let taken = core::mem::replace(&mut self.taken.api_keys, keys.version());
         (taken != keys.version()).then(|| Arc::new(keys.table().clone()))
     }
@@ -52,16 +39,14 @@ impl<'a> Pickup<'a> {
     /// durable up to its current end.
     #[must_use]
     pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
-        self.taken
-            .users
-            .take(self.store.state(), self.store.config())
+        self.taken.users.take(self.core.state(), self.core.config())
     }
 
     /// Returns the quotas if they changed since the last call. Use them only once the journal is
     /// durable up to its current end.
     #[must_use]
     pub fn take_quotas(&mut self) -> Option<Arc<QuotaTable>> {
-        self.store.quotas_mut().take_table()
+        self.core.change().quotas_mut().take_table()
     }
 
     /// Appends the pending script jobs to `out`. Call after each request and each pass. Every job
@@ -73,7 +58,7 @@ impl<'a> Pickup<'a> {
     /// The dead letters that were dropped or began to wait since the last call.
     #[must_use]
     pub fn take_dead_letter_reports(&mut self) -> DeadLetterReports {
-        core::mem::take(self.store.dead_letter_reports_mut())
+        core::mem::take(self.core.change().dead_letter_reports_mut())
     }
 
     /// Takes the memory of cleaned-up queues, if any. Drop it on a background thread.
@@ -86,6 +71,10 @@ impl<'a> Pickup<'a> {
     /// Appends to `out` the segments that have become unreferenced, each once. Check
     /// `Status::segment_use` before freeing one later, since the newest may be referenced again.
     pub fn take_unreferenced(&mut self, out: &mut Vec<u64>) {
-        self.store.storage_mut().segments.take_unreferenced(out);
+        self.core
+            .change()
+            .storage_mut()
+            .segments
+            .take_unreferenced(out);
     }
 }

@@ -23,33 +23,15 @@ use crate::{PageErrors, SegmentUse};
 /// Read-only counters and lookups.
 #[derive(Clone, Copy)]
 pub struct Status<'a> {
-    store: &'a QueueStore,
-    consumers: &'a Consumers,
-    inbound: &'a Inbound,
-    routes: &'a RouteScratch,
-    grace: &'a Grace,
-    deleted_queues: &'a DeletedQueues,
+    pub(crate) store: &'a QueueStore,
+    pub(crate) consumers: &'a Consumers,
+    pub(crate) inbound: &'a Inbound,
+    pub(crate) routes: &'a RouteScratch,
+    pub(crate) grace: &'a Grace,
+    pub(crate) deleted_queues: &'a DeletedQueues,
 }
 
 impl<'a> Status<'a> {
-    pub(crate) const fn new(
-        store: &'a QueueStore,
-        consumers: &'a Consumers,
-        inbound: &'a Inbound,
-        routes: &'a RouteScratch,
-        grace: &'a Grace,
-        deleted_queues: &'a DeletedQueues,
-    ) -> Self {
-        Self {
-            store,
-            consumers,
-            inbound,
-            routes,
-            grace,
-            deleted_queues,
-        }
-    }
-
     /// Whether a data group lacks its policy lease. The engine then runs no timer, and the node
     /// must hold back every request but those that bring policies or a lease.
     #[must_use]

@@ -27,7 +27,6 @@ use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
 use crate::leader::store::QueueStore;
 use crate::leader::store::access::{QueueParts, Readable};
-use crate::leader::store::guard::ChangesQueues;
 use crate::leader::x_death::origin::Origins;
 use crate::state::queue::entries::{Flags, Location};
 
@@ -97,7 +96,6 @@ impl Redriving {
         if self.request.dry_run.is_none() {
             parts.core.note_job_step(self.from, cx.now);
         }
-        let parts = &mut *parts.changing(self.from);
         let queue = parts.core.queue_mut(self.from);
         while let Some(slot) = self.to_parent.held_for_redrive.pop_front() {
             queue.put_back(slot);

@@ -17,7 +17,6 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::lease_log::Timed;
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
@@ -64,7 +63,6 @@ fn id_of_key(
         return Err(MessageError::KeysNotIndexed);
     }
     let hash = Some(idempotency_hash(key.as_bytes()));
-    let store = &mut *store.changing(source);
     let id = [index, source]
         .into_iter()
         .find_map(|it| store.remembered(cx, it, hash));
@@ -78,19 +76,15 @@ pub(super) struct MessageActions<'a> {
     index: QueueIndex,
 }
 
-changes_queues!(MessageActions, core);
-
 impl MessageActions<'_> {
     /// Runs one slice, and returns the reply after the last.
     pub(super) fn slice(&mut self, cx: &mut Cx<'_>, job: &mut MessageJob) -> Option<AdminReply> {
         let index = self.index;
-        let mut this = self.changing(index);
-        let result = this.advance(cx, job);
+        let result = self.advance(cx, job);
         if result.is_some() {
-            job.taker.finish(cx, this.core);
-            job.search.close(this.core.queue_mut(index));
+            job.taker.finish(cx, self.core);
+            job.search.close(self.core.queue_mut(index));
         }
-        drop(this);
         let id = job.search.id;
         let report = result?.map(|message| MessageReport {
             id,

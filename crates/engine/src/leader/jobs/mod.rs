@@ -42,7 +42,6 @@ use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::ChangesQueues;
 use crate::storage::fetches::Waiter;
 
 /// A long operation and the destination of its reply.

@@ -13,7 +13,6 @@ use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::lanes::extract::{Extracted, Extractor};
 use crate::leader::queue::lanes::picks::LaneWalk;
 use crate::leader::queue::ordering::PurgeCursor;
-use crate::leader::store::guard::ChangesQueues;
 use crate::state::queue::entries::Slot;
 
 /// Maximum lanes, groups and delayed messages (each) visited per slice.
@@ -84,7 +83,6 @@ impl Purger<'_> {
         work.round.found += slots.len() as u64;
         work.done += slots.len() as u64;
         self.core
-            .changing(index)
             .messages()
             .remove_all(cx, index, &slots, DepartureReason::Purged);
         if !is_over {
@@ -174,12 +172,12 @@ impl Purger<'_> {
                 return true;
             };
             if slots.len() >= self.core.config().slice()
-                || first < limit && !self.core.pager(index).fetch_mixed(cx, index, id, reads)
+                || first < limit && !self.core.pager(index).fetch_mixed(cx, id, reads)
             {
                 break;
             }
             round.pages_after = id;
-            let loaded = (first < limit).then(|| self.core.pager(index).load_mixed(cx, index, id));
+            let loaded = (first < limit).then(|| self.core.pager(index).load_mixed(cx, id));
             let queue = self.core.queue_mut(index);
             slots.extend(loaded.flatten().into_iter().flatten().filter(|slot| {
                 queue.entries.at(*slot).position < limit

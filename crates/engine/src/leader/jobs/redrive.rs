@@ -29,7 +29,6 @@ use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::queue::scripts::hooks::ScriptCalls;
 use crate::leader::store::access::Readable;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::messages::Move;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
@@ -92,8 +91,6 @@ struct Rerun<'a> {
 pub(crate) struct Redriver<'a> {
     core: &'a mut LeaderCore,
 }
-
-changes_queues!(Redriver, core);
 
 impl Redriver<'_> {
     pub(super) fn redrive_slice(
@@ -206,7 +203,7 @@ impl Redriver<'_> {
             if !self
                 .core
                 .pager(from)
-                .load_next(cx, from, lane, Subset::All, reads)
+                .load_next(cx, lane, Subset::All, reads)
             {
                 return false;
             }
@@ -257,9 +254,8 @@ impl Redriver<'_> {
         } else {
             None
         };
-        let this = &mut *self.changing(from);
-        if let (Some(work), Some(to)) = (work, this.core.queues().source_of(from)) {
-            this.redrive(
+        if let (Some(work), Some(to)) = (work, self.core.queues().source_of(from)) {
+            self.redrive(
                 cx,
                 Move {
                     from,

@@ -14,7 +14,6 @@ use crate::leader::queue::activity::Activity;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
 use crate::leader::store::access::{QueueParts, Readable};
-use crate::leader::store::guard::ChangesQueues;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::throttle::registry::Throttles;
 
@@ -58,7 +57,6 @@ impl Removing {
         if !self.request.dry_run {
             store.note_job_step(self.index, cx.now);
         }
-        let store = &mut *store.changing(self.index);
         let QueueParts { queue, storage, .. } = store.queue_parts(self.index);
         // The window holds every message, so that `examined` shows the progress.
         let filled = self

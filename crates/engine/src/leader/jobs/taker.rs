@@ -118,9 +118,9 @@ impl Taker {
         }
         let mut pager = store.pager(self.index);
         let loaded = match found.mixed_page {
-            Some(page) => pager.load_mixed(cx, self.index, page).map(drop),
+            Some(page) => pager.load_mixed(cx, page).map(drop),
             None => pager
-                .load_page_of(cx, self.index, found.lane, found.message.position)
+                .load_page_of(cx, found.lane, found.message.position)
                 .map(|it| self.loaded.push(it)),
         };
         Err(loaded.map_or(NotTaken::Unreadable, |()| NotTaken::Loaded))
@@ -132,7 +132,7 @@ impl Taker {
             let Some(page) = self.loaded.pop() else {
                 return true;
             };
-            store.pager(self.index).page_out_rest(cx, self.index, &page);
+            store.pager(self.index).page_out_rest(cx, &page);
         }
         false
     }

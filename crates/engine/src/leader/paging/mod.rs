@@ -38,7 +38,8 @@ impl PagingPass {
         }
     }
 
-    /// Loads or writes pages of the next queue, and returns it so that its memory is counted again.
+    /// Points `pager` at the next queue and loads or writes its pages. Returns the queue, which
+    /// needs its bookkeeping.
     pub(crate) fn next(
         &mut self,
         cx: &mut Cx<'_>,
@@ -50,7 +51,8 @@ impl PagingPass {
         {
             if let Some(queue) = pager.state.queues.get_mut(index) {
                 queue.awaits_page = false;
-                pager.load_for_groups(cx, index, &mut self.reads);
+                pager.index = index;
+                pager.load_for_groups(cx, &mut self.reads);
                 return Some(index);
             }
         }
@@ -60,7 +62,8 @@ impl PagingPass {
         {
             if let Some(queue) = pager.state.queues.get_mut(index) {
                 queue.fills_pages = false;
-                pager.write_lane_pages(cx, index, &mut self.lane_writes);
+                pager.index = index;
+                pager.write_lane_pages(cx, &mut self.lane_writes);
                 return Some(index);
             }
         }
@@ -68,8 +71,9 @@ impl PagingPass {
         while self.mixed_writes > 0
             && let Some((size, index)) = agenda.largest_if_over()
         {
+            pager.index = index;
             if pager.state.queues.get(index).is_some()
-                && let Some(cost) = pager.write_mixed(cx, index)
+                && let Some(cost) = pager.write_mixed(cx)
             {
                 self.mixed_writes = self.mixed_writes.saturating_sub(cost);
                 return Some(index);

@@ -31,12 +31,14 @@ const RETRY_MS: u64 = 1_000;
 /// Deliveries wait for the pages of at most this many ordering groups.
 const AWAITED_GROUPS_MAX: usize = 1024;
 
-/// The store does the bookkeeping for the queue afterwards.
+/// Changes only the queue at `index`, for which the store does the bookkeeping afterwards.
+#[derive(derive_more::Constructor)]
 pub(crate) struct Pager<'a> {
-    pub(crate) config: &'a EngineConfig,
-    pub(crate) state: &'a mut State<Queue>,
-    pub(crate) storage: &'a mut Storage,
-    pub(crate) record: &'a mut Vec<u8>,
+    pub(super) config: &'a EngineConfig,
+    pub(super) state: &'a mut State<Queue>,
+    pub(super) storage: &'a mut Storage,
+    pub(super) record: &'a mut Vec<u8>,
+    pub(super) index: QueueIndex,
 }
 
 /// The messages of a lane page that was loaded out of turn, with their positions.
@@ -52,12 +54,11 @@ impl Pager<'_> {
     pub(crate) fn load_next(
         &mut self,
         cx: &mut Cx<'_>,
-        index: QueueIndex,
         lane: u32,
         subset: Subset,
         reads: &mut PageReads,
     ) -> bool {
-        let queue = self.state.queues.at(index);
+        let queue = self.state.queues.at(self.index);
         let Some(page) = queue.lanes.page_to_load(queue, lane, subset) else {
             return false;
         };
@@ -65,43 +66,38 @@ impl Pager<'_> {
             return false;
         }
         let is_loaded = if let Some(page) = queue.lanes.next_mixed_page(lane, subset) {
-            self.load_mixed(cx, index, page).is_some()
-        } else if let Some(slots) = self.page_in(cx, index, lane, 0) {
-            let queue = self.state.queues.at_mut(index);
+            self.load_mixed(cx, page).is_some()
+        } else if let Some(slots) = self.page_in(cx, lane, 0) {
+            let queue = self.queue_mut();
             queue.lanes.take_page(&mut queue.state, lane, &slots);
             true
         } else {
             false
         };
         if !is_loaded {
-            self.state
-                .queues
-                .at_mut(index)
-                .stall(lane, cx.now.after_ms(RETRY_MS));
+            self.queue_mut().stall(lane, cx.now.after_ms(RETRY_MS));
         }
         true
     }
 
     /// Whether `reads` allows [`Self::load_mixed`] now.
-    pub(crate) fn fetch_mixed(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        id: u64,
-        reads: &mut PageReads,
-    ) -> bool {
-        let (queue, fetches) = (self.state.queues.at(index), &mut self.storage.fetches);
+    pub(crate) fn fetch_mixed(&mut self, cx: &mut Cx<'_>, id: u64, reads: &mut PageReads) -> bool {
+        let (queue, fetches) = (self.state.queues.at(self.index), &mut self.storage.fetches);
         let page = queue.mixed.get(id);
         page.is_none_or(|page| reads.take(cx.journal, fetches, queue, NIL, page))
     }
 
     /// Loads a mixed page as soon as it is fetched.
-    pub(crate) fn load_for_merge(&mut self, cx: &mut Cx<'_>, index: QueueIndex, id: u64) {
-        let (queue, fetches) = (self.state.queues.at(index), &mut self.storage.fetches);
+    pub(crate) fn load_for_merge(&mut self, cx: &mut Cx<'_>, id: u64) {
+        let (queue, fetches) = (self.state.queues.at(self.index), &mut self.storage.fetches);
         if let Some(page) = queue.mixed.get(id)
-            && fetches.fetch(cx.journal, Read::Page(page.slot), Waiter::Merge(index, id))
+            && fetches.fetch(
+                cx.journal,
+                Read::Page(page.slot),
+                Waiter::Merge(self.index, id),
+            )
         {
-            self.load_mixed(cx, index, id);
+            self.load_mixed(cx, id);
         }
     }
 
@@ -110,18 +106,17 @@ impl Pager<'_> {
     pub(crate) fn load_page_of(
         &mut self,
         cx: &mut Cx<'_>,
-        index: QueueIndex,
         lane: u32,
         position: u64,
     ) -> Option<LoadedPage> {
-        let queue = self.state.queues.at(index);
+        let queue = self.queue();
         if queue.lanes.at(lane).is_stalled() {
             return None;
         }
         let pages = queue.keys.at(lane).pages();
         let number = pages.partition_point(|page| page.last < position);
-        let slots = self.page_in(cx, index, lane, number)?;
-        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
+        let slots = self.page_in(cx, lane, number)?;
+        let Queue { state, lanes, .. } = self.queue_mut();
         lanes.take_any_page(state, lane, &slots);
         let messages = slots.iter().map(|it| (*it, state.entries.at(*it).position));
         let messages = messages.collect();
@@ -129,13 +124,8 @@ impl Pager<'_> {
     }
 
     /// Loads a mixed page and returns its messages. An unreadable page is retried by a timer.
-    pub(crate) fn load_mixed(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        id: u64,
-    ) -> Option<Vec<Slot>> {
-        let queue = self.state.queues.at_mut(index);
+    pub(crate) fn load_mixed(&mut self, cx: &mut Cx<'_>, id: u64) -> Option<Vec<Slot>> {
+        let queue = self.state.queues.at_mut(self.index);
         let (page, mut bytes) = (queue.mixed.get(id)?.clone(), Vec::new());
         let owner = queue.identity().id;
         let Some(images) = mixed::read(self.storage, cx.journal, owner, &page, &mut bytes) else {
@@ -143,23 +133,23 @@ impl Pager<'_> {
             WaitPages(queue).on_unreadable(id);
             return None;
         };
-        let slots = self.page_in_mixed(cx, index, &page, &images);
-        let queue = self.state.queues.at_mut(index);
+        let slots = self.page_in_mixed(cx, &page, &images);
+        let queue = self.queue_mut();
         Placement { queue, page: &page }.on_loaded(&slots, cx.now);
         Some(slots)
     }
 
     /// Loads all pages of a frozen queue; `None` if one is unreadable.
-    pub(crate) fn load_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<()> {
-        let pages = self.state.queues.at(index).keys.pages();
+    pub(crate) fn load_all(&mut self, cx: &mut Cx<'_>) -> Option<()> {
+        let pages = self.queue().keys.pages();
         for lane in pages.map(|(lane, _)| lane).collect::<Vec<_>>() {
-            self.page_in(cx, index, lane, 0)?;
+            self.page_in(cx, lane, 0)?;
         }
-        let (id, mut bytes) = (self.state.queues.at(index).identity().id, Vec::new());
-        let pages = self.state.queues.at(index).mixed.after(0).cloned();
+        let (id, mut bytes) = (self.queue().identity().id, Vec::new());
+        let pages = self.queue().mixed.after(0).cloned();
         for page in pages.collect::<Vec<_>>() {
             let images = mixed::read(self.storage, cx.journal, id, &page, &mut bytes)?;
-            self.page_in_mixed(cx, index, &page, &images);
+            self.page_in_mixed(cx, &page, &images);
         }
         Some(())
     }
@@ -168,50 +158,44 @@ impl Pager<'_> {
     pub(crate) fn load_unscheduled(
         &mut self,
         cx: &mut Cx<'_>,
-        index: QueueIndex,
         PageKey { lane, id, first }: PageKey,
     ) -> Option<Vec<Slot>> {
-        let queue = self.state.queues.at(index);
+        let queue = self.state.queues.at(self.index);
         let Some(page) = queue.mixed.get(id).cloned() else {
             let pages = queue.keys.get(lane)?.pages();
             let number = pages.partition_point(|it| it.first < first);
-            return self.page_in(cx, index, lane, number);
+            return self.page_in(cx, lane, number);
         };
         let (queue, mut bytes) = (queue.identity().id, Vec::new());
         let images = mixed::read(self.storage, cx.journal, queue, &page, &mut bytes)?;
-        Some(self.page_in_mixed(cx, index, &page, &images))
+        Some(self.page_in_mixed(cx, &page, &images))
     }
 
     /// Loads the pages that ordering groups need for their next head.
-    pub(crate) fn load_for_groups(&mut self, cx: &mut Cx<'_>, index: QueueIndex, left: &mut u32) {
-        let waiter = match self.state.queues.at(index).groups.wanted_pages().len() {
-            0..=AWAITED_GROUPS_MAX => Waiter::Queue(index),
-            _ => Waiter::Release(index),
+    pub(crate) fn load_for_groups(&mut self, cx: &mut Cx<'_>, left: &mut u32) {
+        let waiter = match self.queue().groups.wanted_pages().len() {
+            0..=AWAITED_GROUPS_MAX => Waiter::Queue(self.index),
+            _ => Waiter::Release(self.index),
         };
         let mut reads = PageReads::new(waiter);
         reads.left = *left;
-        self.load_group_heads(cx, index, &mut reads);
+        self.load_group_heads(cx, &mut reads);
         *left = reads.left;
     }
 
     /// Like [`Self::load_for_groups`], for work with its own `reads`.
-    pub(crate) fn load_group_heads(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        reads: &mut PageReads,
-    ) {
+    pub(crate) fn load_group_heads(&mut self, cx: &mut Cx<'_>, reads: &mut PageReads) {
         while reads.left > 0 {
-            let Some(page) = self.state.queues.at(index).groups.wanted_pages().next() else {
+            let Some(page) = self.queue().groups.wanted_pages().next() else {
                 break;
             };
-            if page.is_some_and(|id| !self.fetch_mixed(cx, index, id, reads)) {
-                let (journal, queue) = (&mut *cx.journal, self.state.queues.at(index));
+            if page.is_some_and(|id| !self.fetch_mixed(cx, id, reads)) {
+                let (journal, queue) = (&mut *cx.journal, self.queue());
                 return Prefetcher { journal, queue }.group_pages();
             }
-            let listed = self.state.queues.at_mut(index).groups.pop_wanted_page();
+            let listed = self.queue_mut().groups.pop_wanted_page();
             match page {
-                Some(id) => _ = self.load_mixed(cx, index, id),
+                Some(id) => _ = self.load_mixed(cx, id),
                 // A restart lists every paged group, so a slice of skipped ones counts as a read.
                 None => reads.left -= u32::from(listed.is_multiple_of(self.config.slice())),
             }
@@ -220,21 +204,16 @@ impl Pager<'_> {
 
     /// Makes at most `budget` due messages ready, from memory and from pages. See
     /// [`Queue::release_due`] for the result.
-    pub(crate) fn release_due(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        mut budget: usize,
-    ) -> Option<Millis> {
+    pub(crate) fn release_due(&mut self, cx: &mut Cx<'_>, mut budget: usize) -> Option<Millis> {
         let mut instant = None;
-        let paged = &self.state.queues.at(index).paged;
+        let paged = &self.queue().paged;
         let overdue = paged.due_by(cx.now).nth(READS_MAX as usize);
         let mut reads = PageReads::new(match overdue {
-            Some(_) => Waiter::Release(index),
-            None => Waiter::Queue(index),
+            Some(_) => Waiter::Release(self.index),
+            None => Waiter::Queue(self.index),
         });
         for _ in 0..=READS_MAX {
-            let queue = self.state.queues.at_mut(index);
+            let queue = self.queue_mut();
             let released = queue.release_due(cx.now, &mut budget);
             instant = instant.or(released);
             let due = queue
@@ -244,22 +223,22 @@ impl Pager<'_> {
             let Some((_, page)) = due.filter(|_| budget > 0) else {
                 break;
             };
-            let is_fetched = self.fetch_mixed(cx, index, page, &mut reads);
-            let (journal, queue) = (&mut *cx.journal, self.state.queues.at(index));
+            let is_fetched = self.fetch_mixed(cx, page, &mut reads);
+            let (journal, queue) = (&mut *cx.journal, self.queue());
             Prefetcher { journal, queue }.due_pages(cx.now);
             if !is_fetched {
                 break;
             }
-            self.load_mixed(cx, index, page);
+            self.load_mixed(cx, page);
         }
         instant
     }
 
     /// Loads a mixed page in which a message has expired. If few have, expiry from pages pauses,
     /// because scattered TTLs could otherwise keep the engine loading and rewriting pages.
-    pub(crate) fn load_expired(&mut self, cx: &mut Cx<'_>, index: QueueIndex, page: u64) {
-        let slots = self.load_mixed(cx, index, page).unwrap_or_default();
-        let queue = self.state.queues.at_mut(index);
+    pub(crate) fn load_expired(&mut self, cx: &mut Cx<'_>, page: u64) {
+        let slots = self.load_mixed(cx, page).unwrap_or_default();
+        let queue = self.queue_mut();
         let expires_at = |slot: &Slot| queue.expiry.expires_at(queue, *slot);
         let times = slots.iter().filter_map(expires_at);
         if times.filter(|at| *at <= cx.now).count() * 16 < slots.len() {
@@ -268,14 +247,8 @@ impl Pager<'_> {
     }
 
     /// Brings the messages of a lane's page `number` into memory. The caller adds them to the lane.
-    fn page_in(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        lane: u32,
-        number: usize,
-    ) -> Option<Vec<Slot>> {
-        let queue = self.state.queues.at(index);
+    fn page_in(&mut self, cx: &mut Cx<'_>, lane: u32, number: usize) -> Option<Vec<Slot>> {
+        let queue = self.state.queues.at(self.index);
         let page = queue.keys.at(lane).pages().get(number)?.clone();
         let messages = &self
             .storage
@@ -287,9 +260,8 @@ impl Pager<'_> {
             messages,
             slots: &mut slots,
         };
-        self.state
-            .apply(Change::Message(index, change), &mut self.storage.segments);
-        self.on_paged_in(cx, index, &page, &slots);
+        self.apply(change);
+        self.on_paged_in(cx, &page, &slots);
         Some(slots)
     }
 
@@ -297,7 +269,6 @@ impl Pager<'_> {
     pub(super) fn page_in_mixed(
         &mut self,
         cx: &mut Cx<'_>,
-        index: QueueIndex,
         page: &PageRef,
         images: &[Image<'_>],
     ) -> Vec<Slot> {
@@ -307,19 +278,18 @@ impl Pager<'_> {
             images,
             slots: &mut slots,
         };
-        self.state
-            .apply(Change::Message(index, change), &mut self.storage.segments);
-        self.on_paged_in(cx, index, page, &slots);
+        self.apply(change);
+        self.on_paged_in(cx, page, &slots);
         slots
     }
 
-    fn on_paged_in(&mut self, cx: &mut Cx<'_>, index: QueueIndex, page: &PageRef, slots: &[Slot]) {
-        let queue = self.state.queues.at_mut(index);
+    fn on_paged_in(&mut self, cx: &mut Cx<'_>, page: &PageRef, slots: &[Slot]) {
+        let queue = self.state.queues.at_mut(self.index);
         encode_page_loaded(self.record, queue.identity().id, cx.now, page.id);
         cx.journal.append(self.record);
         // Even a delivery that needs no recorded lease waits for this record. A restart would
         // otherwise find its message in the page again.
-        (queue.stored_lsn, queue.last_lsn) = (cx.journal.end(), cx.journal.end());
+        queue.wait_for(cx.journal.end());
         if let Some(windows) = queue.windows.allocated_mut() {
             windows.on_paged_in(&queue.state.entries, slots);
         }
@@ -327,39 +297,39 @@ impl Pager<'_> {
     }
 
     /// Pages out what remains of a page from [`Self::load_page_of`], if its lane allows that.
-    pub(crate) fn page_out_rest(&mut self, cx: &mut Cx<'_>, index: QueueIndex, it: &LoadedPage) {
-        let queue = self.state.queues.at(index);
+    pub(crate) fn page_out_rest(&mut self, cx: &mut Cx<'_>, it: &LoadedPage) {
+        let queue = self.queue();
         let slots = queue.lanes.rest_of_page(queue, it.lane, &it.messages);
         // Throttles refer to the messages that they have woken by slot.
         if slots.is_empty() || queue.throttled.has_woken() {
             return;
         }
-        let Some(page) = self.write_lane_page(cx, index, &slots) else {
+        let Some(page) = self.write_lane_page(cx, &slots) else {
             return;
         };
-        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
+        let Queue { state, lanes, .. } = self.queue_mut();
         lanes.release_rest(&state.entries, &slots);
         state.page_out(&slots, page);
         lanes.attach_rest(state, it.lane, &slots);
     }
 
     /// Writes pages from the backs of long lanes, until `left` is spent.
-    pub(super) fn write_lane_pages(&mut self, cx: &mut Cx<'_>, index: QueueIndex, left: &mut u32) {
+    pub(super) fn write_lane_pages(&mut self, cx: &mut Cx<'_>, left: &mut u32) {
         while *left > 0
-            && let Some(lane) = self.state.queues.at_mut(index).lanes.pop_full()
+            && let Some(lane) = self.queue_mut().lanes.pop_full()
         {
-            while *left > 0 && self.page_out(cx, index, lane) {
+            while *left > 0 && self.page_out(cx, lane) {
                 *left -= 1;
             }
             if *left == 0 {
-                self.state.queues.at_mut(index).lanes.push_full(lane);
+                self.queue_mut().lanes.push_full(lane);
             }
         }
     }
 
     /// Writes one page from a lane's back. False if that is too short or the write fails.
-    fn page_out(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) -> bool {
-        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
+    fn page_out(&mut self, cx: &mut Cx<'_>, lane: u32) -> bool {
+        let Queue { state, lanes, .. } = self.queue_mut();
         let Some(slots) = lanes.next_page(&state.entries, lane) else {
             return false;
         };
@@ -367,23 +337,18 @@ impl Pager<'_> {
             lanes.add_page(&state.entries, lane, None);
             return true;
         }
-        let Some(page) = self.write_lane_page(cx, index, &slots) else {
+        let Some(page) = self.write_lane_page(cx, &slots) else {
             return false;
         };
-        let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
+        let Queue { state, lanes, .. } = self.queue_mut();
         lanes.add_page(&state.entries, lane, Some(&page));
         state.page_out(&slots, page);
         true
     }
 
-    fn write_lane_page(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        slots: &[Slot],
-    ) -> Option<PageRef> {
-        let page = self.write_page(cx, index, PageKind::Lane, slots)?;
-        let Queue { state, windows, .. } = self.state.queues.at_mut(index);
+    fn write_lane_page(&mut self, cx: &mut Cx<'_>, slots: &[Slot]) -> Option<PageRef> {
+        let page = self.write_page(cx, PageKind::Lane, slots)?;
+        let Queue { state, windows, .. } = self.queue_mut();
         if let Some(windows) = windows.allocated_mut() {
             for entry in slots.iter().map(|slot| state.entries.at(*slot)) {
                 windows.on_paged_out(Found::in_lane_page(entry.lane, entry.into()));
@@ -394,13 +359,13 @@ impl Pager<'_> {
 
     /// Writes a mixed page, or loads pages to merge them. Returns the number of disk accesses;
     /// `None` if the queue can do neither.
-    pub(super) fn write_mixed(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<u32> {
-        let queue = self.state.queues.at_mut(index);
+    pub(super) fn write_mixed(&mut self, cx: &mut Cx<'_>) -> Option<u32> {
+        let queue = self.state.queues.at_mut(self.index);
         // The scan that measures bodies for a new byte limit would miss the page.
         if queue.policy.is_catching_up() && queue.limits().counts_bytes() {
             return None;
         }
-        if self.storage.fetches.is_merging(index) {
+        if self.storage.fetches.is_merging(self.index) {
             return None;
         }
         let (config, now) = (self.config, cx.now);
@@ -410,14 +375,14 @@ impl Pager<'_> {
             Choice::Continue => Some(1),
             Choice::Merge(pages) => {
                 for page in &pages {
-                    self.load_for_merge(cx, index, *page);
+                    self.load_for_merge(cx, *page);
                 }
                 u32::try_from(pages.len()).ok()
             }
             Choice::Write(kind, mut slots) => {
-                let page = self.write_page(cx, index, kind, &slots)?;
+                let page = self.write_page(cx, kind, &slots)?;
                 slots.truncate(page.count as usize);
-                let queue = self.state.queues.at_mut(index);
+                let queue = self.queue_mut();
                 Placement { queue, page: &page }.on_written(&slots);
                 queue.state.page_out(&slots, page);
                 Some(1)
@@ -429,13 +394,12 @@ impl Pager<'_> {
     pub(crate) fn write_page(
         &mut self,
         cx: &mut Cx<'_>,
-        index: QueueIndex,
         kind: PageKind,
         slots: &[Slot],
     ) -> Option<PageRef> {
         // The last id may come from a record.
         let id = self.storage.last_page_id.checked_add(1)?;
-        let queue = &self.state.queues.at(index).state;
+        let queue = &self.state.queues.at(self.index).state;
         let bytes_max = page_bytes(self.config.page_messages);
         let page = queue.encode_page(kind, id, slots, bytes_max, &self.storage.segments)?;
         let page = page.write(|bytes| cx.journal.write_page(bytes))?;
@@ -450,5 +414,18 @@ impl Pager<'_> {
         .encode(self.record, queue.identity().id, cx.now);
         cx.journal.append(self.record);
         Some(page)
+    }
+
+    pub(super) fn apply(&mut self, change: MessageChange<'_>) {
+        let change = Change::Message(self.index, change);
+        self.state.apply(change, &mut self.storage.segments);
+    }
+
+    pub(super) fn queue(&self) -> &Queue {
+        self.state.queues.at(self.index)
+    }
+
+    pub(super) fn queue_mut(&mut self) -> &mut Queue {
+        self.state.queues.at_mut(self.index)
     }
 }

@@ -1,30 +1,28 @@
 //! The last step of recovery for a queue's storage: removes the transient messages that had spilled
 //! to the log, and counts the messages of mixed pages into the schedule.
 
-use tanda_model::ids::QueueIndex;
 use tanda_model::{DepartureReason, Feature, ReplayError};
 
 use super::pager::Pager;
 use crate::leader::context::Cx;
 use crate::leader::queue::pages::census::PageCensus;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
-use crate::state::Change;
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::mixed;
 use crate::storage::page_ref::PageRef;
 
+#[derive(derive_more::Constructor)]
 pub(crate) struct PageRecovery<'a> {
-    pub(crate) pager: Pager<'a>,
-    pub(crate) index: QueueIndex,
+    pager: Pager<'a>,
 }
 
 impl PageRecovery<'_> {
     /// Call before any message of the queue is scheduled.
     pub(crate) fn run(mut self, cx: &mut Cx<'_>) -> Result<(), ReplayError> {
         self.remove_all_spilled(cx)?;
-        let queue = self.pager.state.queues.at_mut(self.index);
+        let queue = self.pager.queue_mut();
         let id = queue.identity().id;
         PageCensus::run(queue).ok_or_else(|| ReplayError {
             problem: format!("the mixed pages of queue {id} do not match its fairness keys"),
@@ -38,11 +36,11 @@ impl PageRecovery<'_> {
                 .as_ref()
                 .is_some_and(|it| it.spilled.messages > 0)
         };
-        let entries = &self.pager.state.queues.at(self.index).entries;
+        let entries = &self.pager.queue().entries;
         self.remove_spilled(cx, entries.live_slots(0, entries.slots()).collect());
         let (mut after, mut bytes) = (0, Vec::new());
         loop {
-            let queue = self.pager.state.queues.at_mut(self.index);
+            let queue = self.pager.queue();
             let Some(page) = &queue.mixed.after(after).find(has_spilled).cloned() else {
                 return Ok(());
             };
@@ -55,35 +53,24 @@ impl PageRecovery<'_> {
                     page.slot.0
                 ),
             })?;
-            let slots = self.pager.page_in_mixed(cx, self.index, page, &images);
+            let slots = self.pager.page_in_mixed(cx, page, &images);
             let rest = self.remove_spilled(cx, slots);
-            if let Some(page) = self.pager.write_page(cx, self.index, page.kind, &rest) {
+            if let Some(page) = self.pager.write_page(cx, page.kind, &rest) {
                 let written = rest.get(..page.count as usize).unwrap_or_default();
-                self.pager
-                    .state
-                    .queues
-                    .at_mut(self.index)
-                    .state
-                    .page_out(written, page);
+                self.pager.queue_mut().state.page_out(written, page);
             }
         }
     }
 
     /// Returns the messages that remain.
     fn remove_spilled(&mut self, cx: &mut Cx<'_>, slots: Vec<Slot>) -> Vec<Slot> {
-        let Pager {
-            state,
-            storage,
-            record,
-            config,
-        } = &mut self.pager;
-        let reason = config
-            .supports(Feature::Ledger)
-            .then_some(DepartureReason::NotRecovered);
-        let queue = state.queues.at(self.index);
+        let pager = &mut self.pager;
+        let has_ledger = pager.config.supports(Feature::Ledger);
+        let reason = has_ledger.then_some(DepartureReason::NotRecovered);
+        let queue = pager.queue();
         let (spilled, rest): (Vec<_>, _) = slots.into_iter().partition(|it| queue.is_spilled(*it));
         for slots in spilled.chunks(POSITIONS_MAX) {
-            let queue = state.queues.at(self.index);
+            let (queue, record) = (pager.state.queues.at(pager.index), &mut *pager.record);
             let mut positions: Vec<_> = slots
                 .iter()
                 .map(|it| queue.entries.at(*it).position)
@@ -93,12 +80,10 @@ impl PageRecovery<'_> {
             put_positions(record, &positions);
             record.extend(reason.map(|it| it as u8));
             cx.journal.append(record);
-            let counted =
-                MessageChange::Counted(LedgerChange::Departed(reason, slots.len() as u64));
-            state.apply(Change::Message(self.index, counted), &mut storage.segments);
+            let counted = LedgerChange::Departed(reason, slots.len() as u64);
+            pager.apply(MessageChange::Counted(counted));
             for slot in slots {
-                let change = MessageChange::Removed(*slot, cx.now);
-                state.apply(Change::Message(self.index, change), &mut storage.segments);
+                pager.apply(MessageChange::Removed(*slot, cx.now));
             }
         }
         rest

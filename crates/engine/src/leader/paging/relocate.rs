@@ -76,19 +76,29 @@ const SLOTS_PER_COST: u32 = 8;
 
 /// Finds the contents in segments that are to be freed, and points their messages to the copies.
 pub struct Relocator<'a> {
-    pub(crate) queues: &'a mut dyn QueueStates,
-    pub(crate) storage: &'a mut Storage,
-    pub(crate) journal: &'a mut dyn Journal,
+    queues: &'a mut dyn QueueStates,
+    storage: &'a mut Storage,
+    journal: &'a mut dyn Journal,
+}
+
+impl<'a> Relocator<'a> {
+    pub(crate) const fn new(
+        queues: &'a mut dyn QueueStates,
+        storage: &'a mut Storage,
+        journal: &'a mut dyn Journal,
+    ) -> Self {
+        Self {
+            queues,
+            storage,
+            journal,
+        }
+    }
 }
 
 impl Replica {
     /// Borrows what relocating contents needs. The journal is used only for pages.
     pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
-        Relocator {
-            queues: &mut self.state.queues,
-            storage: &mut self.storage,
-            journal,
-        }
+        Relocator::new(&mut self.state.queues, &mut self.storage, journal)
     }
 }
 

@@ -14,7 +14,6 @@ use crate::leader::enqueue::open_record::SharedBody;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::scripts::hooks::UnscriptedPublish;
-use crate::leader::store::guard::ChangesQueues;
 
 /// Stores a message in the queues that were found for it, or passes it to their scripts.
 #[derive(derive_more::Constructor)]

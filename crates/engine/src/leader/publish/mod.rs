@@ -22,20 +22,20 @@ use crate::leader::core::LeaderCore;
 use crate::leader::deferred::{DIVERTED, DeferredReplies, ReplyBuilder, UNDECIDED};
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::Admitter;
-use crate::leader::enqueue::import::MessageImporter;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::policy::Policies;
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::watch::Watches;
 
 /// Finds the queues of each message in a batch, and replies with the results.
+#[derive(derive_more::Constructor)]
 pub(crate) struct Publisher<'a> {
-    pub(crate) core: &'a mut LeaderCore,
-    pub(crate) inbound: &'a mut Inbound,
-    pub(crate) routes: &'a mut RouteScratch,
-    pub(crate) watches: &'a mut Watches,
-    pub(crate) policies: &'a mut Policies,
-    pub(crate) replies: &'a mut DeferredReplies,
+    core: &'a mut LeaderCore,
+    inbound: &'a mut Inbound,
+    routes: &'a mut RouteScratch,
+    watches: &'a mut Watches,
+    policies: &'a mut Policies,
+    replies: &'a mut DeferredReplies,
 }
 
 impl Publisher<'_> {
@@ -252,10 +252,6 @@ impl Publisher<'_> {
             self.core.ledgers().on_refused(&[index], messages);
         }
         has_capacity
-    }
-
-    pub(crate) fn importer(&mut self) -> MessageImporter<'_> {
-        MessageImporter::new(self.core, self.inbound)
     }
 
     fn fanout(&mut self) -> Fanout<'_> {

@@ -211,6 +211,11 @@ impl Queue {
         LengthLimits(self)
     }
 
+    /// Makes replies and all deliveries wait for the record that ends at `end`.
+    pub(crate) const fn wait_for(&mut self, end: Lsn) {
+        (self.last_lsn, self.stored_lsn) = (end, end);
+    }
+
     /// Whether deliveries do not wait for the log, which then lacks some changes of leases.
     #[inline]
     pub(crate) fn is_fast(&self) -> bool {

@@ -19,7 +19,6 @@ use crate::leader::enqueue::admission::Admitter;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::scripts::hooks::{UnscriptedPublish, next_try};
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 
 /// Handles `on_enqueue` for new messages.
 #[derive(derive_more::Constructor)]
@@ -29,8 +28,6 @@ pub(crate) struct EnqueueHook<'a> {
     scripts: &'a mut Scripts,
     replies: &'a mut DeferredReplies,
 }
-
-changes_queues!(EnqueueHook, core);
 
 impl EnqueueHook<'_> {
     /// Sends the next new messages to the host, or stores them unchanged if there is no script.
@@ -102,25 +99,24 @@ impl EnqueueHook<'_> {
                 hooks.held.bytes -= item.bytes;
             }
         }
-        let this = &mut *self.changing(index);
         let mut results = results.into_iter();
         let mut decided = Vec::with_capacity(items.len());
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
-            let stored = this.store_as_decided(cx, index, &item, result, version);
-            this.core.ledgers().on_publish(index, &stored);
+            let stored = self.store_as_decided(cx, index, &item, result, version);
+            self.core.ledgers().on_publish(index, &stored);
             decided.push((
                 item.pending_item,
                 stored.unwrap_or_else(PublishResult::Refused),
             ));
         }
-        Writer::new(this.core, this.inbound).finish_store(cx);
-        Reclassifier::new(this.core, this.scripts).dead_letter_unclassified(cx, index);
+        Writer::new(self.core, self.inbound).finish_store(cx);
+        Reclassifier::new(self.core, self.scripts).dead_letter_unclassified(cx, index);
         let after = cx.journal.end();
         for (pending_item, result) in decided {
             let mut reasons = Reasons::default();
-            Admitter::new(this.core, this.inbound).add_reason(&mut reasons, result);
-            let replies = &mut this.replies;
+            Admitter::new(self.core, self.inbound).add_reason(&mut reasons, result);
+            let replies = &mut self.replies;
             replies.note_limits(pending_item, reasons);
             replies.decide_publish(cx, pending_item, result, after);
         }

@@ -13,7 +13,6 @@ use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::queue::scripts::hooks::{Failing, ScriptCalls};
 use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
-use crate::leader::store::guard::ChangesQueues;
 use crate::leader::store::messages::Retry;
 use crate::state::queue::entries::{Flags, Location};
 

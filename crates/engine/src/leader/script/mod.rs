@@ -39,7 +39,6 @@ use crate::leader::jobs::Job;
 use crate::leader::jobs::candidates::{Candidate, Candidates};
 use crate::leader::queue::scripts::hooks::{Failing, ScriptCalls, UnscriptedPublish};
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::state::queue::entries::Slot;
 
 /// Messages handled without a script in one step.
@@ -105,8 +104,6 @@ pub(crate) struct ScriptJobs<'a> {
     scripts: &'a mut Scripts,
 }
 
-changes_queues!(ScriptJobs, store);
-
 impl ScriptJobs<'_> {
     /// Applies the scripts in a queue's configuration.
     pub(crate) fn set_scripts(&mut self, index: QueueIndex) {
@@ -140,10 +137,9 @@ impl ScriptJobs<'_> {
 
     /// Installs changed scripts. A new `on_enqueue` tries the parked messages again.
     pub(crate) fn replace_scripts(&mut self, index: QueueIndex, has_new_on_enqueue: bool) {
-        let this = &mut *self.changing(index);
-        this.set_scripts(index);
+        self.set_scripts(index);
         if has_new_on_enqueue {
-            let queue = this.store.queue_mut(index);
+            let queue = self.store.queue_mut(index);
             queue.parking.try_all_soon(queue.state.next_position());
         }
     }

@@ -19,7 +19,6 @@ use crate::leader::context::Cx;
 use crate::leader::queue::scripts::hooks::{ScriptCalls, next_try};
 use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::messages::Move;
 use crate::leader::x_death::death::Reason;
 use crate::record::MoveReason;
@@ -40,8 +39,6 @@ pub(crate) struct Reclassifier<'a> {
     store: &'a mut QueueStore,
     scripts: &'a mut Scripts,
 }
-
-changes_queues!(Reclassifier, store);
 
 impl Reclassifier<'_> {
     /// Sends the next due unclassified messages to the host, or applies the producer's values if
@@ -242,18 +239,17 @@ impl Reclassifier<'_> {
     }
 
     fn finish_tries(&mut self, cx: &mut Cx<'_>, index: QueueIndex, mut tried: Tried) {
-        let this = &mut *self.changing(index);
-        Classifier::new(this.store).finish_classified(cx, index, &mut tried.record);
-        this.dead_letter_unclassified(cx, index);
-        let queue = this.store.queue_mut(index);
+        Classifier::new(self.store).finish_classified(cx, index, &mut tried.record);
+        self.dead_letter_unclassified(cx, index);
+        let queue = self.store.queue_mut(index);
         queue.parking.late_duplicates += tried.duplicates.len() as u64;
-        this.store.messages().remove_all(
+        self.store.messages().remove_all(
             cx,
             index,
             &tried.duplicates,
             DepartureReason::LateDuplicate,
         );
-        this.store.check_overflow_later(index);
+        self.store.check_overflow_later(index);
     }
 
     /// Dead-letters unclassified messages with too many failed attempts.

@@ -13,7 +13,6 @@ use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::jobs::Job;
 use crate::leader::jobs::redrive::{FinishedJob, Redriver};
-use crate::leader::store::guard::ChangesQueues;
 
 /// Queues served per step.
 const STEP_QUEUES: usize = 64;

@@ -22,7 +22,6 @@ use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::queue::scripts::hooks::Failing;
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::store::messages::Retry;
 use crate::record::POSITIONS_MAX;
 
@@ -41,8 +40,6 @@ pub(crate) struct Settlements<'a> {
     replies: &'a mut DeferredReplies,
     settle_scratch: &'a mut SettleScratch,
 }
-
-changes_queues!(Settlements, core);
 
 impl Settlements<'_> {
     pub(crate) fn on_settle(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &SettleBatch) {
@@ -110,25 +107,24 @@ impl Settlements<'_> {
             }));
             return self.core.catalog_lsn();
         };
-        let mut this = self.changing(index);
-        let mut scratch = core::mem::take(this.settle_scratch);
+        let mut scratch = core::mem::take(self.settle_scratch);
         for items in items.chunks(POSITIONS_MAX) {
             for item in items {
-                let (queue, holders) = (this.core.store.queue(index), &this.core.consumers.holders);
+                let (queue, holders) = (self.core.store.queue(index), &self.core.consumers.holders);
                 if sender.is_some_and(|it| holders.is_superseded(it, queue, item)) {
                     results.push(Err(SettleError::Superseded));
                     continue;
                 }
                 let item = &RetryRules(queue).interpret(item);
-                if let Some(lease) = this.lease_for_script(index, item) {
-                    let pending_item = this.replies.defer(answer, results.len());
-                    LeaseOutcomes::new(this.core).record(index, lease, item.settlement, data);
-                    this.defer_nack_to_script(index, lease, pending_item, item, data);
+                if let Some(lease) = self.lease_for_script(index, item) {
+                    let pending_item = self.replies.defer(answer, results.len());
+                    LeaseOutcomes::new(self.core).record(index, lease, item.settlement, data);
+                    self.defer_nack_to_script(index, lease, pending_item, item, data);
                     // Placeholder until the script decides.
                     results.push(Ok(Millis(0)));
                     continue;
                 }
-                results.push(LeaseOutcomes::new(this.core).settle_one(
+                results.push(LeaseOutcomes::new(self.core).settle_one(
                     cx.now,
                     index,
                     item,
@@ -136,14 +132,13 @@ impl Settlements<'_> {
                     &mut scratch,
                 ));
             }
-            LeaseOutcomes::new(this.core).finish_settle(cx, index, &mut scratch);
+            LeaseOutcomes::new(self.core).finish_settle(cx, index, &mut scratch);
         }
         let any_requeued = core::mem::take(&mut scratch.any_requeued);
-        *this.settle_scratch = scratch;
+        *self.settle_scratch = scratch;
         if any_requeued {
-            Trimmer::new(this.core).trim_after_requeue(cx, index);
+            Trimmer::new(self.core).trim_after_requeue(cx, index);
         }
-        drop(this);
         let queue = self.core.store.queue(index);
         if queue.is_fast() && queue.settings().ordering == Ordering::None {
             Lsn::ZERO

@@ -22,7 +22,6 @@ use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 use crate::leader::x_death::death::Reason;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
@@ -36,8 +35,6 @@ const SLICES_AT_ONCE: usize = 4;
 pub(crate) struct Requeuer<'a> {
     core: &'a mut LeaderCore,
 }
-
-changes_queues!(Requeuer, core);
 
 impl Requeuer<'_> {
     /// Ends a consumer. Timed leases continue; connection leases are requeued or kept according to
@@ -189,12 +186,11 @@ impl Requeuer<'_> {
             return;
         };
         let most = self.core.config().slice();
-        let this = &mut *self.changing(index);
-        this.return_some(cx, index, &mut it, most);
+        self.return_some(cx, index, &mut it, most);
         if !it.held.is_empty() {
-            this.core.agenda_mut().returns.push_front(it);
+            self.core.agenda_mut().returns.push_front(it);
         } else {
-            this.core.queue_mut(index).consumers.returning -= 1;
+            self.core.queue_mut(index).consumers.returning -= 1;
         }
     }
 

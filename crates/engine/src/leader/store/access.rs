@@ -16,13 +16,11 @@ use super::ledgers::Ledgers;
 use super::lookup::Lookup;
 use super::messages::Messages;
 use super::shared_changes::SharedChanges;
-use crate::Journal;
 use crate::leader::agenda::Agenda;
 use crate::leader::context::Space;
 use crate::leader::history::Histories;
 use crate::leader::metrics::Metrics;
 use crate::leader::paging::pager::Pager;
-use crate::leader::paging::relocate::Relocator;
 use crate::leader::policy::Policies;
 use crate::leader::policy::lease::PolicyLease;
 use crate::leader::pressure::Pressure;
@@ -166,15 +164,6 @@ impl QueueStore {
         }
     }
 
-    /// Relocation changes only log addresses, which need no bookkeeping.
-    pub(crate) const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
-        Relocator {
-            queues: &mut self.state.queues,
-            storage: &mut self.storage,
-            journal,
-        }
-    }
-
     #[inline]
     pub(crate) fn index_of(&self, id: QueueId) -> Option<QueueIndex> {
         self.state.queues.index_of(id)
@@ -237,12 +226,8 @@ impl QueueStore {
 
     pub(crate) fn pager(&mut self, index: QueueIndex) -> Pager<'_> {
         self.changed.insert(index);
-        Pager {
-            config: &self.config,
-            state: &mut self.state,
-            storage: &mut self.storage,
-            record: &mut self.record,
-        }
+        let (state, storage) = (&mut self.state, &mut self.storage);
+        Pager::new(&self.config, state, storage, &mut self.record, index)
     }
 
     pub(crate) fn lookup(&self) -> Lookup<'_> {

@@ -108,13 +108,13 @@ impl Accounting<'_> {
 
     /// Replaces the leader's view of a queue that nothing refers to by an empty one.
     pub(crate) fn reset_view(&mut self, index: QueueIndex) {
-        self.store.state.queues.replace(index, |old| {
+        let store = &mut *self.store.changing(index);
+        store.state.queues.replace(index, |old| {
             let counted = (old.memory_counted, old.is_counted_occupied, old.charge);
-            let mut bare = Queue::new(old.state, &self.store.config);
+            let mut bare = Queue::new(old.state, &store.config);
             (bare.memory_counted, bare.is_counted_occupied, bare.charge) = counted;
             bare
         });
-        self.store.touch(index);
     }
 
     /// Updates the totals that include a queue.

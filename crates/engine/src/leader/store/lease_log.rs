@@ -171,11 +171,7 @@ impl LeaseLog<'_> {
 
     pub(crate) fn continue_scans(&mut self, cx: &mut Cx<'_>) {
         if let Some(scan) = self.store.agenda.policies.lease_scans.pop_front() {
-            let index = self.store.index_of(scan.queue);
             self.scan_slice(cx, scan);
-            if let Some(index) = index {
-                self.store.touch(index);
-            }
         }
     }
 

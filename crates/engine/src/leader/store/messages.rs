@@ -163,15 +163,13 @@ impl Messages<'_> {
             }
             let end = self.store.append(cx);
             self.store.queue_mut(from).last_lsn = end;
-            let to = self.store.queue_mut(to);
-            (to.last_lsn, to.stored_lsn) = (end, end);
+            self.store.queue_mut(to).wait_for(end);
         }
-        let queue = self.store.state.queues.at_mut(to);
-        if queue.is_dead_letter() && queue.limits().is_over(0, 0) {
-            self.store.agenda.scan_later(queue);
+        drop(self.store.changing(from));
+        let mut store = self.store.changing(to);
+        if store.queue(to).is_dead_letter() && store.queue(to).limits().is_over(0, 0) {
+            store.scan_later(to);
         }
-        self.store.touch(from);
-        self.store.touch(to);
     }
 
     /// Counts a moved message against a byte limit, now or in the background.
@@ -279,8 +277,10 @@ impl Messages<'_> {
             queue.set_dead_lettering(*slot);
             queue.pending_dead_letters.line.push_back((*slot, reason));
         }
-        self.schedule_dead_letters(index);
-        self.store.touch(index);
+        self.store
+            .changing(index)
+            .messages()
+            .schedule_dead_letters(index);
     }
 
     fn schedule_dead_letters(&mut self, index: QueueIndex) {
@@ -313,14 +313,8 @@ impl Messages<'_> {
 
     /// Lists the queue for a sender if waiting letters are due.
     pub(crate) fn retry_dead_letters(&mut self, index: QueueIndex, now: Millis) {
-        let waiting = &mut self
-            .store
-            .state
-            .queues
-            .at_mut(index)
-            .pending_dead_letters
-            .waiting;
-        waiting.wake(now);
+        let queue = self.store.queue_mut(index);
+        queue.pending_dead_letters.waiting.wake(now);
         self.schedule_dead_letters(index);
     }
 
@@ -375,12 +369,12 @@ impl Messages<'_> {
     /// Schedules the removal of the messages of a queue that has left the meta group.
     pub(crate) fn discard_later(&mut self, index: QueueIndex) {
         for index in self.store.lookup().with_dead_letters(index) {
-            let queue = self.store.state.queues.at_mut(index);
+            let store = &mut *self.store.changing(index);
+            let queue = store.state.queues.at_mut(index);
             queue.consumers.awaited = None;
             if queue.messages() > 0 || queue.dedup.len() > 0 || !queue.transit.is_empty() {
-                self.store.agenda.discards.insert(queue.identity().id);
+                store.agenda.discards.insert(queue.identity().id);
             }
-            self.store.touch(index);
         }
     }
 }

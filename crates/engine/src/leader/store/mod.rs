@@ -21,7 +21,7 @@ use tanda_model::{
 use tanda_routing::TopologyRecord;
 
 use self::atomic::{Atomic, AtomicBudget, AtomicStep};
-use self::guard::ChangedQueues;
+use self::guard::{ChangedQueues, QueueGuard};
 use self::lease_budget::{LeaseBudget, limit_bytes};
 use self::shared_changes::SharedChanges;
 use crate::leader::agenda::Agenda;
@@ -45,7 +45,7 @@ use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::QueueRecord;
 use crate::record::relay::RelayRecord;
 use crate::state::messages::{LeaseChange, MessageChange};
-use crate::state::queue::entries::Slot;
+use crate::state::queue::entries::{NIL, Slot};
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::storage::fetches::Waiter;
@@ -230,17 +230,14 @@ impl QueueStore {
         index
     }
 
-    /// Does the bookkeeping for the queues that have changed outside a guard.
-    #[inline]
-    pub(crate) fn finish_changes(&mut self) {
-        while let Some(index) = self.changed.pop() {
-            self.touch(index);
-        }
+    /// See [`QueueGuard::nested`].
+    #[inline(always)]
+    pub(crate) fn changing(&mut self, index: QueueIndex) -> QueueGuard<'_, Self> {
+        QueueGuard::nested(self, index)
     }
 
-    /// The bookkeeping: sweeps and counts a queue, arms its timer and schedules it for delivery.
-    fn touch(&mut self, index: QueueIndex) {
-        self.changed.remove(index);
+    /// Sweeps and counts a queue, arms its timer and schedules it. Only a guard calls this.
+    fn do_bookkeeping(&mut self, index: QueueIndex) {
         let Some(queue) = self.state.queues.get_mut(index) else {
             return;
         };
@@ -301,11 +298,11 @@ impl QueueStore {
             control,
         };
         let end = self.commit(cx, CatalogRecord::Control(record));
-        let queue = self.state.queues.at_mut(index);
+        let (hasher, mut store) = (self.config.hasher(), self.changing(index));
+        let queue = store.queue_mut(index);
         // No delivery may show a resume that a crash can undo.
-        (queue.last_lsn, queue.stored_lsn) = (end, end);
-        TenantGate(queue).follow_changes(key, self.config.hasher());
-        self.touch(index);
+        queue.wait_for(end);
+        TenantGate(queue).follow_changes(key, hasher);
     }
 
     /// Logs and applies a change of a queue's receipts or redrives.
@@ -319,8 +316,7 @@ impl QueueStore {
 
     /// Resets the queue's `x-expires` timer.
     pub(crate) fn note_use(&mut self, index: QueueIndex, now: Millis) {
-        self.state.queues.at_mut(index).used_at = now;
-        self.touch(index);
+        self.changing(index).queue_mut(index).used_at = now;
     }
 
     /// Keeps a queue from expiring between the steps of a redrive or a removal.
@@ -370,11 +366,9 @@ impl QueueStore {
         dedup: Option<u128>,
     ) -> Option<MessageId> {
         let (index, key) = self.state.queues.dedup_entry(index, dedup?);
-        self.state
-            .queues
-            .at_mut(index)
-            .expire_dedup_keys(cx.now, usize::MAX);
-        self.state.queues.at(index).dedup.find(key)
+        let queue = self.queue_mut(index);
+        queue.expire_dedup_keys(cx.now, usize::MAX);
+        queue.dedup.find(key)
     }
 
     pub(crate) const fn atomic_budget(&self) -> AtomicBudget {
@@ -387,24 +381,19 @@ impl QueueStore {
     pub(crate) fn run_paging(&mut self, cx: &mut Cx<'_>, most: u32) {
         let mut pass = PagingPass::new(most, self.agenda.paging.take_earned(self.stored));
         while self.agenda.paging.has_work() {
-            let pager = Pager {
-                config: &self.config,
-                state: &mut self.state,
-                storage: &mut self.storage,
-                record: &mut self.record,
-            };
+            let (state, storage) = (&mut self.state, &mut self.storage);
+            let pager = Pager::new(&self.config, state, storage, &mut self.record, NIL);
             let Some(index) = pass.next(cx, pager, &mut self.agenda.paging) else {
                 break;
             };
-            self.touch(index);
+            drop(self.changing(index));
         }
     }
 
     /// Loads the page with the next message of a lane. False if the queue must wait for it.
     pub(crate) fn load_page(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) -> bool {
         let reads = &mut PageReads::new(Waiter::Queue(index));
-        self.pager(index)
-            .load_next(cx, index, lane, Subset::All, reads)
+        self.pager(index).load_next(cx, lane, Subset::All, reads)
     }
 
     pub(crate) const fn begin_step(&mut self, now: Millis) {
@@ -419,16 +408,11 @@ impl QueueStore {
         self.stored += u64::from(messages);
     }
 
-    /// Schedules the work of a queue that waited for a read.
-    pub(crate) fn on_read_completed(&mut self, index: QueueIndex) {
-        self.touch(index);
-    }
-
     /// The source of a dead-letter queue holds the deduplication keys of both.
     #[inline]
     pub(crate) fn on_dedup_keys_changed(&mut self, index: QueueIndex) {
         if let Some(source) = self.state.queues.source_of(index) {
-            self.touch(source);
+            drop(self.changing(source));
         }
     }
 
@@ -468,15 +452,12 @@ impl QueueStore {
         }
         let mut touched = core::mem::take(&mut self.atomic.touched);
         for index in touched.drain(..) {
-            let queue = self.state.queues.at_mut(index);
-            (queue.last_lsn, queue.stored_lsn) = (end, end);
-            self.touch(index);
+            self.changing(index).queue_mut(index).wait_for(end);
         }
         self.atomic.touched = touched;
         // A step that wrote no record has nothing to wait for.
         for index in self.atomic.stored_in.iter().filter(|_| base.is_some()) {
-            let queue = self.state.queues.at_mut(*index);
-            (queue.last_lsn, queue.stored_lsn) = (end, end);
+            self.state.queues.at_mut(*index).wait_for(end);
         }
         cx
     }

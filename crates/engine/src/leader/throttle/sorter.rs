@@ -76,7 +76,7 @@ impl Sorter<'_> {
                 Taken::InPage(_) if !it.is_stalled() => {
                     self.store
                         .pager(index)
-                        .load_next(cx, index, lane, Subset::All, reads)
+                        .load_next(cx, lane, Subset::All, reads)
                 }
                 Taken::InPage(_) | Taken::Nothing => return self.release(lane),
             };

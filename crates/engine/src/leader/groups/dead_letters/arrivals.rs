@@ -9,7 +9,6 @@ use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
 use crate::leader::enqueue::Inbound;
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
-use crate::leader::store::guard::ChangesQueues;
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct Arrivals<'a> {

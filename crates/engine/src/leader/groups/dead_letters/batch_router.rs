@@ -17,12 +17,13 @@ use crate::leader::routing::RouteScratch;
 use crate::leader::watch::Watches;
 
 /// Stores letters for local queues, and sorts the others by group.
+#[derive(derive_more::Constructor)]
 pub(crate) struct BatchRouter<'a> {
-    pub(crate) core: &'a mut LeaderCore,
-    pub(crate) inbound: &'a mut Inbound,
-    pub(crate) routes: &'a mut RouteScratch,
-    pub(crate) watches: &'a mut Watches,
-    pub(crate) policies: &'a mut Policies,
+    core: &'a mut LeaderCore,
+    inbound: &'a mut Inbound,
+    routes: &'a mut RouteScratch,
+    watches: &'a mut Watches,
+    policies: &'a mut Policies,
 }
 
 /// One group's part of a batch.

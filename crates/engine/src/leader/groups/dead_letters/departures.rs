@@ -17,7 +17,6 @@ use crate::leader::jobs::{Job, Work};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::{Attempt, Waiting};
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::{ChangesQueues, changes_queues};
 
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
@@ -40,15 +39,13 @@ pub(crate) struct DepartureSender<'a> {
     departures: &'a mut Departures,
 }
 
-changes_queues!(DepartureSender, store);
-
 impl DepartureSender<'_> {
     pub(crate) fn run_departures(&mut self, cx: &mut Cx<'_>) {
         while self.departures.in_flight_bytes < IN_FLIGHT_BYTES_MAX
             && let Some(id) = self.departures.take_due()
         {
             if let Some(index) = self.store.lookup().served(id) {
-                self.changing(index).send_batch(cx, index);
+                self.send_batch(cx, index);
             }
         }
     }

@@ -5,7 +5,6 @@ use tanda_model::{Millis, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::ChangesQueues;
 use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
@@ -72,7 +71,7 @@ impl Discarder {
                 return false;
             }
             let page = page.key(self.page.lane);
-            match store.pager(index).load_unscheduled(cx, index, page) {
+            match store.pager(index).load_unscheduled(cx, page) {
                 Some(loaded) => slots = loaded,
                 None => self.next_at = cx.now.after_ms(RETRY_MS),
             }

@@ -9,7 +9,6 @@ use super::frozen::graces;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::ChangesQueues;
 use crate::record::Kind;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 
@@ -66,10 +65,7 @@ impl Exporter<'_> {
         };
         if from == ExportCursor::default() {
             for index in self.store.lookup().with_dead_letters(index) {
-                self.store
-                    .changing(index)
-                    .pager(index)
-                    .load_all(cx, index)?;
+                self.store.changing(index).pager(index).load_all(cx)?;
             }
             let records = self.store.queues().records(index);
             chunk

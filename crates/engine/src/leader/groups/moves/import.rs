@@ -8,7 +8,6 @@ use tanda_model::{Millis, ReplayError};
 
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
-use crate::leader::store::guard::ChangesQueues;
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::ControlRecord;
 use crate::record::image::{Image, KeyImage, begin_counted, finish_counted};

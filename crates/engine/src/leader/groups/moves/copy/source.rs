@@ -12,7 +12,6 @@ use crate::leader::context::Cx;
 use crate::leader::groups::moves::frozen::graces;
 use crate::leader::store::QueueStore;
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::guard::ChangesQueues;
 use crate::record::catalog::CatalogRecord;
 use crate::record::ledger;
 

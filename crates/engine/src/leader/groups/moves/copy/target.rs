@@ -164,7 +164,7 @@ impl ChunkWriter<'_> {
             Kind::PageWritten => self.page_out(cx, index, &PageWritten::decode(reader).ok()?)?,
             Kind::PageLoaded => {
                 let page = self.copy.pages.remove(&reader.u64().ok()?)?;
-                let slots = self.store.pager(index).load_unscheduled(cx, index, page)?;
+                let slots = self.store.pager(index).load_unscheduled(cx, page)?;
                 self.index_slots(index, slots);
             }
             _ => {
@@ -214,10 +214,7 @@ impl ChunkWriter<'_> {
             .map(|at| self.copy.slots.get(&(index, *at)).copied());
         let mut slots = slots.collect::<Option<Vec<_>>>()?;
         let lane = self.store.queue(index).entries.at(*slots.first()?).lane;
-        let page = self
-            .store
-            .pager(index)
-            .write_page(cx, index, it.kind, &slots)?;
+        let page = self.store.pager(index).write_page(cx, it.kind, &slots)?;
         slots.truncate(page.count as usize);
         for position in it.positions.iter().take(slots.len()) {
             self.copy.slots.remove(&(index, *position));
