@@ -5,6 +5,8 @@ use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_model::{Feature, PolicyKind, ReplyTo, TopologyError, VhostId};
 
 use crate::leader::catalog::Catalog;
+use crate::leader::catalog::parameters::ParameterAdmin;
+use crate::leader::catalog::vhosts::VhostAdmin;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::policy::Policies;
@@ -55,14 +57,11 @@ impl PolicyAdmin<'_> {
                 Reply::ListPolicies(selected.map(|(id, it)| (id, it.policy)).collect())
             }
             Request::SetVhostMetadata(it) => {
-                let decision = self
-                    .catalog()
-                    .parameter_admin()
-                    .set_metadata(it.vhost, &it.metadata);
+                let decision = ParameterAdmin(self.core).set_metadata(it.vhost, &it.metadata);
                 Reply::SetVhostMetadata(self.catalog().try_execute(cx, decision).map(drop))
             }
             Request::ListVhostMetadata(_) => {
-                let all = self.catalog().vhost_admin().list().into_iter();
+                let all = VhostAdmin(self.core).list().into_iter();
                 let all = all.map(|vhost| {
                     let metadata = self.core.state().parameters.metadata(vhost.id);
                     (vhost, metadata)
@@ -70,16 +69,16 @@ impl PolicyAdmin<'_> {
                 Reply::ListVhostMetadata(all.collect())
             }
             Request::SetParameter(it) => {
-                let decision = self.catalog().parameter_admin().set(it.key, it.value);
+                let decision = ParameterAdmin(self.core).set(it.key, it.value);
                 Reply::SetParameter(self.catalog().try_execute(cx, decision))
             }
             Request::ClearParameter(it) if it.key.is_reserved() => Reply::ClearParameter(false),
             Request::ClearParameter(it) => {
-                let decision = self.catalog().parameter_admin().clear(it.key);
+                let decision = ParameterAdmin(self.core).clear(it.key);
                 Reply::ClearParameter(self.catalog().execute(cx, decision))
             }
             Request::ListParameters(it) => {
-                Reply::ListParameters(self.catalog().parameter_admin().list(it.vhost))
+                Reply::ListParameters(ParameterAdmin(self.core).list(it.vhost))
             }
         };
         Some((to, reply))
@@ -105,14 +104,8 @@ impl PolicyAdmin<'_> {
         let empty = PolicySet::default();
         let set = self.policies.by_vhost.get(&vhost).unwrap_or(&empty);
         let prepared = set.prepare(entries);
-        let checked = prepared.and_then(|compiled| {
-            Ok((
-                compiled,
-                self.catalog()
-                    .parameter_admin()
-                    .set_policies(vhost, entries)?,
-            ))
-        });
+        let admin = ParameterAdmin(self.core);
+        let checked = prepared.and_then(|it| Ok((it, admin.set_policies(vhost, entries)?)));
         let (compiled, decision) = match checked {
             Ok(it) => it,
             Err(error) => return Some((to, reply(Err(error)))),
@@ -141,7 +134,7 @@ impl PolicyAdmin<'_> {
     ) -> bool {
         let existed = self
             .catalog()
-            .change(cx, |it| it.parameter_admin().clear(kind.key(vhost, name)));
+            .change(cx, |it| ParameterAdmin(it).clear(kind.key(vhost, name)));
         if existed {
             self.policies.change(vhost, |set| set.remove(kind, name));
             let reply = Some((to, Reply::ClearPolicy(true)));

@@ -4,25 +4,18 @@ use std::sync::Arc;
 
 use tanda_model::{
     AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
-    CreateApiKeyError, Grant, Limits, Millis, NewApiKey, SetAclError, VhostId, VhostInfo,
+    CreateApiKeyError, Grant, Millis, NewApiKey, SetAclError, VhostId, VhostInfo,
 };
-use tanda_routing::Topology;
 
 use super::Decision;
-use crate::leader::context::Space;
+use crate::leader::store::QueueStore;
 use crate::record::api_keys::ApiKeyRecord;
-use crate::state::api_keys::ApiKeys;
 
 const NAME_BYTES_MAX: usize = 255;
 
 const BOOTSTRAP_NAME: &str = "bootstrap";
 
-pub(crate) struct ApiKeyAdmin<'a> {
-    pub(super) keys: &'a ApiKeys,
-    pub(super) topology: &'a Topology,
-    pub(super) limits: &'a Limits,
-    pub(super) space: Space,
-}
+pub(crate) struct ApiKeyAdmin<'a>(pub(crate) &'a QueueStore);
 
 impl ApiKeyAdmin<'_> {
     pub(crate) fn create(
@@ -46,7 +39,7 @@ impl ApiKeyAdmin<'_> {
         now: Millis,
         hash: ApiKeyHash,
     ) -> Result<Decision<Bootstrapped>, CreateApiKeyError> {
-        let table = self.keys.table();
+        let table = self.0.api_keys().table();
         if table.bootstrap.is_some_and(|last| last.is_same(&hash)) {
             let is_revoked = !table.has_hash(&hash);
             return Ok(Decision::unchanged(Bootstrapped::Known { is_revoked }));
@@ -79,7 +72,7 @@ impl ApiKeyAdmin<'_> {
 
     /// Revokes the keys of a virtual host, so that they never apply to a later one of its name.
     pub(super) fn revoke_bound(&self, vhost: VhostId) -> Decision {
-        let keys = self.keys.bound_to(|it| it.id == vhost);
+        let keys = self.0.api_keys().bound_to(|it| it.id == vhost);
         Decision::new(keys.map(ApiKeyRecord::Revoked), ())
     }
 
@@ -89,17 +82,17 @@ impl ApiKeyAdmin<'_> {
         grants: Vec<Grant>,
     ) -> Result<Decision<ApiKeyInfo>, SetAclError> {
         let key = self.find(id).ok_or(SetAclError::NotFound)?;
-        let max = self.limits.permissions_max;
+        let max = self.0.config().limits.permissions_max;
         if grants.len() > max {
             return Err(SetAclError::TooMany { max });
         }
-        let max = self.limits.pattern_bytes_max;
+        let max = self.0.config().limits.pattern_bytes_max;
         let lengths = grants.iter().map(|grant| grant.pattern.len());
         if let Some(len) = lengths.clone().find(|len| *len == 0 || *len > max) {
             return Err(SetAclError::BadPattern { len, max });
         }
-        let max = self.limits.pattern_total_bytes_max;
-        if self.keys.pattern_bytes() - key.pattern_bytes() + lengths.sum::<usize>() > max {
+        let max = self.0.config().limits.pattern_total_bytes_max;
+        if self.0.api_keys().pattern_bytes() - key.pattern_bytes() + lengths.sum::<usize>() > max {
             return Err(SetAclError::TooManyBytes { max });
         }
         let record = ApiKeyRecord::Acl(key.id, grants.into());
@@ -115,19 +108,20 @@ impl ApiKeyAdmin<'_> {
     }
 
     pub(crate) fn list(&self) -> Vec<ApiKeyInfo> {
-        let keys = self.keys.table().iter();
+        let keys = self.0.api_keys().table().iter();
         keys.map(|key| ApiKeyInfo::from(&**key)).collect()
     }
 
     fn find(&self, id: &str) -> Option<&ApiKey> {
-        self.keys
+        self.0
+            .api_keys()
             .table()
             .find(ApiKeyId::parse(id)?)
             .map(|key| &**key)
     }
 
     fn check_vhost(&self, new: &NewApiKey, name: String) -> Result<VhostInfo, CreateApiKeyError> {
-        let problem = match self.topology.find_vhost(&name) {
+        let problem = match self.0.topology().find_vhost(&name) {
             _ if new.is_superadmin => format!(
                 "a superadmin key cannot be bound to the virtual host {name:?}; grant produce, \
                  consume and admin on * instead"
@@ -139,22 +133,22 @@ impl ApiKeyAdmin<'_> {
     }
 
     fn check_capacity(&self) -> Result<(), CreateApiKeyError> {
-        if self.space.is_full {
+        if self.0.space().is_full {
             return Err(CreateApiKeyError::Storage);
         }
-        let max = self.limits.api_keys_max;
-        if self.keys.table().len() >= max as usize {
+        let max = self.0.config().limits.api_keys_max;
+        if self.0.api_keys().table().len() >= max as usize {
             return Err(CreateApiKeyError::TooMany { max });
         }
         Ok(())
     }
 
     fn new_key(&self, now: Millis, new: &NewApiKey) -> Result<ApiKey, CreateApiKeyError> {
-        if self.keys.table().has_hash(&new.hash) {
+        if self.0.api_keys().table().has_hash(&new.hash) {
             return Err(CreateApiKeyError::SecretInUse);
         }
         Ok(ApiKey {
-            id: self.keys.next_id(),
+            id: self.0.api_keys().next_id(),
             name: new.name.as_str().into(),
             created_at: now,
             // The record encodes "never" as 0.

@@ -3,37 +3,27 @@
 use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{
-    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, QueueKind, TopologyCode,
+    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Feature, QueueKind, TopologyCode,
     TopologyError, VhostId, topology::args,
 };
 use tanda_routing::consistent_hash::{stable_hash, weight_of};
 use tanda_routing::exchange::NAME_BYTES_MAX;
 use tanda_routing::headers::Rule;
 use tanda_routing::topic::check_pattern;
-use tanda_routing::{Cascade, Topology, TopologyRecord};
+use tanda_routing::{Cascade, TopologyRecord};
 
 use super::Decision;
 use super::exchanges::{check_vhost, exchange_text, no_exchange, refuse_default};
-use crate::leader::context::Space;
-use crate::leader::pressure::Pressure;
-use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
 use crate::leader::store::lookup::locked_error;
-use crate::state::queues::Queues;
 
-pub(crate) struct BindingAdmin<'a> {
-    pub(super) has_all_settings: bool,
-    pub(super) topology: &'a Topology,
-    pub(super) queues: &'a Queues<Queue>,
-    pub(super) limits: &'a Limits,
-    pub(super) space: Space,
-    pub(super) pressure: &'a Pressure,
-}
+pub(crate) struct BindingAdmin<'a>(pub(crate) &'a QueueStore);
 
 impl BindingAdmin<'_> {
     pub(crate) fn bind(&self, conn: ConnId, spec: &BindingSpec) -> Result<Decision, TopologyError> {
         refuse_defaults(spec)?;
-        let Some(source) = self.topology.find(spec.vhost, &spec.source) else {
-            return Err(no_exchange(self.topology, spec.vhost, &spec.source));
+        let Some(source) = self.0.topology().find(spec.vhost, &spec.source) else {
+            return Err(no_exchange(self.0.topology(), spec.vhost, &spec.source));
         };
         let (id, kind, durable) = (
             source.declaration.id,
@@ -78,7 +68,11 @@ impl BindingAdmin<'_> {
     /// RabbitMQ binds an `x-local-random` exchange only to classic queues, and without a key.
     fn check_random_binding(&self, spec: &BindingSpec, to: Target) -> Result<(), TopologyError> {
         let queue = match to {
-            Target::Queue(id) => self.queues.index_of(id).map(|it| self.queues.at(it)),
+            Target::Queue(id) => self
+                .0
+                .queues()
+                .index_of(id)
+                .map(|it| self.0.queues().at(it)),
             Target::Exchange(_) => None,
         };
         let kind = queue.map(|it| it.definition().queue_type.kind());
@@ -100,16 +94,17 @@ impl BindingAdmin<'_> {
             let text = format!("a binding key has at most {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        if self.space.is_full {
-            return refused(TopologyCode::Storage, self.space.shortage.to_owned());
+        if self.0.space().is_full {
+            return refused(TopologyCode::Storage, self.0.space().shortage.to_owned());
         }
-        if let Err(problem) = self.pressure.check_topology(self.topology, spec.vhost) {
+        let topology = self.0.topology();
+        if let Err(problem) = self.0.pressure().check_topology(topology, spec.vhost) {
             return refused(TopologyCode::Storage, problem);
         }
-        let max = self.limits.bindings_max;
-        let limit = self.topology.shared_limit(max);
-        if let Err(reached) = limit.check(self.topology.binding_counts(), &spec.vhost, 1) {
-            let of = exchange_text(self.topology, spec.vhost, &spec.source);
+        let max = self.0.config().limits.bindings_max;
+        let limit = self.0.topology().shared_limit(max);
+        if let Err(reached) = limit.check(self.0.topology().binding_counts(), &spec.vhost, 1) {
+            let of = exchange_text(self.0.topology(), spec.vhost, &spec.source);
             let text = format!("cannot bind to {of}: {}", reached.describe("binding", max));
             return refused(TopologyCode::ResourceError, text);
         }
@@ -123,7 +118,7 @@ impl BindingAdmin<'_> {
     ) -> Result<Decision, TopologyError> {
         refuse_defaults(spec)?;
         let table = args::table(&spec.args)?;
-        let Some(source) = self.topology.find(spec.vhost, &spec.source) else {
+        let Some(source) = self.0.topology().find(spec.vhost, &spec.source) else {
             return Ok(Decision::unchanged(()));
         };
         let id = source.declaration.id;
@@ -138,15 +133,16 @@ impl BindingAdmin<'_> {
             .map(|((binding, _), removed)| TopologyRecord::Unbound {
                 source: id,
                 binding: binding.clone(),
-                exchanges: Cascade(self.topology).of_bindings([(id, removed)].into(), Vec::new()),
+                exchanges: Cascade(self.0.topology())
+                    .of_bindings([(id, removed)].into(), Vec::new()),
             });
         Ok(Decision::new(records, ()))
     }
 
     pub(crate) fn list(&self, vhost: VhostId) -> Result<Vec<BindingInfo>, TopologyError> {
-        check_vhost(self.topology, vhost)?;
+        check_vhost(self.0.topology(), vhost)?;
         let mut all = Vec::new();
-        for exchange in self.topology.exchanges_in(vhost) {
+        for exchange in self.0.topology().exchanges_in(vhost) {
             for (binding, _) in exchange.bindings() {
                 let Some(destination) = self.name_of(binding.target) else {
                     continue;
@@ -169,11 +165,11 @@ impl BindingAdmin<'_> {
     fn name_of(&self, target: Target) -> Option<Destination> {
         Some(match target {
             Target::Queue(id) => {
-                let queue = self.queues.at(self.queues.index_of(id)?);
+                let queue = self.0.queues().at(self.0.queues().index_of(id)?);
                 Destination::Queue(queue.identity().name.to_string())
             }
             Target::Exchange(id) => {
-                Destination::Exchange(self.topology.at(id)?.declaration.name.to_string())
+                Destination::Exchange(self.0.topology().at(id)?.declaration.name.to_string())
             }
         })
     }
@@ -181,11 +177,11 @@ impl BindingAdmin<'_> {
     fn destination(&self, spec: &BindingSpec) -> Option<Target> {
         match &spec.destination {
             Destination::Queue(name) => {
-                let index = self.queues.find_in(spec.vhost, name)?;
-                Some(Target::Queue(self.queues.at(index).identity().id))
+                let index = self.0.queues().find_in(spec.vhost, name)?;
+                Some(Target::Queue(self.0.queues().at(index).identity().id))
             }
             Destination::Exchange(name) => {
-                let exchange = self.topology.find(spec.vhost, name)?;
+                let exchange = self.0.topology().find(spec.vhost, name)?;
                 Some(Target::Exchange(exchange.declaration.id))
             }
         }
@@ -197,13 +193,13 @@ impl BindingAdmin<'_> {
                 let text = format!("no {}", self.queue_text(spec.vhost, name));
                 TopologyError::new(TopologyCode::NotFound, text)
             }
-            Destination::Exchange(name) => no_exchange(self.topology, spec.vhost, name),
+            Destination::Exchange(name) => no_exchange(self.0.topology(), spec.vhost, name),
         }
     }
 
     /// Formats a queue's name for error messages.
     fn queue_text(&self, vhost: VhostId, name: &str) -> String {
-        let vhost = self.topology.vhost_name(vhost);
+        let vhost = self.0.topology().vhost_name(vhost);
         format!("queue '{name}' in vhost '{}'", vhost.map_or("", |it| it))
     }
 
@@ -213,15 +209,15 @@ impl BindingAdmin<'_> {
         let Target::Queue(id) = target else {
             return Ok(());
         };
-        let Some(index) = self.queues.index_of(id) else {
+        let Some(index) = self.0.queues().index_of(id) else {
             return Ok(());
         };
-        let queue = self.queues.at(index);
+        let queue = self.0.queues().at(index);
         let describe = || self.queue_text(queue.identity().vhost, &queue.identity().name);
         if queue.consumers.owner().is_some_and(|owner| owner != conn) {
             return Err(locked_error(&describe()));
         }
-        if queue.is_dead_letter() && !self.has_all_settings {
+        if queue.is_dead_letter() && !self.0.config().supports(Feature::AllSettings) {
             let text = format!("a binding of {} {NEEDS_FINALIZE}", describe());
             return Err(TopologyError::new(TopologyCode::AccessRefused, text));
         }
@@ -231,11 +227,12 @@ impl BindingAdmin<'_> {
     fn outlives_restart(&self, target: Target) -> bool {
         match target {
             Target::Queue(id) => {
-                let index = self.queues.index_of(id);
-                index.is_some_and(|index| !self.queues.at(index).is_transient())
+                let index = self.0.queues().index_of(id);
+                index.is_some_and(|index| !self.0.queues().at(index).is_transient())
             }
             Target::Exchange(id) => self
-                .topology
+                .0
+                .topology()
                 .at(id)
                 .is_some_and(|it| it.declaration.durable),
         }

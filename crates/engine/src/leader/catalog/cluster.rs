@@ -3,15 +3,10 @@
 use tanda_model::{ClusterStatus, Millis, Rebalancing};
 
 use super::Decision;
-use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
-use crate::state::queues::Queues;
-use crate::state::settings::Settings;
 
-pub(crate) struct ClusterAdmin<'a> {
-    pub(crate) settings: &'a Settings,
-    pub(crate) queues: &'a Queues<Queue>,
-}
+pub(crate) struct ClusterAdmin<'a>(pub(crate) &'a QueueStore);
 
 impl ClusterAdmin<'_> {
     pub(crate) fn set_rebalancing(&self, now: Millis, rebalancing: Rebalancing) -> Decision {
@@ -19,7 +14,7 @@ impl ClusterAdmin<'_> {
             Rebalancing::Paused { pause_ms } => now.after_ms(pause_ms),
             Rebalancing::Enabled | Rebalancing::Disabled => Millis(0),
         };
-        let next_queue_id = self.queues.next_id().0;
+        let next_queue_id = self.0.queues().next_id().0;
         let record = CatalogRecord::Shard {
             next_queue_id,
             rebalancing,
@@ -30,7 +25,7 @@ impl ClusterAdmin<'_> {
 
     /// The rebalancing mode, and the end of its pause.
     pub(crate) fn mode(&self, now: Millis) -> (Rebalancing, Millis) {
-        match self.settings.rebalancing() {
+        match self.0.state().settings.rebalancing() {
             (Rebalancing::Paused { .. }, ends_at) if ends_at <= now => {
                 (Rebalancing::Enabled, Millis(0))
             }

@@ -3,27 +3,23 @@
 use bytes::Bytes;
 use tanda_model::ids::ExchangeId;
 use tanda_model::{
-    ExchangeInfo, ExchangeKind, ExchangeSpec, Limits, TopologyCode, TopologyError, VhostId,
-    topology::args,
+    ExchangeInfo, ExchangeKind, ExchangeSpec, TopologyCode, TopologyError, VhostId, topology::args,
 };
 use tanda_routing::consistent_hash::HashInput;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
 use tanda_routing::{ALTERNATE, Cascade, Declaration, Topology, TopologyRecord, WatchIndex};
 
 use super::Decision;
-use crate::leader::context::Space;
-use crate::leader::pressure::Pressure;
+use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
 
 /// The reserved name prefix.
 const RESERVED: &str = "amq.";
 
+#[derive(derive_more::Constructor)]
 pub(crate) struct ExchangeAdmin<'a> {
-    pub(super) topology: &'a Topology,
-    pub(super) watches: &'a Watches,
-    pub(super) limits: &'a Limits,
-    pub(super) space: Space,
-    pub(super) pressure: &'a Pressure,
+    store: &'a QueueStore,
+    watches: &'a Watches,
 }
 
 impl ExchangeAdmin<'_> {
@@ -31,15 +27,15 @@ impl ExchangeAdmin<'_> {
         let name = spec.name.as_str();
         if spec.passive {
             refuse_default(name)?;
-            let found = self.topology.find(spec.vhost, name);
-            let not_found = || no_exchange(self.topology, spec.vhost, name);
+            let found = self.store.topology().find(spec.vhost, name);
+            let not_found = || no_exchange(self.store.topology(), spec.vhost, name);
             return found.map(|_| Decision::unchanged(())).ok_or_else(not_found);
         }
         let kind = kind_of(spec)?;
         refuse_default(name)?;
-        let of = exchange_text(self.topology, spec.vhost, name);
+        let of = exchange_text(self.store.topology(), spec.vhost, name);
         let args = args::table(&spec.args)?;
-        if let Some(found) = self.topology.find(spec.vhost, name) {
+        if let Some(found) = self.store.topology().find(spec.vhost, name) {
             return check_equivalent(found, spec, kind, &of).map(Decision::unchanged);
         }
         self.check_exchange(spec, &of)?;
@@ -51,7 +47,7 @@ impl ExchangeAdmin<'_> {
             return Err(TopologyError::new(TopologyCode::PreconditionFailed, text));
         }
         let declaration = Declaration {
-            id: self.topology.next_exchange(),
+            id: self.store.topology().next_exchange(),
             vhost: spec.vhost,
             name: name.into(),
             kind,
@@ -77,15 +73,17 @@ impl ExchangeAdmin<'_> {
             let text = format!("an exchange name has at most {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        check_vhost(self.topology, spec.vhost)?;
-        if self.space.is_full {
-            return refused(TopologyCode::Storage, self.space.shortage.to_owned());
+        check_vhost(self.store.topology(), spec.vhost)?;
+        if self.store.space().is_full {
+            let shortage = self.store.space().shortage;
+            return refused(TopologyCode::Storage, shortage.to_owned());
         }
-        if let Err(problem) = self.pressure.check_topology(self.topology, spec.vhost) {
+        let topology = self.store.topology();
+        if let Err(problem) = self.store.pressure().check_topology(topology, spec.vhost) {
             return refused(TopologyCode::Storage, problem);
         }
-        let max = self.limits.exchanges_max;
-        if let Err(reached) = self.topology.check_new_exchange(spec.vhost, max) {
+        let max = self.store.config().limits.exchanges_max;
+        if let Err(reached) = self.store.topology().check_new_exchange(spec.vhost, max) {
             let text = format!("cannot declare {of}: {}", reached.describe("exchange", max));
             return refused(TopologyCode::PreconditionFailed, text);
         }
@@ -99,12 +97,12 @@ impl ExchangeAdmin<'_> {
         if_unused: bool,
     ) -> Result<Decision, TopologyError> {
         refuse_default(name)?;
-        let of = exchange_text(self.topology, vhost, name);
+        let of = exchange_text(self.store.topology(), vhost, name);
         if name.starts_with(RESERVED) {
             let text = format!("deletion of system {of} not allowed");
             return Err(TopologyError::new(TopologyCode::AccessRefused, text));
         }
-        let Some(found) = self.topology.find(vhost, name) else {
+        let Some(found) = self.store.topology().find(vhost, name) else {
             return Ok(Decision::unchanged(()));
         };
         let id = found.declaration.id;
@@ -112,7 +110,7 @@ impl ExchangeAdmin<'_> {
             let text = format!("{of} in use");
             return Err(TopologyError::new(TopologyCode::PreconditionFailed, text));
         }
-        let deleted = Cascade(self.topology).of_bindings([].into(), vec![id]);
+        let deleted = Cascade(self.store.topology()).of_bindings([].into(), vec![id]);
         let record = TopologyRecord::ExchangesDeleted(deleted);
         Ok(Decision::new([record], ()))
     }
@@ -123,12 +121,12 @@ impl ExchangeAdmin<'_> {
         vhost: VhostId,
         name: &str,
     ) -> Result<Decision<ExchangeId>, TopologyError> {
-        match self.topology.find(vhost, name) {
+        match self.store.topology().find(vhost, name) {
             Some(found) if found.routes_as == ExchangeKind::Topic => {
                 return Ok(Decision::unchanged(found.id()));
             }
             None if !name.is_empty() => {}
-            _ => return Err(not_topic(self.topology, vhost, name)),
+            _ => return Err(not_topic(self.store.topology(), vhost, name)),
         }
         let spec = ExchangeSpec {
             vhost,
@@ -138,12 +136,15 @@ impl ExchangeAdmin<'_> {
             ..ExchangeSpec::default()
         };
         let records = self.declare(&spec)?.records;
-        Ok(Decision::new(records, self.topology.next_exchange()))
+        Ok(Decision::new(
+            records,
+            self.store.topology().next_exchange(),
+        ))
     }
 
     pub(crate) fn list(&self, vhost: VhostId) -> Result<Vec<ExchangeInfo>, TopologyError> {
-        check_vhost(self.topology, vhost)?;
-        let exchanges = self.topology.exchanges_in(vhost);
+        check_vhost(self.store.topology(), vhost)?;
+        let exchanges = self.store.topology().exchanges_in(vhost);
         let mut all: Vec<_> = exchanges.map(|it| info(it, self.watches)).collect();
         all.push(default_info());
         all.sort_by(|a, b| a.name.cmp(&b.name));
@@ -157,10 +158,10 @@ impl ExchangeAdmin<'_> {
         name: &str,
         bytes_max: usize,
     ) -> Result<Vec<String>, TopologyError> {
-        let exchange = self.topology.find(vhost, name);
-        let exchange = exchange.ok_or_else(|| no_exchange(self.topology, vhost, name))?;
+        let exchange = self.store.topology().find(vhost, name);
+        let exchange = exchange.ok_or_else(|| no_exchange(self.store.topology(), vhost, name))?;
         if exchange.routes_as != ExchangeKind::Topic {
-            return Err(not_topic(self.topology, vhost, name));
+            return Err(not_topic(self.store.topology(), vhost, name));
         }
         let patterns = self.watches.of(exchange.declaration.id);
         let patterns = patterns.into_iter().flat_map(WatchIndex::patterns);

@@ -1,34 +1,32 @@
 //! Everything that is declared, other than queues: virtual hosts, exchanges, bindings, users, API
 //! keys, parameters and quotas.
 //!
-//! Each `*Admin` type borrows the state that it reads and returns a [`Decision`].
+//! Each `*Admin` type only reads the store, and returns a [`Decision`].
 
-mod api_keys;
-mod bindings;
+pub(crate) mod api_keys;
+pub(crate) mod bindings;
 pub(crate) mod cluster;
 pub(crate) mod exchanges;
-mod parameters;
+pub(crate) mod parameters;
 mod runtime_config;
-mod users;
-mod vhosts;
+pub(crate) mod users;
+pub(crate) mod vhosts;
 pub(crate) mod watches;
 
 use tanda_model::ids::ExchangeId;
 use tanda_model::manage::quotas::{ChangeQuota, Reply, Request};
 use tanda_model::typed::DataType;
 use tanda_model::{
-    AdminReply, BindingSpec, ConfigRequest, Feature, PublishError, Quota, ReplyTo, TopologyCode,
+    AdminReply, BindingSpec, ConfigRequest, PublishError, Quota, ReplyTo, TopologyCode,
     TopologyError, VhostId,
 };
 use tanda_routing::{Topology, TopologyRecord};
 
 use self::api_keys::ApiKeyAdmin;
 use self::bindings::BindingAdmin;
-use self::cluster::ClusterAdmin;
 use self::exchanges::ExchangeAdmin;
 use self::parameters::ParameterAdmin;
 use self::runtime_config::ConfigAdmin;
-use self::users::UserAdmin;
 use self::vhosts::VhostAdmin;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::kv::Kv;
@@ -87,18 +85,18 @@ impl Catalog<'_> {
     pub(crate) fn change<T>(
         &mut self,
         cx: &mut Cx<'_>,
-        decide: impl FnOnce(&Self) -> Decision<T>,
+        decide: impl FnOnce(&QueueStore) -> Decision<T>,
     ) -> T {
-        self.execute(cx, decide(self))
+        self.execute(cx, decide(self.store))
     }
 
     /// Logs and applies the decision of `decide`, unless that fails.
     pub(crate) fn try_change<T, E>(
         &mut self,
         cx: &mut Cx<'_>,
-        decide: impl FnOnce(&Self) -> Result<Decision<T>, E>,
+        decide: impl FnOnce(&QueueStore) -> Result<Decision<T>, E>,
     ) -> Result<T, E> {
-        self.try_execute(cx, decide(self))
+        self.try_execute(cx, decide(self.store))
     }
 
     /// Commits a decision's records and returns its reply.
@@ -157,7 +155,8 @@ impl Catalog<'_> {
         vhost: VhostId,
         name: &str,
     ) -> Result<ExchangeId, TopologyError> {
-        self.try_execute(cx, self.exchange_admin().open_topic(vhost, name))
+        let decision = ExchangeAdmin::new(self.store, self.watches).open_topic(vhost, name);
+        self.try_execute(cx, decision)
     }
 
     /// Ensures that a published message's topic exchange exists.
@@ -186,61 +185,6 @@ impl Catalog<'_> {
         })
     }
 
-    pub(crate) const fn api_key_admin(&self) -> ApiKeyAdmin<'_> {
-        ApiKeyAdmin {
-            keys: &self.store.state().api_keys,
-            topology: self.store.topology(),
-            limits: &self.store.config().limits,
-            space: self.store.space(),
-        }
-    }
-
-    pub(crate) const fn user_admin(&self) -> UserAdmin<'_> {
-        UserAdmin {
-            users: &self.store.state().users,
-            topology: self.store.topology(),
-            limits: &self.store.config().limits,
-            space: self.store.space(),
-        }
-    }
-
-    pub(crate) const fn vhost_admin(&self) -> VhostAdmin<'_> {
-        VhostAdmin {
-            topology: self.store.topology(),
-            limits: &self.store.config().limits,
-            space: self.store.space(),
-        }
-    }
-
-    pub(crate) const fn exchange_admin(&self) -> ExchangeAdmin<'_> {
-        ExchangeAdmin {
-            topology: self.store.topology(),
-            watches: self.watches,
-            pressure: self.store.pressure(),
-            limits: &self.store.config().limits,
-            space: self.store.space(),
-        }
-    }
-
-    pub(crate) const fn binding_admin(&self) -> BindingAdmin<'_> {
-        BindingAdmin {
-            has_all_settings: self.store.config().supports(Feature::AllSettings),
-            topology: self.store.topology(),
-            queues: self.store.queues(),
-            pressure: self.store.pressure(),
-            limits: &self.store.config().limits,
-            space: self.store.space(),
-        }
-    }
-
-    pub(crate) const fn parameter_admin(&self) -> ParameterAdmin<'_> {
-        ParameterAdmin {
-            parameters: &self.store.state().parameters,
-            topology: self.store.topology(),
-            space: self.store.space(),
-        }
-    }
-
     /// `None` stands for `fila.vhost`.
     pub(crate) fn on_config_request(
         &mut self,
@@ -248,22 +192,8 @@ impl Catalog<'_> {
         vhost: Option<VhostId>,
         request: ConfigRequest,
     ) -> AdminReply {
-        let admin = ConfigAdmin {
-            config: &self.store.state().runtime_config,
-            scope: self.store.config_scope(vhost),
-            topology: self.store.topology(),
-            limits: &self.store.config().limits,
-            space: self.store.space(),
-        };
-        let decision = admin.decide(request);
+        let decision = ConfigAdmin::new(self.store, self.store.config_scope(vhost)).decide(request);
         self.execute(cx, decision)
-    }
-
-    pub(crate) const fn cluster_admin(&self) -> ClusterAdmin<'_> {
-        ClusterAdmin {
-            settings: &self.store.state().settings,
-            queues: self.store.queues(),
-        }
     }
 
     /// Applies a record that may delete exchanges, whose watches and counters end with them.
@@ -285,7 +215,7 @@ impl Catalog<'_> {
     }
 
     pub(crate) fn check_delete_vhost(&self, name: &str) -> Result<VhostId, TopologyError> {
-        let id = self.vhost_admin().open(name)?;
+        let id = VhostAdmin(self.store).open(name)?;
         if id == VhostId::DEFAULT {
             let text = format!("the vhost {name} is always there");
             return Err(TopologyError::new(TopologyCode::NotAllowed, text));
@@ -299,7 +229,7 @@ impl Catalog<'_> {
     }
 
     pub(crate) fn delete_empty_vhost(&mut self, cx: &mut Cx<'_>, id: VhostId) {
-        self.change(cx, |it| it.api_key_admin().revoke_bound(id));
+        self.change(cx, |it| ApiKeyAdmin(it).revoke_bound(id));
         let record = TopologyRecord::VhostDeleted(id).into();
         let end = self.store.log(cx, &record);
         self.store.advance_catalog_lsn(end);
@@ -311,8 +241,8 @@ impl Catalog<'_> {
 
     /// A restart removes a transient queue's bindings, so their replies wait only for the exchange.
     pub(crate) fn on_bind(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: &BindingSpec) {
-        let result = self.try_execute(cx, self.binding_admin().bind(to.conn, spec));
-        let after = match result.is_ok() && self.binding_admin().is_to_transient_queue(spec) {
+        let result = self.try_execute(cx, BindingAdmin(self.store).bind(to.conn, spec));
+        let after = match result.is_ok() && BindingAdmin(self.store).is_to_transient_queue(spec) {
             true => self.store.catalog_lsn(),
             false => cx.journal.end(),
         };
@@ -346,7 +276,7 @@ impl Catalog<'_> {
             };
         }
         if quota != before {
-            let decision = self.parameter_admin().set_quota(key, &quota);
+            let decision = ParameterAdmin(self.store).set_quota(key, &quota);
             self.execute(cx, decision);
             self.store.quotas_mut().set(subject, quota);
         }

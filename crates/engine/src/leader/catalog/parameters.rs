@@ -6,12 +6,10 @@ use bytes::Bytes;
 use tanda_model::manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX};
 use tanda_model::policy::arguments::refused;
 use tanda_model::{ParameterKey, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata};
-use tanda_routing::Topology;
 
 use super::Decision;
-use crate::leader::context::Space;
+use crate::leader::store::QueueStore;
 use crate::record::parameter::{ParameterRecord, encode_metadata, encode_policy, encode_quota};
-use crate::state::parameters::Parameters;
 
 const NAME_BYTES_MAX: usize = 255;
 const VALUE_BYTES_MAX: usize = 64 << 10;
@@ -20,11 +18,7 @@ const SCOPE_BYTES_MAX: usize = 2 << 20;
 const PARAMETERS_MAX: usize = 20_000;
 const PARAMETER_BYTES_MAX: usize = 64 << 20;
 
-pub(crate) struct ParameterAdmin<'a> {
-    pub(super) parameters: &'a Parameters,
-    pub(super) topology: &'a Topology,
-    pub(super) space: Space,
-}
+pub(crate) struct ParameterAdmin<'a>(pub(crate) &'a QueueStore);
 
 /// The reply says whether the parameter is new.
 type Stored = Result<Decision<bool>, TopologyError>;
@@ -44,10 +38,8 @@ impl ParameterAdmin<'_> {
         if quota.0.is_empty() {
             return self.clear(key);
         }
-        let (is_new, value) = (
-            self.parameters.get(&key).is_none(),
-            Some(encode_quota(quota)),
-        );
+        let is_new = self.0.parameters().get(&key).is_none();
+        let value = Some(encode_quota(quota));
         Decision::new([ParameterRecord { key, value }], is_new)
     }
 
@@ -77,22 +69,22 @@ impl ParameterAdmin<'_> {
 
     /// The reply says whether the parameter existed.
     pub(crate) fn clear(&self, key: ParameterKey) -> Decision<bool> {
-        if self.parameters.get(&key).is_none() {
+        if self.0.parameters().get(&key).is_none() {
             return Decision::unchanged(false);
         }
         Decision::new([ParameterRecord { key, value: None }], true)
     }
 
     pub(crate) fn list(&self, vhost: Option<VhostId>) -> Vec<(ParameterKey, String)> {
-        let all = self.parameters.of(vhost);
+        let all = self.0.parameters().of(vhost);
         all.filter(|(key, _)| !key.is_reserved())
             .map(|(key, value)| (key.clone(), String::from_utf8_lossy(value).into_owned()))
             .collect()
     }
 
     fn check_space(&self) -> Result<(), TopologyError> {
-        if self.space.is_full {
-            let text = self.space.shortage.to_owned();
+        if self.0.space().is_full {
+            let text = self.0.space().shortage.to_owned();
             return Err(TopologyError::new(TopologyCode::Storage, text));
         }
         Ok(())
@@ -104,11 +96,11 @@ impl ParameterAdmin<'_> {
 
     /// Stores all of these parameters of one scope, or none.
     fn put_all(&self, mut values: BTreeMap<ParameterKey, Bytes>) -> Stored {
-        values.retain(|key, value| self.parameters.get(key) != Some(value));
+        values.retain(|key, value| self.0.parameters().get(key) != Some(value));
         let Some(key) = values.keys().next() else {
             return Ok(Decision::unchanged(false));
         };
-        if (key.vhost).is_some_and(|vhost| self.topology.vhost_name(vhost).is_none()) {
+        if (key.vhost).is_some_and(|vhost| self.0.topology().vhost_name(vhost).is_none()) {
             let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
@@ -118,16 +110,20 @@ impl ParameterAdmin<'_> {
                 "a parameter may have at most {VALUE_BYTES_MAX} bytes, but this one has {len}"
             )));
         }
-        let old = || values.keys().filter_map(|key| self.parameters.get(key));
+        let old = || values.keys().filter_map(|key| self.0.parameters().get(key));
         let added = values.len() - old().count();
         let new_bytes: usize = values.values().map(Bytes::len).sum();
         let growth = new_bytes.saturating_sub(old().map(Bytes::len).sum());
         let scope = || {
-            let counted = self.parameters.of(key.vhost).filter(|it| !it.0.is_quota());
+            let counted = self
+                .0
+                .parameters()
+                .of(key.vhost)
+                .filter(|it| !it.0.is_quota());
             counted.map(|(_, value)| value.len())
         };
         let (count, bytes) = (scope().count(), scope().sum::<usize>());
-        let all = self.parameters;
+        let all = self.0.parameters();
         let limits = [
             (count, added, SCOPE_PARAMETERS_MAX, "per virtual host"),
             (bytes, growth, SCOPE_BYTES_MAX, "bytes per virtual host"),

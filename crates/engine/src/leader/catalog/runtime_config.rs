@@ -1,31 +1,26 @@
 //! Reads and changes one table of the runtime configuration.
 
-use tanda_model::{
-    AdminReply, ConfigChange, ConfigRequest, ConfigScope, Limits, RuntimeConfigError,
-};
-use tanda_routing::Topology;
+use tanda_model::{AdminReply, ConfigChange, ConfigRequest, ConfigScope, RuntimeConfigError};
 
 use super::Decision;
-use crate::leader::context::Space;
+use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
-use crate::state::runtime_config::{RuntimeConfig, entry_bytes};
+use crate::state::runtime_config::entry_bytes;
 
 /// Tenants write the tables other than the default one, and every group holds a copy of them.
 const VHOST_BYTES_MAX: usize = 2 << 20;
 const TOTAL_BYTES_MAX: usize = 64 << 20;
 
+#[derive(derive_more::Constructor)]
 pub(crate) struct ConfigAdmin<'a> {
-    pub(super) config: &'a RuntimeConfig,
-    pub(super) scope: ConfigScope,
-    pub(super) topology: &'a Topology,
-    pub(super) limits: &'a Limits,
-    pub(super) space: Space,
+    store: &'a QueueStore,
+    scope: ConfigScope,
 }
 
 impl ConfigAdmin<'_> {
     pub(super) fn decide(&self, request: ConfigRequest) -> Decision<AdminReply> {
         let scope = self.scope;
-        let entries = &self.config.table(scope).entries;
+        let entries = &self.store.state().runtime_config.table(scope).entries;
         let change = |key, value| {
             let record = CatalogRecord::Config(ConfigChange { scope, key, value });
             Decision::new([record], AdminReply::ConfigSet(Ok(())))
@@ -47,27 +42,29 @@ impl ConfigAdmin<'_> {
     }
 
     fn check(&self, key: &str, value: &str) -> Result<(), RuntimeConfigError> {
-        let (len, max) = (key.len(), self.limits.config_key_bytes_max);
+        let (len, max) = (key.len(), self.store.config().limits.config_key_bytes_max);
         if key.is_empty() || len > max {
             return Err(RuntimeConfigError::BadKey { len, max });
         }
-        if self.space.is_full {
+        if self.store.space().is_full {
             return Err(RuntimeConfigError::Storage);
         }
-        let table = self.config.table(self.scope);
-        let (old, max) = (table.entries.get(key), self.limits.config_entries_max);
+        let config = &self.store.state().runtime_config;
+        let table = config.table(self.scope);
+        let old = table.entries.get(key);
+        let max = self.store.config().limits.config_entries_max;
         if table.entries.len() >= max && old.is_none() {
             return Err(RuntimeConfigError::TooMany { max });
         }
         let ConfigScope::Vhost(vhost) = self.scope else {
             return Ok(());
         };
-        if self.topology.vhost_name(vhost).is_none() {
+        if self.store.topology().vhost_name(vhost).is_none() {
             return Err(RuntimeConfigError::VhostNotFound);
         }
         let growth =
             entry_bytes(key, value).saturating_sub(old.map_or(0, |it| entry_bytes(key, it)));
-        let total = self.config.memory_bytes() - self.config.table(ConfigScope::Default).bytes;
+        let total = config.memory_bytes() - config.table(ConfigScope::Default).bytes;
         let (max, total_max) = (VHOST_BYTES_MAX, TOTAL_BYTES_MAX);
         if growth > 0 && (table.bytes + growth > max || total + growth > total_max) {
             return Err(RuntimeConfigError::TooManyBytes { max, total_max });

@@ -4,16 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::{
-    Limits, NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
+    NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
     PermissionError, PutUserError, User, UserId, UserNotFound, UserReply, UserRequest,
     VhostPermissions,
 };
-use tanda_routing::{DEFAULT_VHOST, Topology};
+use tanda_routing::DEFAULT_VHOST;
 
 use super::Decision;
-use crate::leader::context::Space;
+use crate::leader::store::QueueStore;
 use crate::record::users::UserRecord;
-use crate::state::users::Users;
 
 /// Applies to user names, tags and exchange names.
 const NAME_BYTES_MAX: usize = 255;
@@ -21,12 +20,7 @@ const NAME_BYTES_MAX: usize = 255;
 const TAGS_MAX: usize = 16;
 const HASH_BYTES_MAX: usize = 1024;
 
-pub(crate) struct UserAdmin<'a> {
-    pub(super) users: &'a Users,
-    pub(super) topology: &'a Topology,
-    pub(super) limits: &'a Limits,
-    pub(super) space: Space,
-}
+pub(crate) struct UserAdmin<'a>(pub(crate) &'a QueueStore);
 
 impl UserAdmin<'_> {
     pub(crate) fn decide(&self, request: UserRequest) -> Decision<UserReply> {
@@ -65,11 +59,11 @@ impl UserAdmin<'_> {
     /// Creates or updates a user. The reply is true if the user is new.
     fn put(&self, new: NewUser) -> Result<Decision<bool>, PutUserError> {
         check(&new)?;
-        let before = self.users.table().find(&new.name);
+        let before = self.0.users().table().find(&new.name);
         if before.is_none() {
             self.check_user_capacity()?;
         }
-        let next = self.users.next_id();
+        let next = self.0.users().next_id();
         let mut user = before.map_or_else(
             || User {
                 id: UserId(next),
@@ -99,11 +93,11 @@ impl UserAdmin<'_> {
     }
 
     fn check_user_capacity(&self) -> Result<(), PutUserError> {
-        if self.space.is_full {
+        if self.0.space().is_full {
             return Err(PutUserError::Storage);
         }
-        let max = self.limits.users_max;
-        if self.users.table().len() >= max as usize {
+        let max = self.0.config().limits.users_max;
+        if self.0.users().table().len() >= max as usize {
             return Err(PutUserError::TooMany { max });
         }
         Ok(())
@@ -113,11 +107,11 @@ impl UserAdmin<'_> {
     /// if it is later deleted. The reply is false if that was done before or the name is taken.
     fn seed(&self, new: NewUser) -> Result<Decision<bool>, PutUserError> {
         let mut decision = Decision::unchanged(false);
-        if self.users.table().is_seeded() {
+        if self.0.users().table().is_seeded() {
             return Ok(decision);
         }
-        let mut next_id = self.users.next_id();
-        if self.users.table().find(&new.name).is_none() {
+        let mut next_id = self.0.users().next_id();
+        if self.0.users().table().find(&new.name).is_none() {
             let all = || ".*".into();
             let permissions = UserRecord::Permissions {
                 user: new.name.as_str().into(),
@@ -143,13 +137,13 @@ impl UserAdmin<'_> {
     /// Replaces a password's hash if it still equals `from`.
     fn rehash(&self, name: &str, from: &PasswordHash, to: PasswordHash) -> Option<UserRecord> {
         let fits = (1..=HASH_BYTES_MAX).contains(&to.reveal().len());
-        let mut user = User::clone(self.users.table().find(name).filter(|_| fits)?);
+        let mut user = User::clone(self.0.users().table().find(name).filter(|_| fits)?);
         let before = user.password.replace(to)?;
         (before == *from).then(|| UserRecord::Put(user.into()))
     }
 
     fn delete(&self, name: &str) -> Result<Decision, UserNotFound> {
-        self.users.table().find(name).ok_or(UserNotFound)?;
+        self.0.users().table().find(name).ok_or(UserNotFound)?;
         Ok(Decision::new([UserRecord::Deleted(name.into())], ()))
     }
 
@@ -197,7 +191,7 @@ impl UserAdmin<'_> {
         let names = new.vhost.len() + len;
         let scope = (Arc::from(new.vhost), Arc::from(new.exchange));
         let old = user.topics.get(&scope);
-        let max = self.limits.topic_permissions_max;
+        let max = self.0.config().limits.topic_permissions_max;
         if old.is_none() && user.topics.len() >= max {
             let problem = format!("a user may have topic permissions for at most {max} exchanges");
             return Err(PermissionError::TooMany { problem });
@@ -234,9 +228,9 @@ impl UserAdmin<'_> {
 
     /// Checks that the user and the virtual host exist.
     fn check_user_and_vhost(&self, user: &str, vhost: &str) -> Result<&Arc<User>, PermissionError> {
-        let user = self.users.table().find(user);
+        let user = self.0.users().table().find(user);
         let user = user.ok_or(PermissionError::UserNotFound)?;
-        let found = self.topology.find_vhost(vhost);
+        let found = self.0.topology().find_vhost(vhost);
         found.ok_or(PermissionError::VhostNotFound)?;
         Ok(user)
     }
@@ -248,10 +242,10 @@ impl UserAdmin<'_> {
         patterns: &[&str],
     ) -> Result<&Arc<User>, PermissionError> {
         let user = self.check_user_and_vhost(user, vhost)?;
-        if self.space.is_full {
+        if self.0.space().is_full {
             return Err(PermissionError::Storage);
         }
-        let max = self.limits.regex_bytes_max;
+        let max = self.0.config().limits.regex_bytes_max;
         let long = patterns.iter().find(|it| it.len() > max);
         if let Some(long) = long {
             let len = long.len();
@@ -268,8 +262,8 @@ impl UserAdmin<'_> {
         old_bytes: usize,
         new_bytes: usize,
     ) -> Result<(), PermissionError> {
-        let max = self.limits.regex_total_bytes_max;
-        if self.users.text_bytes() - old_bytes + new_bytes > max {
+        let max = self.0.config().limits.regex_total_bytes_max;
+        if self.0.users().text_bytes() - old_bytes + new_bytes > max {
             let problem = format!("the permissions of all users may total at most {max} bytes");
             return Err(PermissionError::TooMany { problem });
         }

@@ -1,26 +1,22 @@
 //! Opens, lists and creates virtual hosts.
 
-use tanda_model::{Limits, TopologyCode, TopologyError, VhostId, VhostInfo};
+use tanda_model::{TopologyCode, TopologyError, VhostId, VhostInfo};
+use tanda_routing::TopologyRecord;
 use tanda_routing::exchange::NAME_BYTES_MAX;
-use tanda_routing::{Topology, TopologyRecord};
 
 use super::Decision;
-use crate::leader::context::Space;
+use crate::leader::store::QueueStore;
 
-pub(crate) struct VhostAdmin<'a> {
-    pub(super) topology: &'a Topology,
-    pub(super) limits: &'a Limits,
-    pub(super) space: Space,
-}
+pub(crate) struct VhostAdmin<'a>(pub(crate) &'a QueueStore);
 
 impl VhostAdmin<'_> {
     pub(crate) fn open(&self, name: &str) -> Result<VhostId, TopologyError> {
-        let found = self.topology.find_vhost(name);
+        let found = self.0.topology().find_vhost(name);
         found.ok_or_else(|| not_found(name))
     }
 
     pub(crate) fn list(&self) -> Vec<VhostInfo> {
-        let all = self.topology.vhosts().iter();
+        let all = self.0.topology().vhosts().iter();
         let mut all: Vec<_> = all
             .map(|(id, name)| VhostInfo {
                 id: *id,
@@ -32,7 +28,7 @@ impl VhostAdmin<'_> {
     }
 
     pub(crate) fn create(&self, name: &str) -> Result<Decision, TopologyError> {
-        if self.topology.find_vhost(name).is_some() {
+        if self.0.topology().find_vhost(name).is_some() {
             return Ok(Decision::unchanged(()));
         }
         let refused = |code, text| Err(TopologyError::new(code, text));
@@ -41,18 +37,18 @@ impl VhostAdmin<'_> {
             let text = format!("a vhost name has 1 to {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        if self.space.is_full {
-            return refused(TopologyCode::Storage, self.space.shortage.to_owned());
+        if self.0.space().is_full {
+            return refused(TopologyCode::Storage, self.0.space().shortage.to_owned());
         }
-        let max = self.limits.vhosts_max;
-        if self.topology.vhosts().len() >= max as usize {
+        let max = self.0.config().limits.vhosts_max;
+        if self.0.topology().vhosts().len() >= max as usize {
             let text = format!(
                 "cannot create vhost '{name}': vhost limit of {max} \
                  (limits.vhosts_max) is reached"
             );
             return refused(TopologyCode::ResourceError, text);
         }
-        let record = TopologyRecord::VhostCreated(self.topology.next_vhost(), name.into());
+        let record = TopologyRecord::VhostCreated(self.0.topology().next_vhost(), name.into());
         Ok(Decision::new([record], ()))
     }
 }

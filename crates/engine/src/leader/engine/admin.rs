@@ -9,6 +9,12 @@ use crate::Engine;
 use crate::leader::admin::controls::ControlAdmin;
 use crate::leader::admin::remove::OnlyIf;
 use crate::leader::admin::vhost_deletion::VhostSlice;
+use crate::leader::catalog::api_keys::ApiKeyAdmin;
+use crate::leader::catalog::bindings::BindingAdmin;
+use crate::leader::catalog::cluster::ClusterAdmin;
+use crate::leader::catalog::exchanges::ExchangeAdmin;
+use crate::leader::catalog::users::UserAdmin;
+use crate::leader::catalog::vhosts::VhostAdmin;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::groups::catalog_sync::sharing;
 use crate::leader::groups::moves::balance::Balancer;
@@ -114,46 +120,43 @@ impl Engine {
                 catalog!(self).on_config_request(cx, Some(vhost), request)
             }
             AdminRequest::SetRebalancing(rebalancing) => {
-                catalog!(self).change(cx, |it| {
-                    it.cluster_admin().set_rebalancing(now, rebalancing)
-                });
+                catalog!(self).change(cx, |it| ClusterAdmin(it).set_rebalancing(now, rebalancing));
                 AdminReply::RebalancingSet
             }
             AdminRequest::ClusterStatus => {
                 let queues = Balancer::new(&self.core, &self.directory, &mut self.moves)
                     .queues_by_group()
                     .queues;
-                AdminReply::ClusterStatus(catalog!(self).cluster_admin().status(now, queues))
+                AdminReply::ClusterStatus(ClusterAdmin(&self.core).status(now, queues))
             }
             AdminRequest::ChangeCluster(_) => {
                 AdminReply::ClusterChanged(Err(tanda_model::ClusterChangeError::NodeNotFound))
             }
             AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
-                catalog!(self).try_change(cx, |it| it.api_key_admin().create(wall, &new, None)),
+                catalog!(self).try_change(cx, |it| ApiKeyAdmin(it).create(wall, &new, None)),
             ),
             AdminRequest::CreateBoundApiKey { new, vhost } => AdminReply::ApiKeyCreated(
-                catalog!(self)
-                    .try_change(cx, |it| it.api_key_admin().create(wall, &new, Some(vhost))),
+                catalog!(self).try_change(cx, |it| ApiKeyAdmin(it).create(wall, &new, Some(vhost))),
             ),
             AdminRequest::Bootstrap { hash } => AdminReply::Bootstrapped(
-                catalog!(self).try_change(cx, |it| it.api_key_admin().bootstrap(wall, hash)),
+                catalog!(self).try_change(cx, |it| ApiKeyAdmin(it).bootstrap(wall, hash)),
             ),
             AdminRequest::RevokeApiKey { id } => AdminReply::ApiKeyRevoked(
-                catalog!(self).try_change(cx, |it| it.api_key_admin().revoke(&id)),
+                catalog!(self).try_change(cx, |it| ApiKeyAdmin(it).revoke(&id)),
             ),
-            AdminRequest::ListApiKeys => AdminReply::ApiKeys(catalog!(self).api_key_admin().list()),
+            AdminRequest::ListApiKeys => AdminReply::ApiKeys(ApiKeyAdmin(&self.core).list()),
             AdminRequest::SetAcl { id, grants } => AdminReply::AclSet(
-                catalog!(self).try_change(cx, |it| it.api_key_admin().set_acl(&id, grants)),
+                catalog!(self).try_change(cx, |it| ApiKeyAdmin(it).set_acl(&id, grants)),
             ),
-            AdminRequest::GetAcl { id } => AdminReply::Acl(catalog!(self).api_key_admin().acl(&id)),
+            AdminRequest::GetAcl { id } => AdminReply::Acl(ApiKeyAdmin(&self.core).acl(&id)),
             AdminRequest::User(request) => {
-                AdminReply::User(catalog!(self).change(cx, |it| it.user_admin().decide(request)))
+                AdminReply::User(catalog!(self).change(cx, |it| UserAdmin(it).decide(request)))
             }
             AdminRequest::OpenVhost { name } => {
-                AdminReply::Vhost(catalog!(self).vhost_admin().open(&name))
+                AdminReply::Vhost(VhostAdmin(&self.core).open(&name))
             }
             AdminRequest::CreateVhost { name } => AdminReply::VhostChanged(
-                catalog!(self).try_change(cx, |it| it.vhost_admin().create(&name)),
+                catalog!(self).try_change(cx, |it| VhostAdmin(it).create(&name)),
             ),
             AdminRequest::DeleteVhost { name } => {
                 let found = catalog!(self).check_delete_vhost(&name);
@@ -168,29 +171,29 @@ impl Engine {
                 }
                 AdminReply::VhostDeleted(found)
             }
-            AdminRequest::ListVhosts => AdminReply::Vhosts(catalog!(self).vhost_admin().list()),
-            AdminRequest::DeclareExchange(spec) => AdminReply::ExchangeDeclared(
-                catalog!(self).try_change(cx, |it| it.exchange_admin().declare(&spec)),
-            ),
+            AdminRequest::ListVhosts => AdminReply::Vhosts(VhostAdmin(&self.core).list()),
+            AdminRequest::DeclareExchange(spec) => {
+                let decision = ExchangeAdmin::new(&self.core, &self.watches).declare(&spec);
+                AdminReply::ExchangeDeclared(catalog!(self).try_execute(cx, decision))
+            }
             AdminRequest::DeleteExchange {
                 vhost,
                 name,
                 if_unused,
             } => {
-                let decision = catalog!(self)
-                    .exchange_admin()
-                    .delete(vhost, &name, if_unused);
+                let decision =
+                    ExchangeAdmin::new(&self.core, &self.watches).delete(vhost, &name, if_unused);
                 AdminReply::ExchangeDeleted(catalog!(self).try_execute(cx, decision))
             }
             AdminRequest::Bind(spec) => return catalog!(self).on_bind(cx, to, &spec),
             AdminRequest::Unbind(spec) => AdminReply::Unbound(
-                catalog!(self).try_change(cx, |it| it.binding_admin().unbind(to.conn, &spec)),
+                catalog!(self).try_change(cx, |it| BindingAdmin(it).unbind(to.conn, &spec)),
             ),
             AdminRequest::ListExchanges { vhost } => {
-                AdminReply::Exchanges(catalog!(self).exchange_admin().list(vhost))
+                AdminReply::Exchanges(ExchangeAdmin::new(&self.core, &self.watches).list(vhost))
             }
             AdminRequest::ListBindings { vhost } => {
-                AdminReply::Bindings(catalog!(self).binding_admin().list(vhost))
+                AdminReply::Bindings(BindingAdmin(&self.core).list(vhost))
             }
             AdminRequest::CountVhost { vhost } => AdminReply::VhostCounts(VhostCounts {
                 keys: self.core.state().keyspaces.count(vhost) as u64,
@@ -201,7 +204,7 @@ impl Engine {
                 exchange,
                 answer_bytes_max,
             } => {
-                let found = catalog!(self).exchange_admin().list_channels(
+                let found = ExchangeAdmin::new(&self.core, &self.watches).list_channels(
                     vhost,
                     &exchange,
                     answer_bytes_max,

@@ -130,12 +130,7 @@ impl<'a> Status<'a> {
     /// Whether rebalancing is neither disabled nor paused.
     #[must_use]
     pub fn is_rebalancing(self, now: Millis) -> bool {
-        ClusterAdmin {
-            settings: &self.store.state().settings,
-            queues: self.store.queues(),
-        }
-        .mode(now)
-        .0 == Rebalancing::Enabled
+        ClusterAdmin(self.store).mode(now).0 == Rebalancing::Enabled
     }
 
     /// In the meta group, the group that serves a queue; `None` while it is created or moved.

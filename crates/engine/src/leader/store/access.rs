@@ -30,8 +30,11 @@ use crate::leader::queue::incoming::Intake;
 use crate::leader::quota::Quotas;
 use crate::leader::store::recorder::Recorder;
 use crate::state::State;
+use crate::state::api_keys::ApiKeys;
+use crate::state::parameters::Parameters;
 use crate::state::queues::Queues;
 use crate::state::snapshot::SnapshotProgress;
+use crate::state::users::Users;
 use crate::storage::Storage;
 use crate::throttle::registry::Throttles;
 
@@ -91,6 +94,9 @@ impl QueueStore {
         atomic: &Atomic = &self.atomic,
         queues: &Queues<Queue> = &self.state.queues,
         topology: &Topology = &self.state.topology,
+        users: &Users = &self.state.users,
+        api_keys: &ApiKeys = &self.state.api_keys,
+        parameters: &Parameters = &self.state.parameters,
         space: Space = self.space,
         queue_bytes: usize = self.queue_bytes,
         stored: u64 = self.stored,
